@@ -1,7 +1,7 @@
 """A resource allocator that may grant a request in parts.
 
-After SimpleAllocator in tlaplus/Examples (allocator), by Stephan Merz. Clients give back all they
-hold in the end. Nobody starves, if granting is strongly fair to each client.
+After SimpleAllocator in tlaplus/Examples (allocator), by Stephan Merz. Clients eventually return
+everything that they hold. No client starves if granting is strongly fair to each.
 """
 
 from itertools import combinations, product
@@ -31,7 +31,7 @@ class Allocator(Node):
     def request(self, host, client, part):
         self.wanted[client] = part
 
-    # Fairness is for each client, and not for each part.
+    # Fairness applies per client, not per subset of resources.
     @action(over=CLIENTS)
     def grant(self, host, client):
         part = host.choose(parts_of(self.grantable(client)))

@@ -1,4 +1,4 @@
-"""Servers extend and copy a log that grows forever. Two of them need never be in sync.
+"""Servers extend and copy a log that grows forever. Two of them may never be in sync.
 
 After DistributedReplicatedLog in tlaplus/Examples (FiniteMonotonic), by Andrew Helwer, Stephan Merz
 and Markus Kuppe. With one value a log is just its length. A view hides the common prefix, which

@@ -1,7 +1,7 @@
 """An allocator with a queue, which needs only weak fairness and refines the simple one.
 
 After SchedulingAllocator and AllocatorRefinement in tlaplus/Examples (allocator), by Stephan Merz.
-A client gets only what nobody ahead of it wants, so it may keep its resources until it has all.
+A client gets only resources that no client ahead of it wants, so it may keep them until it has all.
 """
 
 from itertools import permutations

@@ -1,7 +1,7 @@
 """Dijkstra's self-stabilising token ring (EWD 426).
 
 After TokenRing in tlaplus/Examples (ewd426), by Markus Kuppe and Murat Demirbas. The counters start
-with any values. In the end exactly one machine can move, and that stays so.
+with any values. Eventually exactly one machine can move, and that stays true.
 """
 
 from itertools import product

@@ -11,7 +11,7 @@ MANAGERS = range(3)
 
 
 class Transaction(Node):
-    """What any commit protocol must do to the states of the resource managers."""
+    """The specification of a commit protocol, in terms of the resource managers' states."""
 
     states: list[str]
 

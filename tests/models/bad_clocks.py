@@ -1,8 +1,8 @@
-"""Small protocols that live on clocks that err: a lease, stamps, a buffer, a watch.
+"""Small protocols that tolerate faulty clocks: a lease, timestamps, a buffer, a failure detector.
 
-Each survives every fault of `MENU` of `tests/models/bad_nodes.py`, but for what it says that it
-does not; in `tests/models/broken/bad_nodes.py` each lacks one precaution, and one fault alone shows
-it.
+Each survives every fault in `MENU` of `tests/models/bad_nodes.py`, except those that its docstring
+excludes. The variants in `tests/models/broken/bad_nodes.py` each lack one precaution, which exactly
+one fault exposes.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from tests.models.bad_nodes import MENU, SECOND, UNTIL, near
 # -- a lease for reads -----------------------------------------------------------------------------
 
 LEASE = 10 * SECOND
-# Clocks may err by this much over a lease, and more only where they stand still.
+# The most that clocks may diverge during a lease, unless one stops.
 MARGIN = 2 * SECOND
 NEVER = -(10**15)
 
 
 @message
 class Ask:
-    time: int  # of its sender's clock
+    time: int  # by the sender's clock
 
 
 @message
@@ -43,7 +43,7 @@ class Lent:
 
 @message
 class Write:
-    version: tuple[int, int]  # the lease, and a number in it
+    version: tuple[int, int]  # (lease, write number within it)
 
 
 @message
@@ -51,7 +51,7 @@ class Read: ...
 
 
 class Lender(Node):
-    """Lends a register to one holder at a time."""
+    """Leases a register to one holder at a time."""
 
     lease: int = 0
     until: int = 0
@@ -69,10 +69,10 @@ class Lender(Node):
 
 
 class Holder(Node):
-    """Writes, and answers reads, while it is sure of its lease, and leaves the next to others.
+    """Writes and serves reads while its lease is valid, and leaves the next lease to others.
 
-    **Assumes** that over a lease its clock and the lender's differ by no more than `MARGIN`: no
-    reader of a clock that stands still can know that its lease is over.
+    **Assumes** that its clock and the lender's diverge by at most `MARGIN` during a lease. A node
+    whose clock has stopped cannot know that its lease has expired.
     """
 
     until: int = NEVER  # by its own clock
@@ -81,7 +81,7 @@ class Holder(Node):
     served: int = 0
 
     def on_start(self, host: Host) -> None:
-        # So n2 is the first.
+        # This makes n2 the first holder.
         host.set_timer("work", seconds=0.5 if self.name == "n2" else 0.7)
 
     @on.timer("work")
@@ -101,7 +101,7 @@ class Holder(Node):
             self.write(host)
 
     def end_of(self, lent: Lent) -> int:
-        """The lease cannot have begun before it was asked for."""
+        """Return the end of the lease, counted from its request because it cannot start earlier."""
         return lent.asked + LEASE - MARGIN
 
     def has_lease(self, host: Host) -> bool:
@@ -118,7 +118,7 @@ class Holder(Node):
 
 
 class Reader(Node):
-    """Asks both holders, again and again."""
+    """Reads from both holders periodically."""
 
     def on_start(self, host: Host) -> None:
         host.set_timer("read", seconds=0.6)
@@ -143,7 +143,7 @@ def no_read_is_stale(before: World, after: World) -> bool:
     )
 
 
-# -- times as versions -----------------------------------------------------------------------------
+# -- timestamps as versions ------------------------------------------------------------------------
 
 
 @message
@@ -159,7 +159,7 @@ class Say:
 
 
 class Editor(Node):
-    """Has something to be written, again and again."""
+    """Requests a write periodically."""
 
     number: int = 0
 
@@ -174,13 +174,13 @@ class Editor(Node):
 
 
 class Author(Node):
-    """Writes what it is told, each time with a later stamp, whatever its clock shows.
+    """Writes each request with a higher timestamp than the last, whatever its clock reads.
 
     **Source**: Kulkarni et al., *Logical physical clocks*, 2014: a hybrid logical clock.
     """
 
     time: int = durable(NEVER)
-    count: int = durable(0)  # of stamps of one time
+    count: int = durable(0)  # orders timestamps with the same time
 
     @on(Say)
     def write(self, host: Host, sender: str, say: Say) -> None:
@@ -193,7 +193,7 @@ class Author(Node):
 
 
 class Shelf(Node):
-    """Shows what has the latest stamp."""
+    """Shows the write with the highest timestamp."""
 
     stamp: tuple[int, int] = (NEVER, 0)
     shown: int = 0
@@ -240,7 +240,7 @@ class Feeder(Node):
 
 
 class Buffer(Node):
-    """Passes on what it was sent in the last second, or sooner where that is much."""
+    """Flushes its entries after a second, or sooner if it is full."""
 
     since: int = 0
     entries: list[int] = []
@@ -267,7 +267,7 @@ def no_buffer_grows_too_large(world: World) -> bool:
     return len(world["n2"].entries) <= ENTRIES_MAX
 
 
-# -- a watch ---------------------------------------------------------------------------------------
+# -- a failure detector ----------------------------------------------------------------------------
 
 SILENCE = 3 * SECOND
 
@@ -287,10 +287,10 @@ class Beating(Node):
 
 
 class Watcher(Node):
-    """Suspects who was silent at several looks, for one look may be at a clock that has jumped."""
+    """Suspects a peer only after several silent checks, because the clock may have jumped."""
 
-    heard: dict[str, int] = {}  # when, by its own clock
-    looks: dict[str, int] = {}  # since then
+    heard: dict[str, int] = {}  # the last heartbeat, by its own clock
+    looks: dict[str, int] = {}  # checks since the last heartbeat
     suspected: set[str] = set()
 
     def on_start(self, host: Host) -> None:

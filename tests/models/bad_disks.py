@@ -1,9 +1,9 @@
-"""Each fault of disks in turn, and what survives them: an election, a log, and a log that rejoins.
+"""Each disk fault, and protocols that survive it: an election, a copied log, and a rejoining log.
 
-The election survives every fault of `MENU` that befalls one voter, for it asks all voters; so does
-the copy of a log that asks for it anew at each restart. The copy of `tests/models/faults.py` asks
-nobody, and says which faults it does not survive. In `tests/models/broken/bad_disks.py` and
-`tests/models/broken/faults.py` each lacks one precaution.
+The election survives every fault in `MENU` at one voter, because it needs all votes. So does the
+copy that fetches the log again after each restart. The copy in `tests/models/faults.py` does not,
+and documents the faults that it cannot survive. The variants in `tests/models/broken/bad_disks.py`
+and `tests/models/broken/faults.py` each lack one precaution.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tests.models.faults import (
 )
 from tests.models.faults import a_trusted_copy_holds_what_it_acknowledged as a_copy_can_be_trusted
 
-# What may befall the disks of a run; all but the last need crashes to show.
+# The disk faults of a run. All but the last take effect only with a crash.
 MENU: dict[str, dict[str, Any]] = {
     "crash": {},
     "unsynced loss": {"unsynced_loss": True},
@@ -35,14 +35,14 @@ MENU: dict[str, dict[str, Any]] = {
     "stale disk": {"stales": 1},
     "bit rot": {"rots": 1},
     "misdirected write": {"misdirects": 1},
-    # What does not fit is not synced.
+    # A write that does not fit is not synced.
     "full disk": {"unsynced_loss": True, "fills": 3},
     "upgrade": {},
 }
 
 
 def faults_of(fault: str, nodes: tuple[str, ...], crashes: int, later: type[Node]) -> Faults:
-    """One fault of the menu, at these nodes; none where it has no name."""
+    """Return the budget for `fault` of the menu at `nodes`, or no faults if `fault` is empty."""
     if not fault:
         return Faults()
     upgrades = tuple((name, later) for name in nodes) if fault == "upgrade" else ()
@@ -76,7 +76,7 @@ def electing(
     voter: type[Voter] = Voter,
     later: type[Voter2] = Voter2,
 ) -> World:
-    """All three voters may crash, and the disk of one may fail, or all be full."""
+    """All three voters may crash. One disk may fail, or all may be full."""
     faults = faults_of(fault, VOTERS, 3, later)
     candidates = [Candidate(name, needs) for name in ("a", "b")]
     return World.of(*map(voter, VOTERS), *candidates, faults=faults)
@@ -111,11 +111,11 @@ class Rejoin: ...
 
 @message
 class Known:
-    log: tuple[str, ...]  # all that may have been acknowledged
+    log: tuple[str, ...]  # every entry that may have been acknowledged
 
 
 class Leader(Node):
-    """Sends one entry after the other, each until it is acknowledged."""
+    """Sends the entries one at a time, and retransmits each until it is acknowledged."""
 
     sends: int = 3
     sent: int = 0
@@ -142,9 +142,9 @@ class Leader(Node):
 
 
 class Rejoiner(Node):
-    """Keeps a copy of the log, and after a restart trusts none of it until it has asked.
+    """Keeps a copy of the log, and after a restart distrusts it until the leader confirms it.
 
-    **Assumes** that a crash breaks its connections, so that no old answer comes.
+    **Assumes** that a crash breaks its connections, so that no stale response arrives.
     """
 
     has_joined: bool = durable(False)

@@ -1,8 +1,7 @@
-"""Small protocols that live on a bad network: a group with a coordinator, copies, and a lease.
+"""Small protocols that tolerate network faults: a group with a coordinator, copies, and a lease.
 
-Each survives every fault of `MENU`; in `tests/models/broken/bad_links.py` each lacks one
-precaution, and one fault alone shows it. Times are those of one good clock: it is the network that
-is bad here.
+Each survives every fault in `MENU`. The variants in `tests/models/broken/bad_links.py` each lack
+one precaution, which exactly one fault exposes. The clocks here are perfect.
 """
 
 from __future__ import annotations
@@ -37,15 +36,15 @@ from happysim.sim.nemesis import At
 SECOND = 1_000_000_000
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
-# -- what befalls the network ----------------------------------------------------------------------
+# -- network faults --------------------------------------------------------------------------------
 
 FAST = Link(constant(0.001))
-# Of all runs: the faults begin after 4 seconds, and cuts last 10.
+# The length of every run. Faults start after 4 seconds, and partitions last 10.
 UNTIL = 20.0
 
 
 def everywhere(link: Link) -> list[At]:
-    """All links go bad, for good."""
+    """Return faults that permanently replace every link with `link`."""
     return [at(4.0, Degrade(link, *pair)) for pair in permutations(NAMES, 2)]
 
 
@@ -82,7 +81,7 @@ def fast() -> Network:
 @message
 class Beat:
     number: int
-    hears: tuple[tuple[str, int], ...]  # whom its sender hears, with the last number of each
+    hears: tuple[tuple[str, int], ...]  # (peer, its last number) for each that the sender hears
     supports: str
     leads: bool
     sees_all: bool
@@ -90,15 +89,15 @@ class Beat:
 
 
 class Member(Node):
-    """Supports the lowest of those that it hears and that hear it; leads by a majority's support.
+    """Supports the lowest peer with a two-way link, and leads if a majority supports it.
 
-    It passes on the newest version that it knows of; n1 makes them.
+    It relays the newest version that it knows. Only n1 creates versions.
     """
 
     number: int = 0
     time: int = 0
-    heard: dict[str, int] = {}  # when
-    beats: dict[str, Beat] = {}  # the newest of each
+    heard: dict[str, int] = {}  # the time of each peer's last beat
+    beats: dict[str, Beat] = {}  # each peer's newest beat
     supports: str = ""
     led_since: int = 0  # 0 while it does not lead
     led_at: int = 0
@@ -143,7 +142,7 @@ class Member(Node):
         return sorted(name for name, when in self.heard.items() if self.time - when < SECOND)
 
     def mutual(self) -> list[str]:
-        """Whom it hears, and who hears it."""
+        """Return the peers that it hears and that hear it."""
         return [name for name in self.hears() if self.name in dict(self.beats[name].hears)]
 
     def choose(self) -> str:
@@ -156,7 +155,7 @@ class Member(Node):
         return 2 * self.supporters() > len(NAMES)
 
     def heard_of(self) -> set[str]:
-        """Whom it hears, and whom those hear."""
+        """Return itself, the peers that it hears, and the peers that they hear."""
         views = (dict(self.beats[name].hears) for name in self.hears())
         return {self.name, *self.hears(), *(name for view in views for name in view)}
 
@@ -195,9 +194,9 @@ def no_version_falls(before: World, after: World) -> bool:
     )
 
 
-# -- copies of what one node writes ----------------------------------------------------------------
+# -- replicas of one node's writes -----------------------------------------------------------------
 
-DUE = 120  # so many writes are to be stored in the end
+DUE = 120  # the number of writes that must eventually be stored
 COPIES = ("n2", "n5")
 
 
@@ -213,11 +212,11 @@ class Stored:
 
 
 class Source(Node):
-    """Writes one number after the other, and each again every second until it is acknowledged."""
+    """Writes consecutive numbers, and resends each every second until it is acknowledged."""
 
     time: int = 0
     number: int = 0
-    sent: dict[tuple[str, int], int] = {}  # what is not acknowledged, with when it was sent last
+    sent: dict[tuple[str, int], int] = {}  # when each unacknowledged write was last sent
     heard: dict[str, int] = {}
 
     def on_start(self, host: Host) -> None:
@@ -248,7 +247,7 @@ class Source(Node):
 
 
 class Shelf(Node):
-    """Takes each write once, and shows the newest."""
+    """Applies each write once, and shows the newest."""
 
     stored: set[int] = set()
     count: int = 0
@@ -298,7 +297,7 @@ LEASE = 2 * SECOND
 
 @message
 class Ask:
-    """For a lease, or for more of it."""
+    """Requests or renews a lease."""
 
     time: int
 
@@ -315,7 +314,7 @@ class Write:
 
 
 class Store(Node):
-    """Lends itself to one clerk at a time, and takes no writes of those that had it before."""
+    """Grants a lease to one clerk at a time, and rejects the writes of earlier holders."""
 
     token: int = 0
     holder: str = ""
@@ -340,7 +339,7 @@ class Store(Node):
 
 
 class Clerk(Node):
-    """Asks for the lease, and writes as long as it has it."""
+    """Requests the lease, and writes while it holds it."""
 
     token: int = 0
     until: int = 0

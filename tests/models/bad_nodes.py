@@ -1,8 +1,8 @@
-"""Faults of nodes, their clocks and their disks in time, and small protocols that survive them.
+"""Timed faults of nodes, clocks and disks, and small protocols that survive them.
 
-Those that read clocks are in `tests/models/bad_clocks.py`. In `tests/models/broken/bad_nodes.py`
-each lacks one precaution, and one fault of `MENU` alone shows it. The network is good here, and
-what befalls it is in `tests/models/bad_links.py`.
+The protocols that read clocks are in `tests/models/bad_clocks.py`. The variants in
+`tests/models/broken/bad_nodes.py` each lack one precaution, which exactly one fault in `MENU`
+exposes. Network faults are in `tests/models/bad_links.py`.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ from happysim.sim.nemesis import At
 
 SECOND = 1_000_000_000
 
-# -- what befalls n2 -------------------------------------------------------------------------------
+# -- the faults injected into n2 -------------------------------------------------------------------
 
-# Of all runs.
+# The length of every run.
 UNTIL = 40.0
 MENU: dict[str, list[At]] = {
     "crash": [at(4.0, Crash("n2"), lasting=1.0)],
@@ -69,12 +69,12 @@ class Answer:
 
 
 class Asker(Node):
-    """Has a question every half second, and asks one at a time, again after two seconds."""
+    """Creates a question every half second, and asks one at a time, retrying after two seconds."""
 
     time: int = 0
     number: int = 0  # of questions so far
     answered: set[int] = set()
-    asked: dict[int, int] = {}  # when last, where there is no answer
+    asked: dict[int, int] = {}  # when each unanswered question was last asked
 
     def on_start(self, host: Host) -> None:
         host.set_timer("think", seconds=0.1)
@@ -135,7 +135,7 @@ class Stored:
 
 
 class Source(Node):
-    """Has an entry every half second, and sends it again every six until it is stored."""
+    """Creates an entry every half second, and resends it every six seconds until it is stored."""
 
     time: int = 0
     number: int = 0
@@ -167,7 +167,7 @@ WAITING_MAX = 10
 
 
 class Log(Node):
-    """Syncs what has come in three seconds, or sooner where that is much, and acknowledges it."""
+    """Syncs and acknowledges its entries every three seconds, or sooner if many are waiting."""
 
     log: list[int] = durable([])
     waiting: list[int] = []

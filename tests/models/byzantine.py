@@ -1,6 +1,6 @@
-"""Protocols that survive a node that lies: an echo broadcast, and an account.
+"""Protocols that survive a Byzantine node: an echo broadcast, and an account.
 
-Which lies there are is told in `happysim.model.byzantine`.
+`happysim.model.byzantine` describes the kinds of Byzantine fault.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class Init:
 @message
 class Echo:
     value: int
-    signer: str  # stands for a signature: nobody can sign for another
+    signer: str  # models a signature, which cannot be forged
 
 
 class Member(Node):
@@ -62,7 +62,7 @@ class Member(Node):
 
 
 def another_value(message: Init | Echo, to: str) -> Init | Echo:
-    """The same message with the other value."""
+    """Return `message` with the other value."""
     if isinstance(message, Init):
         return Init(1 - message.value % 2)
     return Echo(1 - message.value % 2, message.signer)
@@ -110,7 +110,7 @@ no_two_members_deliver_different_values_where_names_are_forged = (
 
 @quiescent(the_source_is_silent_to_one)
 def whoever_was_told_delivers(world: World) -> bool:
-    """If the source withholds two messages, all members still echo unless one was never told."""
+    """Although the source withholds two messages, all deliver if every member got the `Init`."""
     honest = [node for node in world.nodes(Member) if node.name != "s"]
     told = sum(node.has_echoed for node in honest)
     return told < 3 or all(node.delivered == 2 for node in honest)
@@ -126,7 +126,7 @@ class Deposit:
 
 
 class Payer(Node):
-    """Pays in twice."""
+    """Makes two deposits."""
 
     def on_start(self, host: Host) -> None:
         host.send("account", Deposit(1, 10))
@@ -134,7 +134,7 @@ class Payer(Node):
 
 
 class Account(Node):
-    """Counts each deposit once, whoever repeats it."""
+    """Counts each deposit once, however often it is replayed."""
 
     seen: set[int] = set()
     balance: int = 0

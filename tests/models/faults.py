@@ -1,8 +1,8 @@
-"""Disks that fail, and two small protocols that survive them: an election and a log that is copied.
+"""Disk faults, and two small protocols that survive them: an election and a copied log.
 
-The election shows what no node can notice by itself: writes, syncs or a whole disk that are gone.
-It survives by asking more voters. The copied log shows what a node can notice, because a checksum
-fails, and what it must make of that. What a disk may do is told in `happysim.model.disk`.
+The election covers faults that a node cannot detect: lost writes, lost syncs and a lost disk. It
+survives them with a larger quorum. The copied log covers faults that a checksum detects, and how to
+recover from them. `happysim.model.disk` describes the faults.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Voter(Node):
     def asked(self, host: Host, sender: str, request: AskVote) -> None:
         if self.vote is None:
             self.vote = sender
-        # What is promised must survive a crash before anyone may count on it.
+        # A vote must be durable before a candidate relies on it.
         host.sync()
         if self.vote == sender:
             host.reply(Vote())
@@ -106,7 +106,7 @@ def someone_is_elected(world: World) -> bool:
     return any(node.is_elected for node in world.nodes(Candidate))
 
 
-# Two sets of all three voters have three voters in common, so one that forgets is not enough.
+# Quorums of all three voters share three voters, so one that forgets its vote does no harm.
 at_most_one_is_elected_though_a_sync_lied = at_most_one_is_elected.over(
     syncs_may_lie, "at_most_one_is_elected_though_a_sync_lied"
 )
@@ -164,15 +164,15 @@ class Primary(Node):
 
     @on(Fetch)
     def fetched(self, host: Host, sender: str, fetch: Fetch) -> None:
-        # All of it: the copy may have acknowledged more than this node has heard of.
+        # Send the whole log, because acknowledgements may still be in flight.
         host.reply(Whole(VALUES))
 
 
 class Copy(Node):
-    """Keeps a copy of the log on its disk, and looks at the disk before it trusts it.
+    """Keeps a copy of the log on its disk, and checks the disk after a restart.
 
-    A torn record was never acknowledged: the log ends before it. A damaged one was, and shows that
-    a write may have gone astray too: the whole log is fetched before it is trusted again.
+    A torn record was never acknowledged, so the log is truncated there. A damaged record was, and
+    may also indicate a misdirected write, so the whole log is fetched again.
 
     **Assumes** that the primary keeps its log, and a disk that loses no sync.
     """
@@ -197,7 +197,7 @@ class Copy(Node):
 
     @on.timer("flush")
     def flush(self, host: Host) -> None:
-        """Group commit: one sync for all that has come meanwhile."""
+        """Sync and acknowledge all new entries at once (group commit)."""
         host.sync()
         host.send("primary", Ack(len(self.log)))
 

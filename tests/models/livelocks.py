@@ -1,7 +1,7 @@
-"""Six small protocols that are sure to get somewhere. With one mistake each they need not.
+"""Six small protocols that always make progress, and that can livelock with one bug each.
 
-`tests/models/broken/livelocks.py` states the same of them with the mistake. None of those runs
-breaks an invariant, and none comes to rest.
+`tests/models/broken/livelocks.py` checks the same properties with the bugs turned on. Those runs
+violate no invariant, and never become quiescent.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def two_a_link(world: World) -> bool:
     return all(count <= 2 for count in links.values())
 
 
-# -- a lock: without a queue, a worker is overtaken for ever --------------------------------------
+# -- a lock: without a queue, a worker starves ----------------------------------------------------
 
 
 @message
@@ -106,7 +106,7 @@ def who_waits_gets_the_lock(world: World) -> bool | str:
     return world["w1"].holds or "w1 waits for the lock"
 
 
-# -- a ring: unless it is made anew, a lost token is gone while heartbeats go on ------------------
+# -- a ring: unless it is regenerated, a lost token is gone while heartbeats continue -------------
 
 
 @message
@@ -161,7 +161,7 @@ def the_token_can_still_come(world: World) -> bool | str:
     return world["b"].holds or "b has no token"
 
 
-# -- alternating bit: unless a copy is acknowledged too, one lost answer is final -----------------
+# -- alternating bit: unless duplicates are acknowledged, one lost ack blocks it ------------------
 
 
 @message
@@ -259,7 +259,7 @@ def one_commits(world: World) -> bool:
     return any(each.committed for each in world.nodes(Transaction))
 
 
-# -- an election: unless one gives way, the vote is split again and again -------------------------
+# -- an election: unless one candidate yields, the vote splits forever ----------------------------
 
 
 @message
@@ -310,7 +310,7 @@ def somebody_leads(world: World) -> bool:
     return any(each.leads for each in world.nodes())
 
 
-# -- two proposers: unless one gives way, they outbid each other ----------------------------------
+# -- two proposers: unless one yields, they preempt each other forever ----------------------------
 
 
 @message

@@ -1,6 +1,6 @@
-"""The simulated network itself: what a link, a partition and its end promise to every protocol.
+"""Properties of the simulated network itself: links, partitions and healing.
 
-Runs in virtual time; each scenario declares the faults that befall it.
+These run in virtual time. Each scenario declares the faults to inject.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class Sender(Node):
 
 
 class Receiver(Node):
-    """Writes down which ticks it was sent, and when."""
+    """Records which ticks it received, and when."""
 
     seen: dict[int, int] = {}
 
@@ -88,7 +88,7 @@ def every_tick_arrives(world: World) -> bool:
 
 @bounded(by=simulated(until=20), unknown_passes=True)
 def over_a_narrow_link() -> World:
-    """A message takes a second to leave; five are sent at once."""
+    """Transmitting a message takes a second, and five are sent at once."""
     link = Link(constant(0.25), bandwidth_bytes_per_s=1000, message_bytes=1000)
     return pair(link, burst=5)
 
@@ -112,7 +112,7 @@ def the_last_of_the_queue_arrives(world: World) -> bool:
 
 
 def during_its_way(fault: Fault) -> list[object]:
-    """Tick 1 is on its way from 1 s to 1.5 s; the fault lasts from 1.2 s to 1.3 s."""
+    """Schedule `fault` from 1.2 s to 1.3 s, while tick 1 is in flight (1 s to 1.5 s)."""
     return [at(1.2, fault, lasting=0.1)]
 
 
@@ -136,7 +136,7 @@ def what_is_sent_after_it_arrives(world: World) -> bool:
 
 
 def two_that_overlap(first: Fault, second: Fault) -> list[object]:
-    """One from 0.5 s to 2.5 s, the other from 1.5 s to 4.5 s."""
+    """Schedule `first` from 0.5 s to 2.5 s, and `second` from 1.5 s to 4.5 s."""
     return [at(0.5, first, lasting=2.0), at(1.5, second, lasting=3.0)]
 
 

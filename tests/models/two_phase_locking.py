@@ -1,12 +1,12 @@
-"""Two-phase locking: transactions that lock what they touch, and let go of it all at the end.
+"""Two-phase locking: a transaction locks each key that it uses, and releases all at the end.
 
-Two shards keep a list under each key, and a lock that one client may hold. A client that finds a
-key locked gives up its transaction rather than wait, so nothing deadlocks. The locks that it has
-go with its appends, once it has them all: so transactions are strictly serializable.
+Each of two shards has a list under one key, and an exclusive lock. A client that finds a key locked
+aborts instead of waiting, so there are no deadlocks. Once it holds all its locks, it releases them
+together with its appends, so transactions are strictly serializable.
 
 **Source**: Eswaran, Gray, Lorie and Traiger, "The notions of consistency and predicate locks in a
-database system", 1976. `tests/models/broken/two_phase_locking.py` has clients that let go too
-early.
+database system", 1976. `tests/models/broken/two_phase_locking.py` has clients that release their
+locks too early.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from happysim import Aborted, Host, Node, Transact, World, action, isolated, mes
 
 @message
 class Lock:
-    """Lock a key, and say what it has."""
+    """Asks to lock `key` and to return its values."""
 
     key: str
 
 
 @message
 class Locked:
-    """The key is yours, with these values."""
+    """Grants the lock on `key`, with its `values`."""
 
     key: str
     values: tuple[int, ...]
@@ -33,21 +33,21 @@ class Locked:
 
 @message
 class Refused:
-    """Another has the key."""
+    """Another client holds the lock on `key`."""
 
     key: str
 
 
 @message
 class Unlock:
-    """Append these values to a key, and free it."""
+    """Appends values to `key`, and releases its lock."""
 
     key: str
     appended: tuple[int, ...] = ()
 
 
 class Shard(Node):
-    """Keeps one key."""
+    """Stores one key."""
 
     values: tuple[int, ...] = ()
     holder: str = ""
@@ -70,8 +70,8 @@ class Client(Node):
     """Runs one transaction."""
 
     operations: tuple[tuple[str, str, Any], ...] = ()
-    done: tuple[tuple[str, str, Any], ...] = ()  # those of them that have their result
-    held: dict[str, tuple[int, ...]] = {}  # what each locked key had
+    done: tuple[tuple[str, str, Any], ...] = ()  # the completed operations, with results
+    held: dict[str, tuple[int, ...]] = {}  # the values of each locked key
     appended: dict[str, tuple[int, ...]] = {}
     has_begun: bool = False
 
@@ -107,11 +107,11 @@ class Client(Node):
         host.complete(self.done)
 
     def _after(self, host: Host, kind: str, key: str) -> None:
-        """What a client does once it has done an operation: it keeps the lock."""
+        """Run after each operation. The correct client keeps its lock."""
 
 
 def reads_and_writes(client: type[Client] = Client) -> World:
-    """Each reads the key that the other appends to."""
+    """Each client reads the key that the other appends to."""
     return World.of(
         Shard("x"),
         Shard("y"),
@@ -121,7 +121,7 @@ def reads_and_writes(client: type[Client] = Client) -> World:
 
 
 def a_reader_of_both(client: type[Client] = Client) -> World:
-    """One appends to both keys, and another reads them the other way round."""
+    """One client appends to both keys, and another reads them in the opposite order."""
     return World.of(
         Shard("x"),
         Shard("y"),

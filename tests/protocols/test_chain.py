@@ -1,4 +1,4 @@
-"""What the servers and the master of a chain do, along schedules made by hand."""
+"""The behaviour of a chain's servers and master, along scripted schedules."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ def test_a_server_that_joins_is_full_once_it_has_the_state() -> None:
 def test_who_comes_back_sends_a_client_away_only_where_the_update_came_in(
     back: str, sent_away: int
 ) -> None:
-    """What n2 had it had from n1, which may yet pass it on."""
+    """n2 got the update from n1, which may still forward it."""
     server, (host, sent) = ChainServer(back, first_chain("n1", "n2", "n3")), noting()
     server.apply(Entry(1, "x", Operation("c1", 1)))
     left = tuple(name for name in ("n1", "n2", "n3") if name != back)
@@ -170,10 +170,10 @@ class Network:
     """A host that sends nothing."""
 
     def sync(self) -> None:
-        """Nothing gets lost."""
+        """Do nothing."""
 
     def broadcast(self, sent: object, to: object) -> None:
-        """Nobody is there."""
+        """Do nothing."""
 
 
 def test_a_server_that_is_reported_dead_does_not_count_as_heard_of() -> None:
@@ -215,7 +215,7 @@ def test_who_has_yet_to_get_the_state_stays_so_when_another_fails() -> None:
     master.take_out(host, "n1")
     assert master.chain == Chain(3, ("n2", "n3"), (("n3", 2),))
     master.take_out(host, "n2")
-    assert master.chain.epoch == 3  # n3 alone would have nothing
+    assert master.chain.epoch == 3  # n3 alone would not have the state
 
 
 def test_only_the_joining_that_is_under_way_comes_to_an_end() -> None:
@@ -265,7 +265,7 @@ def test_a_new_successor_is_asked_how_far_it_is_and_sent_no_more_than_it_lacks()
 
 
 def test_only_a_tail_that_may_answer_names_a_version() -> None:
-    """n1 takes n2, which has been the tail, and has forgotten whether it is, for the tail."""
+    """n1 asks the tail n2, which has restarted and not yet confirmed that it is the tail."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", READ))]
     faults = Faults(crashes=1, restarts=1, crashable=("n2",))
     world = chain_of(2, *clients, reads="any", faults=faults, network="unordered")

@@ -1,4 +1,4 @@
-"""Leases and complaints in a chain, one message at a time."""
+"""A chain's leases and reports of cut links, one message at a time."""
 
 from __future__ import annotations
 

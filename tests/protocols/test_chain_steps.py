@@ -1,4 +1,4 @@
-"""What a server of a chain, or a backup, sends in one step, and what it does not."""
+"""The messages that a chain server or a backup sends in one step."""
 
 from __future__ import annotations
 

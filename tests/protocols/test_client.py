@@ -1,4 +1,4 @@
-"""Whom a client of a cluster asks next, what it repeats, and what a node does that lost count."""
+"""Cluster clients: choosing the next server, retries, and recovery from lost serials."""
 
 from __future__ import annotations
 
@@ -50,8 +50,8 @@ from happysim.protocols.requests import Answered, NodeOperation, OldSerial
     [
         (NotLeader("n3"), "n3"),
         (NotLeader(None), "n2"),
-        (NotLeader("n1"), "n2"),  # It names itself: it is about to hand over, say.
-        (NotLeader("n4"), "n4"),  # It has joined since.
+        (NotLeader("n1"), "n2"),  # It names itself, as during a transfer.
+        (NotLeader("n4"), "n4"),  # This server has joined since.
         (Overwritten(), "n2"),
     ],
 )
@@ -75,7 +75,7 @@ def test_a_node_that_has_lost_count_is_told_its_last_serial() -> None:
     sessions = {"app": (5, "done"), "c": (5, "done")}
     asked = NodeOperation("app", 1)
     assert recall(sessions, asked, 1) == (False, ((asked, OldSerial(5)),))
-    assert recall(sessions, Operation("c", 1), 1) == (False, ())  # A script forgets nothing.
+    assert recall(sessions, Operation("c", 1), 1) == (False, ())  # A script cannot lose count.
 
 
 class Till(ClientNode):
@@ -86,7 +86,7 @@ class Till(ClientNode):
 
 
 def test_a_node_that_has_lost_count_goes_on_from_what_it_is_told() -> None:
-    """The server has done five commands of it, and its disk knows of none."""
+    """The server has applied five of its commands, but its own disk records none."""
     known = Snapshot(1, 1, ("before",), (("app", 5, 1),), Configuration(frozenset({"n1"})))
     server = RaftNode("n1", log=Log([], 1, 1), snapshot=known)
     run = Simulation(World.of(server, Till("app", ("n1",), commands=["again"])), seed=1)
@@ -122,7 +122,7 @@ def test_an_update_that_is_repeated_under_its_number_counts_once(
 
 
 def test_a_search_comes_to_an_end_with_a_node_that_asks() -> None:
-    """The first server is a backup, and says who is primary."""
+    """The first server is a backup, which redirects to the primary."""
 
     def scenario() -> World:
         view = first_view("n1", "n2")
@@ -144,7 +144,7 @@ def test_a_search_comes_to_an_end_with_a_node_that_asks() -> None:
 
 
 class Forgetful(Node):
-    """Asks under number 5, and then under number 1, as one does whose disk is lost."""
+    """Uses serial 5 and then serial 1, as a node does after losing its disk."""
 
     server: str
     command: Any
@@ -178,7 +178,7 @@ def test_every_service_tells_a_node_that_it_has_used_larger_numbers(
 
 
 def test_an_answer_that_took_long_goes_to_the_last_time_that_it_was_asked_for() -> None:
-    """A backup is 0.9 s away, so the first four tries are over when the command is there."""
+    """The backup is 0.9 s away, so four attempts time out before the command is replicated."""
 
     def ask() -> Iterator[Any]:
         yield from ClusterClient(["n1"], timeout=0.4).ask("x")

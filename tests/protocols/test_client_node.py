@@ -1,4 +1,4 @@
-"""A node that asks a cluster, one message at a time."""
+"""`ClientNode`, one message at a time."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_a_late_answer_is_not_the_result_of_the_next_command() -> None:
 
 
 def test_a_command_is_on_disk_before_it_is_sent() -> None:
-    """Else a crash would give its number to another one."""
+    """Otherwise its serial could be reused for another command after a crash."""
     host = Mock(spec=Host)
     Till("till", ("n1",)).ask(host, "first")
     assert host.mock_calls[:2] == [call.sync(), call.send("n1", ClientRequest("first", 1))]

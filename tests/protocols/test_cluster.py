@@ -1,4 +1,4 @@
-"""Several clusters in one world, and the same words for all protocols."""
+"""Several clusters in one scenario, and the interface that all protocols share."""
 
 from __future__ import annotations
 
@@ -134,7 +134,7 @@ def test_a_member_has_peers_or_seeds() -> None:
     ("others", "farthest"), [("", []), ("1", [1]), ("21", [1]), ("321", [2]), ("4321", [2])]
 )
 def test_a_server_waits_for_the_nearest_majority(others: str, farthest: list[int]) -> None:
-    """Each of the others is named after its round trip."""
+    """The name of each other server is its round-trip time."""
     assert nearest_quorum("0", others, float) == farthest
 
 
@@ -147,7 +147,7 @@ def test_a_server_waits_for_the_nearest_majority(others: str, farthest: list[int
     ],
 )
 def test_traces_know_fields_by_the_class_that_users_name(server: Node) -> None:
-    """It is in their checksums, by which a replay finds the fields that are new."""
+    """The class name is in their checksums, which a replay uses to find new fields."""
     fields = [each for each in fields_of(World.of(server)) if not is_of_engine(each)]
     owners = {each.declared.partition(".")[0] for each in fields}
     assert owners == {type(server).__name__}, "set happysim_fields_of in the base class"

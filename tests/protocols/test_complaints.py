@@ -1,4 +1,4 @@
-"""When a server complains of a link, who has to go for it, and how leases keep coming."""
+"""Reports of cut links: when they are sent, which server is removed, and lease renewal."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ def test_a_successor_that_answers_has_all_of_its_time_again() -> None:
 
 
 def test_a_master_that_restarts_takes_nobody_out_before_a_round_is_over() -> None:
-    """Leases of its last life may still run."""
+    """Leases from before its restart may still be valid."""
     master, host = ChainMaster("master", NAMES, check_seconds=1.0), host_of()
     master.on_start(host)
     master.grant(host, "n1", Alive(0))

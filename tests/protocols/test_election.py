@@ -1,4 +1,4 @@
-"""What a member of a leader election does, one behaviour at a time."""
+"""The behaviour of a member of a leader election."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def views(world: World) -> list[tuple[str | None, int]]:
     return [(member.current_leader, member.current_term) for member in members_of(world)]
 
 
-# -- making a group -------------------------------------------------------------------------------
+# -- building a group -----------------------------------------------------------------------------
 
 
 def test_a_member_is_made_on_a_network() -> None:
@@ -234,7 +234,7 @@ def test_a_vote_that_was_cast_cannot_be_lost() -> None:
 
 
 class Timers:
-    """A host that only notes which timers are set and cancelled."""
+    """A host that only records which timers are set and cancelled."""
 
     def __init__(self) -> None:
         self.log: list[str] = []
@@ -246,10 +246,10 @@ class Timers:
         self.log.append(f"cancel {name}")
 
     def send(self, to: str, sent: object) -> None:
-        """Nobody is there."""
+        """Do nothing."""
 
     def sync(self) -> None:
-        """Nothing gets lost."""
+        """Do nothing."""
 
 
 def test_a_vote_in_a_term_that_is_known_gives_the_candidate_time_anew() -> None:
@@ -260,12 +260,12 @@ def test_a_vote_in_a_term_that_is_known_gives_the_candidate_time_anew() -> None:
     assert cast(Timers, host).log == ["cancel campaign", "set leader"]
 
 
-# -- a strategy of one's own ----------------------------------------------------------------------
+# -- a custom strategy ----------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)
 class Dictator:
-    """The first by seniority leads, and nobody else ever does."""
+    """Always elects the first member by rank."""
 
     def stand(self, member: LeaderElection, host: Host) -> None:
         if member.everyone(host)[0] == member.name:
@@ -375,7 +375,7 @@ def test_a_dead_leader_is_replaced_within_a_second(strategy: str, seed: int) -> 
 
 @pytest.mark.parametrize("strategy", TIMED)
 def test_after_a_partition_one_leader_is_left(strategy: str) -> None:
-    """Bully and ring lead on both sides, in different terms; votes on one side only."""
+    """Bully and ring elect a leader on each side, in different terms. Voting elects only one."""
     simulation = timed(strategy, 5, seed=3).run(1.0)
     across = [(one, other) for one in ("n1", "n2") for other in ("n3", "n4", "n5")]
     across += [(other, one) for one, other in across]
@@ -394,9 +394,9 @@ def test_after_a_partition_one_leader_is_left(strategy: str) -> None:
 def test_known_limit_a_member_that_reaches_a_part_of_a_majority_may_lead_that_part(
     strategy: str, leaders: int
 ) -> None:
-    """n2, n3 and n5 reach each other, and n4 reaches n3 alone: bully and ring assume no such thing.
+    """n2, n3 and n5 are connected, and n4 reaches only n3, which bully and ring do not support.
 
-    n4 leads n3 in the larger term, and n5, which leads n2, is not told. No majority agrees.
+    n4 leads n3 in a higher term, and n5, which leads n2, never finds out. No majority agrees.
     """
     simulation = timed(strategy, 5, seed=1).run(1.0)
     simulation.crash("n1")

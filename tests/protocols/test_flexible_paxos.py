@@ -1,4 +1,4 @@
-"""Quorums of Flexible Paxos: which are enough, and which are refused, with two that do not meet."""
+"""The quorums of Flexible Paxos, and the errors for those that do not intersect."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ NAMES = ("n1", "n2", "n3", "n4")
 
 
 def led(phases: tuple[Any, Any], *voters: str) -> World:
-    """n1 has stood, these have promised, and a client has asked it."""
+    """Return the state after n1 starts an election and `voters` have promised."""
     asking = client("c1", ("n1", Write(1)))
     return elect(cluster(4, asking, kind=FlexiblePaxosNode, phases=phases), "n1", *voters)
 
 
 def chosen_by(world: World, *acceptors: str) -> int:
-    """How many slots n1 knows to be chosen after these have accepted the first."""
+    """Return the number of slots that n1 has chosen after `acceptors` accept the first."""
     world = ask(world, "c1")
     for name in acceptors:
         world = world.follow(f"deliver n1 -> {name} Accept", f"deliver {name} -> n1 Accepted")

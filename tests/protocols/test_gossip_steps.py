@@ -1,4 +1,4 @@
-"""Stores that agree in the end send no more than is needed, and do not put it off."""
+"""Eventually consistent stores send only necessary gossip, and do not postpone it."""
 
 from __future__ import annotations
 

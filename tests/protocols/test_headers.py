@@ -1,4 +1,4 @@
-"""Each file of a protocol opens the same way: with its promise, and the source that it follows."""
+"""Each protocol module's docstring gives its source, its assumptions and its deviations."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 PROTOCOLS = Path(__file__).resolve().parents[2] / "happysim" / "protocols"
 HEADINGS = ["**Source**", "**Assumes**", "**Deviates**"]
-# What follows no protocol: checks of settings, values as text, and a map to try a log with.
+# Modules that follow no paper: option checks, value encoding, and a key-value state machine.
 OTHERS = {"cluster.py", "crdt/codec.py", "raft/machine.py"}
 FILES = {
     name: path

@@ -1,4 +1,4 @@
-"""What comes late, or was left over, counts for nothing: one handler at a time."""
+"""Late messages and stale state have no effect, tested one handler at a time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The lock service and the fenced store: who gets what, and what late messages can do."""
+"""`LockServer` and `FencedStore`: grants, leases, and late messages."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def world_of(faults: Faults | None = None, **clients: tuple[Any, ...]) -> World:
 
 
 def take(world: World, *beginnings: str) -> World:
-    """Take the first choice with each of these beginnings in turn."""
+    """For each of `beginnings` in turn, take the first choice with that prefix."""
     for beginning in beginnings:
         found = [each for each in world.choices() if str(each).startswith(beginning)]
         assert found, f"no {beginning} among {world.choices()}"
@@ -47,7 +47,7 @@ def take(world: World, *beginnings: str) -> World:
 
 
 def ask(world: World, *names: str) -> World:
-    """Let clients make their next request, which arrives at once, as does its answer if any."""
+    """Deliver the next request of each client in `names`, and its response if there is one."""
     for name in names:
         world = take(world, f"invoke {name}", f"deliver {name} ->")
         world = hear(world, name)
@@ -55,7 +55,7 @@ def ask(world: World, *names: str) -> World:
 
 
 def hear(world: World, *names: str) -> World:
-    """Let clients hear the answer that is on its way to them, if any."""
+    """Deliver any response in flight to the clients in `names`."""
     for name in names:
         for choice in world.choices():
             if str(choice).startswith("deliver ") and f"-> {name} answer" in str(choice):
@@ -64,7 +64,7 @@ def hear(world: World, *names: str) -> World:
 
 
 class TwoHolds(Node):
-    """Asks for two holds of lock L before it has an answer."""
+    """Requests two holds of lock L without waiting for a response."""
 
     grants: set[LockGrant] = set()
     has_asked: bool = False
@@ -118,7 +118,7 @@ def test_an_acquire_asked_again_is_the_same_hold() -> None:
 
 
 def test_all_that_a_client_waits_for_is_granted_at_once() -> None:
-    """Else its second hold would wait behind others for its first."""
+    """Otherwise its second hold would wait in the queue for its first."""
     holder = Script("c1", client, Acquire("L", 1), Release("L", 1, 1))
     world = World.of(LockServer("lock"), TwoHolds("c2"), holder)
     world = take(ask(world, "c1"), "act c2 ask", *("deliver c2 -> lock Acquire",) * 2)
@@ -153,7 +153,7 @@ def test_a_renewal_and_a_further_hold_keep_a_lease(request_: Any, answer: Any) -
     [(Release("L", 1, 1), Released("L", 1, 1)), (Renew("L", 1, 1), LockLost("L", 1))],
 )
 def test_a_request_under_an_older_grant_leaves_the_newer_one_alone(late: Any, answer: Any) -> None:
-    """Of the same client even: its first lease has run out, and its request comes late."""
+    """The same client's first lease has expired, and a request for it arrives late."""
     world = world_of(c1=(Acquire("L", 1), Acquire("L", 2), late))
     world = ask(take(ask(world, "c1"), *TWO_ROUNDS), "c1")
     world = ask(take(world, "fire lock lease"), "c1")

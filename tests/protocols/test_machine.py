@@ -1,4 +1,4 @@
-"""What drives a machine keeps: the next state, the sessions, and who is to be answered."""
+"""`execute` and `recall`: the next state, the sessions, and the responses that are due."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ ONE, TWO, NEXT = Operation("c1", 1), Operation("c2", 1), Operation("c1", 2)
 
 @dataclass(frozen=True)
 class Bell:
-    """A service: who waits is answered when it rings."""
+    """A service that responds to waiting clients when it rings."""
 
     initial: tuple[Operation, ...] = ()
     round_seconds: float = 1.0
@@ -78,7 +78,7 @@ def test_a_late_answer_is_not_that_of_a_later_command() -> None:
 
 
 def test_who_asks_again_before_there_is_an_answer_gets_it_where_it_asked_last() -> None:
-    """And the machine hears of it once. A late copy of the first request changes nothing."""
+    """The machine sees the command once. A late duplicate of the first request changes nothing."""
     sessions: dict[str, tuple[int, Any]] = {}
     state, _ = execute(Bell(), (), sessions, "wait", ONE, 1)
     assert recall(sessions, NEXT, 1) == (True, ())
@@ -102,7 +102,7 @@ def test_what_machines_keep_are_values(value: Any) -> None:
 
 
 class Stateless:
-    """It can apply commands, and does not say to what at first."""
+    """Has `apply`, but no `initial` state."""
 
     def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
         return state, command
@@ -141,7 +141,7 @@ def test_two_clusters_in_one_world_need_their_peers(kind: type[RaftNode | MultiP
 
 @pytest.mark.parametrize("kind", [RaftNode, MultiPaxosNode])
 def test_a_cluster_without_peers_does_not_take_in_one_that_has_some(kind: Any) -> None:
-    """Two clusters with one machine, of which the second counts all to itself."""
+    """Two clusters have the same machine, and the second implicitly includes every server."""
     first = [kind("k1", peers=("k2",)), kind("k2", peers=("k1",))]
     with pytest.raises(
         ScenarioError, match=r"l1 and k1 are in one cluster according to l1, but not to k1"

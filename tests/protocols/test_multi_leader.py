@@ -1,4 +1,4 @@
-"""Leaders: what writes leave behind, how records are joined, and how trees are compared."""
+"""Multi-leader replication: writes, merging of records, and comparison of Merkle trees."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from tests.support.hosts import Noting, noting
 
 
 class Leaders:
-    """Three leaders of one key, by the functions of `records` alone."""
+    """Three leaders of one key, built only from the functions of `records`."""
 
     def __init__(self, resolver: Any) -> None:
         self.resolver = resolver
@@ -61,13 +61,13 @@ class Leaders:
         return Record(record.seen, self.resolver.keep(record.versions))
 
 
-# Who, whether it writes, and which record of before was read, perhaps elsewhere, or is heard of.
+# (leader, whether it writes, the earlier record that it has read or receives)
 STEPS = st.lists(st.tuples(st.integers(0, 2), st.booleans(), st.integers(0, 30)), max_size=14)
 
 
 @pytest.mark.parametrize("read", [(("a", 1), ("b", 2), ("a", 3)), (("a", 3), ("b", 2), ("a", 1))])
 def test_who_has_read_at_two_leaders_overwrites_what_both_had(read: Context) -> None:
-    """In whichever order their contexts are put together."""
+    """The order in which the contexts are concatenated does not matter."""
     had = Record((("a", 3), ("b", 2)), (Version(("a", 3), "x"), Version(("b", 2), "y")))
     new = Version(("b", 4), "z")
     assert written(had, new, read) == Record((("a", 3), ("b", 4)), (new,))
@@ -185,7 +185,7 @@ NEW = written(OLD, Version(("b", 2), "new"), OLD.seen)
 def test_who_may_lack_something_is_compared_with(
     here: Record, heard: Record, unsure: set[str]
 ) -> None:
-    """a hears from b; c is the third."""
+    """Leader a receives a push from b, and c is the third leader."""
     leader, (host, _) = MultiLeaderNode("a", records={"k": here}), noting("b", "c")
     leader.take_push(host, "b", Push((("k", heard),)))
     assert leader.unsure == unsure
@@ -231,7 +231,7 @@ def test_leaders_rest_at_first_and_compare_after_a_restart() -> None:
 
 
 class Poster(Node):
-    """A client that is a node: it awaits no answer."""
+    """A client node that expects no response."""
 
     def on_start(self, host: Host) -> None:
         host.send("a", Put("k", "x"))

@@ -1,4 +1,4 @@
-"""What a Multi-Paxos server does, one behaviour at a time, along schedules made by hand."""
+"""The behaviour of a Multi-Paxos server, along scripted schedules."""
 
 from __future__ import annotations
 
@@ -52,14 +52,14 @@ from tests.support.worlds import answers
 
 
 def insists_on(command: Any, *servers: str) -> Iterator[Any]:
-    """A client that repeats its command under one number until it has an answer."""
+    """Retry `command` with one serial at each of `servers`, until one responds."""
     for server in servers:
         if (yield call(server, ClientRequest(command, serial=1), timeout=1.0)) != TimedOut():
             return
 
 
 def accepted(world: World, leader: str, follower: str, slot: int = 1) -> World:
-    """One Accept arrives, and its answer."""
+    """Deliver the Accept for `slot` from `leader` to `follower`, and its response."""
     ballot = f"Ballot({world[leader].ballot.round}, '{leader}')"
     return world.follow(
         f"deliver {leader} -> {follower} Accept(slot={slot}, entry=Entry(ballot={ballot}",
@@ -71,7 +71,7 @@ def accepted(world: World, leader: str, follower: str, slot: int = 1) -> World:
 
 
 class Clock:
-    """A host that only notes for how long timers are set."""
+    """A host that only records the durations of timers."""
 
     def __init__(self) -> None:
         self.seconds: list[tuple[float, float]] = []
@@ -161,7 +161,7 @@ def test_accepts_are_stored_by_slot_in_whatever_order_they_arrive() -> None:
 
 
 def test_a_new_leader_proposes_again_what_was_reported_and_no_ops_for_gaps() -> None:
-    """n2 promises before it has heard of anything; n3 has heard of the second slot."""
+    """n2 promises before it has accepted anything, and n3 has accepted the second slot."""
     world = elect(gap(), "n3", "n2")
     log = world["n3"].log
     assert [entry.command for entry in log] == [None, Write(2)]
@@ -198,7 +198,7 @@ def test_followers_learn_what_is_chosen_from_the_next_heartbeat() -> None:
     assert world["n2"].chosen == 0
     world = world.follow("deliver n1 -> n2 Heartbeat(ballot=Ballot(1, 'n1'), chosen=1)")
     assert (world["n2"].chosen, world["n2"].state) == (1, 1)
-    # It lacks nothing, and so asks nothing.
+    # It lacks no entries, so it sends no `Missing`.
     assert not any(isinstance(sent.message, Missing) for sent in world.in_flight)
 
 
@@ -217,7 +217,7 @@ def test_what_a_leader_is_told_was_chosen_may_be_the_gap_before_what_it_knows_to
     node.accepted_by = {1: {"n1"}, 2: {"n1", "n2"}}
     node.catch_up(host, "n3", Chosen(1, (Entry(Ballot(1, "n3"), Write(1)),)))
     assert (node.chosen, node.state) == (2, 2)
-    # Who asks for more than there is gets no answer.
+    # A request for entries beyond the chosen ones gets no response.
     del sent[:]
     node.tell(host, "n2", Missing(2))
     assert sent == []
@@ -268,7 +268,7 @@ def test_who_does_not_lead_refuses_and_names_the_leader() -> None:
 
 
 def patient(*clients: Script) -> World:
-    """n1 leads three patient servers."""
+    """Return three patient servers, led by n1."""
     return elect(cluster(3, *clients, patient=True, heartbeats=True), "n1", "n2")
 
 
@@ -276,7 +276,7 @@ MINE = Operation("c1", 1)
 
 
 def forwarded(world: World, source: str, target: str) -> list[Forwarded]:
-    """What is being passed on from one server to another."""
+    """Return the forwarded requests in flight from `source` to `target`."""
     return [
         each.message
         for each in world.in_flight
@@ -312,7 +312,7 @@ def test_a_patient_leader_whose_entry_gives_way_passes_the_command_on() -> None:
 
 
 class Poster(Node):
-    """A client that is a node, and awaits no answer."""
+    """A client node that expects no response."""
 
     def on_start(self, host: Host) -> None:
         host.send("n1", ClientRequest(Write(1)))
@@ -338,7 +338,7 @@ def test_a_copy_of_a_request_gets_no_slot_of_its_own_and_the_same_answer() -> No
 
 
 def test_a_command_that_its_client_repeats_takes_effect_once() -> None:
-    """The first request is still open when the second comes: both get slots of their own."""
+    """The first request is still open when the retry arrives, so each gets its own slot."""
     asking = Script("c1", insists_on, Cas(None, 1), "n1", "n1")
     world = ask(elect(cluster(3, asking), "n1", "n2"), "c1")
     world = ask(world.follow("fire c1 timeout"), "c1")
@@ -366,7 +366,7 @@ def test_the_journal_answers_with_the_slot_of_a_command() -> None:
 
 @dataclass(frozen=True)
 class Ticks:
-    """A machine that counts the rounds that have gone by."""
+    """A state machine that counts the completed rounds."""
 
     initial = 0
     round_seconds = 1.0
@@ -424,11 +424,11 @@ def test_whoever_knows_what_was_chosen_tells_it_also_after_a_restart() -> None:
     assert world.follow("deliver n1 -> n3 Chosen")["n3"].state == 1
 
 
-# -- making a cluster -----------------------------------------------------------------------------
+# -- building a cluster ---------------------------------------------------------------------------
 
 
 def test_a_record_that_a_disk_has_lost_is_asked_for() -> None:
-    """A server that had lost it answered with nothing, on which the asker failed."""
+    """Regression: a server that had lost it sent an empty `Chosen`, which crashed the receiver."""
     names = ("n1", "n2", "n3")
 
     def asks_on() -> Iterator[Any]:
@@ -485,7 +485,7 @@ def test_heartbeats_no_faster_than_elections_are_refused(beat: float) -> None:
 
 
 def keeps_asking(*servers: str) -> Iterator[Any]:
-    """A client that asks one server after the other, until one has a result."""
+    """Retry a write at each of `servers` in turn, until it has a result."""
     answer: Any = TimedOut()
     while isinstance(answer, TimedOut | NotLeader | Overwritten):
         servers = (*servers[1:], servers[0])
@@ -495,7 +495,7 @@ def keeps_asking(*servers: str) -> Iterator[Any]:
 
 @pytest.mark.parametrize("progress_seconds", [1.0, None])
 def test_a_leader_that_is_heard_and_hears_nobody_gives_way(progress_seconds: float | None) -> None:
-    """Its heartbeats would keep the others from standing for ever."""
+    """Otherwise its heartbeats would prevent elections forever."""
     names = ("n1", "n2", "n3")
     servers = [
         MultiPaxosNode(name, machine=CasRegister(), progress_seconds=progress_seconds)

@@ -1,4 +1,4 @@
-"""What a Paxos node does, one behaviour at a time, along schedules made by hand."""
+"""The behaviour of a Paxos node, along scripted schedules."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.worlds import answers
 
 
 def promised(world: World, proposer: str, acceptor: str) -> World:
-    """Phase 1 between two nodes."""
+    """Run phase 1 between `proposer` and `acceptor`."""
     return world.follow(
         f"deliver {proposer} -> {acceptor} Prepare(ballot={ballot(world, proposer)}",
         f"deliver {acceptor} -> {proposer} Promise(ballot={ballot(world, proposer)}",
@@ -26,7 +26,7 @@ def ballot(world: World, proposer: str) -> str:
 
 
 def accepted(world: World, proposer: str, acceptor: str) -> World:
-    """Phase 2 between two nodes."""
+    """Run phase 2 between `proposer` and `acceptor`."""
     number = ballot(world, proposer)
     return world.follow(
         f"deliver {proposer} -> {acceptor} Accept(proposal=Proposal(ballot={number}",
@@ -47,7 +47,7 @@ def test_a_majority_of_promises_and_of_acceptances_chooses() -> None:
 
 
 class Clock:
-    """A host that only notes for how long timers are set."""
+    """A host that only records the durations of timers."""
 
     def __init__(self) -> None:
         self.seconds: list[tuple[float, float]] = []
@@ -90,7 +90,7 @@ def test_the_next_attempt_is_above_whatever_others_have_promised() -> None:
 
 
 def test_the_highest_proposal_reported_is_adopted() -> None:
-    """n3 has accepted x itself, and hears of y, under a higher ballot, from n2."""
+    """n3 has accepted x, and n2 reports y under a higher ballot."""
     world = promised(promised(cluster(5, proposals=("x", "y")), "n1", "n3"), "n1", "n4")
     world = promised(promised(world, "n2", "n4"), "n2", "n5")
     world = world.follow("deliver n1 -> n3 Accept", "fire n3 retry")
@@ -169,7 +169,7 @@ def test_who_knows_the_decision_answers_any_question_with_it() -> None:
     assert world["n1"].chosen == "x"
     world = accepted(promised(duel(), "n1", "n3"), "n1", "n3").follow("deliver n2 -> n1 Prepare")
     told = [each.message for each in world.in_flight if (each.source, each.target) == ("n1", "n2")]
-    assert told.count(Decided("x")) == 2  # to everyone, and as the answer
+    assert told.count(Decided("x")) == 2  # the broadcast, and the response
 
 
 def test_nodes_may_be_made_before_their_world_is() -> None:
@@ -187,7 +187,7 @@ def test_peers_that_are_no_others_are_refused(peers: tuple[str, ...]) -> None:
 def test_attempts_without_a_pause_are_refused() -> None:
     with pytest.raises(HappysimError, match=r"n1: retry_seconds=\(0, 0\) is not a range"):
         PaxosNode("n1", retry_seconds=(0, 0))
-    PaxosNode("n1", retry_seconds=(0.2, 0.2))  # always the same pause will do
+    PaxosNode("n1", retry_seconds=(0.2, 0.2))  # a constant backoff is allowed
 
 
 def test_none_is_no_value_to_propose() -> None:

@@ -1,4 +1,4 @@
-"""What a node of Paxos or Multi-Paxos sends in one step, and which timers it sets."""
+"""The messages that a Paxos or Multi-Paxos node sends in one step, and the timers that it sets."""
 
 from __future__ import annotations
 

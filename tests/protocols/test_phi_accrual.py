@@ -1,4 +1,4 @@
-"""The accrual detector: what it says of a process, and that its arithmetic holds far out."""
+"""The phi accrual detector: its suspicion levels, and their accuracy in the far tail."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from happysim.content.freeze import freeze, thaw
 from happysim.protocols.phi_accrual import PhiAccrualDetector, mean_and_deviation, suspicion
 
 SECOND = 1_000_000_000
-# times that floats hold exactly, so that a shift of the clock changes nothing
+# Floats hold these times exactly, so shifting the clock changes nothing.
 TIMES = st.lists(st.integers(0, 10_000), min_size=1, max_size=30)
 
 
@@ -37,7 +37,7 @@ def regular(beats: int = 20, unit: int | float = 1.0) -> PhiAccrualDetector:
 
 
 def tail(x: int, digits: int = 60) -> Decimal:
-    """Q(x) by Laplace's continued fraction x + 1/(x + 2/(x + 3/(x + ...))), in long decimals."""
+    """Return Q(x) as a long decimal, by Laplace's continued fraction x + 1/(x + 2/(x + ...))."""
     getcontext().prec = digits
     fraction = Decimal(x)
     for step in range(2000, 0, -1):
@@ -70,7 +70,7 @@ def test_suspicion_is_smooth_where_the_expansion_takes_over() -> None:
     assert max(rises) - min(rises) < 1e-11
 
 
-# -- what it says ---------------------------------------------------------------------------------
+# -- suspicion levels -----------------------------------------------------------------------------
 
 
 def test_nothing_is_suspected_before_the_first_heartbeat() -> None:
@@ -110,7 +110,7 @@ def test_the_window_forgets_what_came_before_it() -> None:
 
 
 def crash_noticed_after(detector: PhiAccrualDetector) -> float:
-    """Seconds from the last heartbeat to the suspicion."""
+    """Return the seconds from the last heartbeat until `detector` suspects the process."""
     assert detector.last_heard is not None
     tenths = next(
         n for n in range(10_000) if not detector.is_available(detector.last_heard + n / 10)
@@ -131,7 +131,7 @@ def test_after_an_outage_the_next_crash_is_noticed_as_soon(outage: int, window: 
 
 
 def test_a_process_that_beats_more_slowly_is_trusted_again() -> None:
-    """Ten times slower than `first_interval` says."""
+    """Its heartbeats are ten times slower than `first_interval`."""
     detector = PhiAccrualDetector(first_interval=1.0)
     suspected = []
     for beat in range(20):

@@ -1,4 +1,4 @@
-"""What a primary, its backups and the view service do, along schedules made by hand."""
+"""The behaviour of a primary, its backups and the view service, along scripted schedules."""
 
 from __future__ import annotations
 
@@ -235,7 +235,7 @@ def test_what_a_deposed_primary_alone_had_is_replaced_by_a_snapshot() -> None:
 def test_only_clients_whose_command_is_undone_are_sent_elsewhere(
     kept: int | None, refused: bool
 ) -> None:
-    """The second command of c is here; the new primary has `kept`."""
+    """This server has the second command of c, and the new primary has the one numbered `kept`."""
     server, (host, sent) = PrimaryBackupServer("n1", View(1, "n1")), noting("n2")
     server.sessions = {"c": Session(2, 1, None)}
     server.refuse_undone(host, "n2", {} if kept is None else {"c": Session(kept, 1, None)})
@@ -246,7 +246,7 @@ def test_a_primary_that_restarts_goes_on_and_asks_where_its_backups_are() -> Non
     world = a_server_restarts().follow(*ask("c1", "n1"), "crash n1", "restart n1")
     assert (world["n1"].last, world["n1"].confirmed) == ((1, 1), {})
     world = world.follow(f"deliver n1 -> n2 {Replicate(1, (1, 1), ())}", "deliver n2 -> n1 Confirm")
-    # The one that it sent before the crash, and the one that the answer asked for.
+    # One was sent before the crash, and one in response to the confirmation.
     assert coming(world, Replicate) == [Replicate(1, (0, 0), tuple(world["n1"].log))] * 2
     assert world["n1"].timers == ("resend",)
 

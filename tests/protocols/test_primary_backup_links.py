@@ -1,4 +1,4 @@
-"""A primary that does not reach a backup, one message at a time."""
+"""A primary that cannot reach a backup, one message at a time."""
 
 from __future__ import annotations
 

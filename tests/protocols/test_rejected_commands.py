@@ -1,4 +1,4 @@
-"""A command for which the state machine raises is its client's error, and stops nothing."""
+"""If the state machine raises for a command, its client gets the error and the servers continue."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The lock kept by consensus: its table command by command, and clusters in virtual time."""
+"""The replicated lock: its table command by command, and clusters in virtual time."""
 
 from __future__ import annotations
 
@@ -69,9 +69,9 @@ KINDS = [
 
 
 def run(*asked: tuple[str, Any]) -> list[list[tuple[str, Any]]]:
-    """Whom each command in turn answers, and what: ("c1", result). Calls are numbered per client.
+    """Return the (client, result) responses to each of `asked`. Calls are numbered per client.
 
-    An empty name is that of nobody: the leader, or who awaits no answer.
+    An empty client name stands for the leader, or for a client that expects no response.
     """
     table = LockTable(("n1",))
     state, numbers, told = table.initial, dict[str, int](), []
@@ -272,7 +272,7 @@ Client = Callable[[DistributedLock], Generator[Any, Any, None]]
 
 
 def cluster(kind: Kind, *clients: Client, others: tuple[Node, ...] = ()) -> World:
-    """Three servers on a datacenter's network that keep the lock mutex, and a client for each."""
+    """Return three servers that replicate the lock "mutex" in a datacenter, and `clients`."""
     nodes: Any = [kind(f"n{number}") for number in (1, 2, 3)]
     network = Network(name="cluster")
     network.connect_all(nodes, datacenter_network())
@@ -282,7 +282,7 @@ def cluster(kind: Kind, *clients: Client, others: tuple[Node, ...] = ()) -> Worl
 
 
 def results(run: Simulation, name: str) -> list[Any]:
-    """What a client's calls returned, in order."""
+    """Return the results of the completed calls of the client `name`, in order."""
     return [each.result for each in run.world.history.of(name) if each.done]
 
 
@@ -302,7 +302,7 @@ def keeps(lock: DistributedLock) -> Generator[Any, Any, None]:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_requests_wait_for_a_leader(kind: Kind) -> None:
-    """Three clients ask in the first moment, when nobody leads. The lock goes from hand to hand."""
+    """Three clients ask before there is a leader, and each gets the lock in turn."""
     run = simulate(cluster(kind, *[takes_and_releases] * 3), seed=1, until=5.0)
     granted = [results(run, f"c{number}")[0] for number in (1, 2, 3)]
     assert sorted(grant.token for grant in granted) == [1, 2, 3]
@@ -325,7 +325,7 @@ def test_a_dead_holders_lock_is_granted_to_who_waits(kind: Kind) -> None:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_tokens_and_waiters_outlive_the_leader(kind: Kind) -> None:
-    """The leader that knew who waits, and which token is next, dies; its successor knows it too."""
+    """The leader crashes, and its successor has the same queue and the same token counter."""
 
     def waits(lock: DistributedLock) -> Generator[Any, Any, None]:
         yield sleep(1.0)
@@ -336,7 +336,7 @@ def test_tokens_and_waiters_outlive_the_leader(kind: Kind) -> None:
     run = Simulation(cluster(kind, keeps, waits), seed=3)
     run.run_until(1.5)
     dead = leader_of(run)
-    assert dead != "n2"  # of this seed: n2 is who c2 talks to
+    assert dead != "n2"  # true for this seed; c2 talks to n2
     run.crash(dead)
     run.run_until(10.0)
     assert leader_of(run) != dead
@@ -358,7 +358,7 @@ def test_tokens_outlive_a_restart_of_all(kind: Kind) -> None:
 
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_the_first_form_outlives_a_restart_of_the_server_that_was_asked(seed: int) -> None:
-    """It forgets the request, or its answer: who asked once, without a timeout, waits for ever."""
+    """The server loses the request or its response, so a single attempt would wait forever."""
 
     def renews(lock: DistributedLock) -> Generator[Any, Any, None]:
         grant = yield from lock.acquiring()
@@ -372,7 +372,7 @@ def test_the_first_form_outlives_a_restart_of_the_server_that_was_asked(seed: in
 
 
 class Holder(ClientNode):
-    """A node that takes the lock and lets it go, again and again, whatever crashes."""
+    """A node that repeatedly acquires and releases the lock, across crashes."""
 
     tokens: list[int] = durable([])
 
@@ -407,7 +407,7 @@ def test_nodes_share_a_lock_through_restarts(kind: Kind) -> None:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_client_that_overslept_is_fenced_off(kind: Kind) -> None:
-    """Kleppmann's scenario: c1 stands still while it has the lock, and writes when it wakes."""
+    """Kleppmann's scenario: c1 pauses while it holds the lock, and writes when it resumes."""
     c1 = Writer("c1", starts_seconds=0.5, work_seconds=3.0)
     c2 = Writer("c2", starts_seconds=1.5, work_seconds=0.5)
     world = cluster(kind, others=(c1, c2))
@@ -419,7 +419,7 @@ def test_a_client_that_overslept_is_fenced_off(kind: Kind) -> None:
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_request_outlives_the_leader_that_it_was_passed_on_to(kind: Kind) -> None:
-    """c1 asks n2, which passes it on to a leader that has crashed; n2 tells the next one."""
+    """c1 asks n2, which forwards the request to a crashed leader, and then to the next one."""
 
     def waits(lock: DistributedLock) -> Generator[Any, Any, None]:
         yield sleep(2.0)
@@ -436,7 +436,7 @@ def test_a_request_outlives_the_leader_that_it_was_passed_on_to(kind: Kind) -> N
 
 
 class Asker(Node):
-    """Asks for the lock under one number, again and again, until it is answered."""
+    """Retries its request for the lock with the same serial until it gets a response."""
 
     heard: list[Any] = []
 
@@ -487,7 +487,7 @@ def test_who_gives_up_without_having_heard_of_its_grant_gives_it_back(kind: Kind
 
 
 def test_without_heartbeats_a_server_serves_what_it_was_asked_before_it_led() -> None:
-    """Else its client would wait for ever: nothing else happens there that could remind it."""
+    """Otherwise its client would wait forever, because no later event would trigger it."""
     node = RaftNode("n1", heartbeat_seconds=None)
     lock = DistributedLock("mutex", [node])
 
@@ -542,7 +542,7 @@ def test_a_lock_of_another_name_is_another_lock() -> None:
 
 
 def test_a_stale_leader_grants_nothing() -> None:
-    """Cut off, it still thinks that it leads. What it is asked waits until the cut is mended."""
+    """It is partitioned but still believes that it leads. Its requests wait for the heal."""
 
     def asks(lock: DistributedLock) -> Generator[Any, Any, None]:
         yield sleep(2.0)
@@ -597,7 +597,7 @@ def test_a_lock_has_its_nodes_join_the_network_that_it_is_given() -> None:
     assert [each.name for each in network.members] == ["n2", "n1", "n3"]
 
 
-# -- what a client script makes of it ------------------------------------------------------------
+# -- the client script's interface ---------------------------------------------------------------
 
 LOCK = DistributedLock("L", [RaftNode(f"n{number}") for number in (1, 2, 3)])
 

@@ -1,4 +1,4 @@
-"""Primary-backup, chains and leaders in virtual time: what fails is noticed, and they go on."""
+"""Primary-backup, chain and multi-leader replication in virtual time: failover and recovery."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ LOSSY: Link = lossy_network(0.1)
 
 
 def insists(servers: tuple[str, ...], *requests: Any) -> Iterator[Any]:
-    """Asks one server after the other, until one has answered."""
+    """Send each of `requests`, retrying at each of `servers` in turn until one responds."""
     refusals = TimedOut | primary_backup.NotPrimary | chain.Redirect
     for request in requests:
         turn = 0
@@ -83,7 +83,7 @@ def test_a_primary_that_dies_is_replaced_and_its_answered_writes_are_read(
 
 
 def test_a_primary_that_has_lost_its_disk_is_replaced_and_comes_back() -> None:
-    """Its backups are ahead of it, and take no state from it."""
+    """Its backups are ahead of it, and reject its snapshots."""
     names = ("n1", "n2", "n3")
     first = primary_backup.first_view(*names)
     put = primary_backup.ClientRequest(Put("x", 1))
@@ -92,12 +92,13 @@ def test_a_primary_that_has_lost_its_disk_is_replaced_and_comes_back() -> None:
     client = Script("c", insists, names, put, get)
     service = primary_backup.ViewService("views", names)
     world = World.of(*servers, service, client, faults=Faults(crashes=2, wipes=1))
-    # In a view other than the first, and between two pings: nobody misses it.
+    # This is after the first view and between two pings, so the service does not notice.
     faults = [at(1.0, Crash("n3"), lasting=4.0), at(10.3, Wipe("n1"), lasting=0.2)]
     simulation = Simulation(world, seed=1, faults=faults, disks=Disk())
     for _ in range(2000):
         simulation.step()
-    assert simulation.now > 20 * 10**9  # It stood still where the two answered each other at once.
+    # Regression: an endless exchange of messages stopped the clock.
+    assert simulation.now > 20 * 10**9
     assert {world[name].state for name in names} == {()}
     assert {simulation.world[name].state for name in names} == {(("x", 1),)}
 
@@ -126,14 +127,14 @@ def test_a_chain_closes_over_a_dead_server_and_takes_it_back(victim: str) -> Non
 
 
 def keeps_asking(server: str, request: Any) -> Iterator[Any]:
-    """Asks again, and is not put off: sooner than what was lost would be sent again."""
+    """Retry `request` forever, faster than the server's resend interval."""
     while True:
         yield call(server, request, timeout=0.2)
 
 
 @pytest.mark.parametrize("protocol", ["chain", "primary-backup"])
 def test_an_impatient_client_does_not_keep_a_server_from_sending_again(protocol: str) -> None:
-    """Each request is a new update. The timer to resend must fire all the same."""
+    """Each request is a new update, and the resend timer must still fire."""
     names = ("n1", "n2")
     if protocol == "chain":
         servers = [chain.ChainServer(name, chain.first_chain(*names)) for name in names]
@@ -152,7 +153,7 @@ def test_an_impatient_client_does_not_keep_a_server_from_sending_again(protocol:
 
 def test_leaders_agree_after_a_partition_of_a_lossy_network() -> None:
     names = ("a", "b", "c1", "d", "e")
-    # They have read nothing, so all that they write stays. A write asked again is another write.
+    # These are blind writes, so all of them are kept. A retry counts as another write.
     puts = {name: [multi_leader.Put(f"k{n}", name, context=()) for n in range(4)] for name in names}
     writers = [Script(f"at_{name}", insists, (name,), *puts[name]) for name in names]
     leaders = [multi_leader.MultiLeaderNode(name, hybrid=True) for name in names]
@@ -170,7 +171,7 @@ def test_leaders_agree_after_a_partition_of_a_lossy_network() -> None:
 
 
 def test_a_clock_from_before_its_origin_stops_no_leader() -> None:
-    """With `hybrid` timestamps follow the clock, where it goes on, and else count."""
+    """With `hybrid`, timestamps follow the clock while it advances, and otherwise count up."""
     leaders = [multi_leader.MultiLeaderNode(name, hybrid=True) for name in ("a", "b")]
     client = Script("c", insists, ("a",), multi_leader.Put("k", 1), multi_leader.Put("k", 2))
     skewed = at(0.0, Skew("a", offset=-60.0))

@@ -1,4 +1,4 @@
-"""Who may ask what, and what a patient server keeps of its clients' requests, and for how long."""
+"""Which clients may send which requests, and how long a patient server holds them."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_what_a_script_posts_has_no_number() -> None:
 
 
 class Asker(Node):
-    """A node that sends what awaits an answer to a script."""
+    """A node that sends a request which only a script may send."""
 
     request: Any = None
 
@@ -81,4 +81,4 @@ def test_a_node_may_not_ask_what_is_answered_to_scripts_alone(server: Node, requ
     world = World.of(server, Asker("m1", request_))
     kind = type(request_).__name__
     with pytest.raises(ProtocolError, match=f"n1: m1 sent {kind}; only a client script may"):
-        world.choices()  # the request arrives in one of them
+        world.choices()  # one of these choices delivers the request

@@ -1,4 +1,4 @@
-"""Whom clients ask next, and when; and what servers make of a request that comes again."""
+"""Retries: which server a client tries next and when, and how servers handle them."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_node_goes_where_it_is_sent_for_three_rounds_of_each_command() -> None
 
 
 def test_a_node_without_timeouts_keeps_no_count_and_no_timer_after_a_result() -> None:
-    """Either would be more worlds for a search."""
+    """Either would add states to a search."""
     node, host = ClientNode("c", NAMES, None, commands=["x"]), host_of()
     node.take_answer(host, "n1", Answered(1, NotLeader(None)))
     node.take_answer(host, "n2", Answered(1, "done"))

@@ -93,7 +93,7 @@ def test_a_lease_may_be_shorter_than_a_second() -> None:
 
 @pytest.mark.parametrize(("silence", "counted"), [(4, 4), (300, 3), (300.0, 2.5)])
 def test_only_an_outage_is_cut_to_twice_the_mean_interval(silence: float, counted: float) -> None:
-    """Whole numbers stay whole."""
+    """Integer times stay integers."""
     detector = PhiAccrualDetector(first_interval=1.25, acceptable_pause=5)
     detector.heartbeat(0)
     detector.heartbeat(silence)

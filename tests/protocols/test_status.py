@@ -1,4 +1,4 @@
-"""Any server says who leads, and who is alive, as far as it knows."""
+"""Every server reports the leader and the live servers, as far as it knows."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a member of a SWIM group does, one behaviour at a time; and claims as a lattice."""
+"""The behaviour of a SWIM member, and the lattice laws of claims."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ ALIVE, SUSPECT, DEAD, LEFT = Status.ALIVE, Status.SUSPECT, Status.DEAD, Status.L
 
 
 def along(world: World, *beginnings: str) -> World:
-    """The world after several choices, each the first whose text begins so."""
+    """For each of `beginnings` in turn, take the first choice with that prefix."""
     for beginning in beginnings:
         fitting = [choice for choice in world.choices() if str(choice).startswith(beginning)]
         if not fitting:
@@ -51,7 +51,7 @@ def along(world: World, *beginnings: str) -> World:
 
 
 def probing(size: int = 3, target: str = "m2", faults: Faults | None = None) -> World:
-    """m1 has just pinged that member."""
+    """Return the state in which m1 has just pinged `target`."""
     world = group(size, faults=faults)
     for choice in world.choices():
         if str(choice).startswith("fire m1 period"):
@@ -79,7 +79,7 @@ def claim(member: NodeView, name: str) -> Claim:
         (Claim(1, ALIVE), Claim(1, SUSPECT)),
         (Claim(1, SUSPECT), Claim(1, DEAD)),
         (Claim(1, DEAD), Claim(1, LEFT)),
-        # Where the paper has no way back.
+        # The paper does not allow this.
         (Claim(1, LEFT), Claim(2, ALIVE)),
     ],
 )
@@ -178,7 +178,7 @@ def test_a_suspect_that_says_nothing_is_declared_dead_when_its_time_is_up() -> N
 
 
 def member() -> tuple[MembershipProtocol, Host]:
-    """m1, which knows m2 and m3, and is about to probe both."""
+    """Return m1, which knows m2 and m3 and is about to probe both, and its host."""
     made, (host, _) = MembershipProtocol("m1"), noting("m2", "m3")
     made.on_start(host)
     made.round, made.probe = ["m2", "m3"], Probe("m2", 1)
@@ -253,7 +253,7 @@ def test_updates_sent_least_often_go_first_and_stop_after_enough_messages() -> N
     assert member.gossip == {}
 
 
-# -- to come and to go ----------------------------------------------------------------------------
+# -- joining and leaving --------------------------------------------------------------------------
 
 
 def test_a_newcomer_joins_through_a_seed_and_is_heard_of() -> None:
@@ -290,7 +290,7 @@ def test_who_leaves_tells_everyone_and_is_silent() -> None:
     assert rounds(world, 8)["m1"].alive_members == ("m1", "m3")
 
 
-# -- making a group -------------------------------------------------------------------------------
+# -- building a group -----------------------------------------------------------------------------
 
 
 def test_a_member_is_made_on_a_network() -> None:
@@ -318,7 +318,7 @@ def test_nodes_of_any_class_are_watched_by_their_hosts() -> None:
 
 
 def test_a_host_is_probed_by_delegates_and_never_gossiped_about() -> None:
-    """The other watcher was not told of n1, and reaches it."""
+    """The other member does not monitor n1, but can reach it."""
     node = RaftNode("n1")
     members = [MembershipProtocol("m1", nodes=[node]), MembershipProtocol("m2")]
     run = Simulation(World.of(node, *members), seed=1)

@@ -23,7 +23,7 @@ def group(
     link: Link | None = None,
     kind: type[MembershipProtocol] = MembershipProtocol,
 ) -> Simulation:
-    """Members m1, m2, ... with the timeouts they have by default, on one network."""
+    """Return a simulation of members m1, m2, ... with default timeouts, on one network."""
     network = Network(default=datacenter_network() if link is None else link)
     for number in range(1, size + 1):
         kind(f"m{number}", network=network)
@@ -36,7 +36,7 @@ def known_to_all(simulation: Simulation, name: str, status: Status) -> bool:
 
 
 def refutations(simulation: Simulation) -> int:
-    """How often a member that is up has heard that it was suspected."""
+    """Return the total number of suspicions that members have refuted."""
     return sum(each.incarnation for each in simulation.world.nodes(MembershipProtocol))
 
 
@@ -44,7 +44,7 @@ def refutations(simulation: Simulation) -> int:
     "size", [2, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
 )
 def test_nobody_is_suspected_where_nothing_fails(size: int) -> None:
-    """A suspicion would be refuted or end in death: neither is there in the end."""
+    """A suspicion would end in a refutation or a death, and neither occurs."""
     simulation = group(size).run(sized(60, 300))
     assert wrong_views(simulation.world) == ""
     assert refutations(simulation) == 0
@@ -58,7 +58,7 @@ def test_nobody_is_suspected_where_nothing_fails(size: int) -> None:
     "size", [2, 3, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
 )
 def test_a_crash_is_known_to_all_within_the_bound(size: int, seed: int) -> None:
-    """2n - 1 periods until someone probes it, the suspicion, and the time to spread."""
+    """The bound is 2n - 1 periods until a probe, plus the suspicion timeout and the gossip."""
     simulation = group(size, seed).run(10)
     simulation.crash("m1")
     bits = size.bit_length()
@@ -79,7 +79,7 @@ def test_a_crash_is_usually_found_within_a_few_periods() -> None:
             lambda world: any("m1" in each.suspected_members for each in world.nodes()), within=20
         )
         waits.append((simulation.now - start) / 1e9)
-    # A probe takes up to a period to be judged, on top of the 1.58 periods until it is sent.
+    # A probe times out after up to a period, on top of the 1.58 periods until it is sent.
     assert sum(waits) / len(waits) < 3
 
 
@@ -106,7 +106,7 @@ def test_after_a_minute_apart_everyone_comes_back(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
 def test_losses_are_made_up_for(seed: int) -> None:
-    """With one message in ten lost there are suspicions, and all of them are refuted in time."""
+    """With 10% loss there are suspicions, and each is refuted before its timeout."""
     lossy = Link(constant(0.01), loss=0.1)
     simulation = group(10, seed, lossy)
     for _ in range(12):
@@ -126,7 +126,7 @@ def test_a_restart_is_soon_known() -> None:
     assert simulation.world["m2"].claims["m1"].incarnation == 1
 
 
-# -- a test that cannot fail is a defect: the same runs with a wrong member ------------------------
+# -- the same runs with buggy members, to show that the tests can fail -----------------------------
 
 
 def test_members_that_miss_their_acks_suspect_each_other() -> None:
@@ -154,7 +154,7 @@ def test_after_a_minute_apart_the_wrong_ones_stay_apart(kind: type[MembershipPro
 
 
 def slow_member(health_max: int) -> int:
-    """Refutations in two minutes where m1, and only m1, is more than a period away from all."""
+    """Return the refutations in two minutes if only m1's round trips exceed a period."""
     network = Network(default=datacenter_network())
     names = [f"m{number}" for number in range(1, 9)]
     for name in names:
@@ -169,7 +169,7 @@ def test_with_local_health_a_slow_member_suspects_fewer_others() -> None:
 
 
 def test_the_rules_hold_in_time_too() -> None:
-    """Through a crash, a restart and a partition."""
+    """The run has a crash, a restart and a partition."""
     network = Network(default=datacenter_network())
     for number in range(1, 5):
         MembershipProtocol(f"m{number}", network=network)
@@ -189,7 +189,7 @@ def test_the_rules_hold_in_time_too() -> None:
 
 @pytest.mark.parametrize("seed", thinned(range(10), 3))
 def test_who_takes_all_others_for_dead_knocks_at_each_of_them(seed: int) -> None:
-    """One is gone for good; the other two were parted until neither had anyone left to probe."""
+    """One has crashed permanently. The other two were partitioned until each had no peers left."""
     simulation = group(3, seed)
     gone = ("m1", "m3")[seed % 2]
     one, other = sorted({"m1", "m2", "m3"} - {gone})
@@ -200,7 +200,7 @@ def test_who_takes_all_others_for_dead_knocks_at_each_of_them(seed: int) -> None
     simulation.run(60)
     for member, dead in ((one, other), (other, one)):
         assert simulation.world[member].dead_members == tuple(sorted((gone, dead)))
-    # Whichever was the last to be probed: the turn must not stop there.
+    # Pings of the dead must not stick to whichever member was probed last.
     simulation.mend(pairs, f"{one} | {other}")
     simulation.run(60)
     for member in (one, other):

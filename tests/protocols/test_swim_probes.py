@@ -1,4 +1,4 @@
-"""Whom a member asks, and which answer it takes: one message at a time."""
+"""Which nodes a SWIM member contacts, and which acks it accepts, one message at a time."""
 
 from __future__ import annotations
 

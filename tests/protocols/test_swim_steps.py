@@ -1,4 +1,4 @@
-"""What a member of SWIM does in one step: delegates, local health, gossip, and after leaving."""
+"""One step of a SWIM member: delegates, local health, gossip, and leaving."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_local_health_stretches_both_timeouts() -> None:
     host.cancel_timer.assert_called_with("probe")
     member.judge(host)
     assert member.health == 1
-    for _ in range(2):  # The second time it is refuted already.
+    for _ in range(2):  # The second time, it is already refuted.
         member.learn(host, Update("n1", 0, Status.SUSPECT))
     for health in (2, 1, 0, 0):
         member.begin_period(host := host_of())

@@ -1,4 +1,4 @@
-"""What the tables of bugs share: each is caught in time, by a counterexample of a stated length."""
+"""Helpers for the tests that each planted bug is caught by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -15,20 +15,21 @@ from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property import Sort
 from happysim.trace.file.record import home_of
 
-# What to do where a mistake is missing in the table of a test.
+# The failure message for a bug that is missing from a test's table.
 ADD_LENGTH = (
     "list every mistake here, in the order of its file, with the number of deliveries and timers "
     "that `happysim check FILE::NAME --show` draws"
 )
-# For a mistake that is not caught any more. Each takes a few at most, but the machine may be busy.
+# The limit for a bug that is no longer caught. Each takes a few seconds, but the machine may be
+# busy.
 _SECONDS_MAX = 120
 _QUICK_STEPS_MAX = 40
-# The mistakes that this run of pytest judges as properties, too.
+# The bugs that this pytest session also checks as properties.
 _ITEMS: dict[Property, PropertyItem] = {}
 
 
 def share_searches(items: list[pytest.Item]) -> None:
-    """Put each test of a `bug` behind the file of that property: one worker searches for both."""
+    """Move each test of a `bug` after that property's file, so that they share one search."""
     _ITEMS.update((each.prop, each) for each in items if isinstance(each, PropertyItem))
     ends = {each.path: at for at, each in enumerate(items)}
     places = {each: (at, False) for at, each in enumerate(items)}
@@ -40,7 +41,7 @@ def share_searches(items: list[pytest.Item]) -> None:
 
 
 def listed(*modules: ModuleType) -> list[Property]:
-    """The properties of these modules that must break, in the order of their definition."""
+    """Return the `must_break` properties of `modules`, in order of definition."""
     found = [each for module in modules for each in vars(module).values()]
     return [each for each in found if isinstance(each, Property) and each.must_break]
 
@@ -59,21 +60,21 @@ def cases(lengths: dict[Property, int]) -> list[Any]:
 
 
 def variants(*modules: ModuleType) -> dict[str, type]:
-    """The classes that these modules define, by name: each has one mistake."""
+    """Return the classes that `modules` define, by name. Each has one bug."""
     found = [(module.__name__, each) for module in modules for each in vars(module).values()]
     classes = [each for home, each in found if isinstance(each, type) and each.__module__ == home]
     return {each.__name__: each for each in classes}
 
 
 def name_of(prop: Property) -> str:
-    """The name of a property in its module, which tells apart bugs that break one theorem."""
+    """Return the name of `prop` in its module, which differs for bugs that break one invariant."""
     return home_of(prop).partition(":")[2]
 
 
 def counterexample(prop: Property) -> tuple[Choice, ...]:
-    """The shortest that a search and shrinking find.
+    """Return the shortest counterexample to `prop` that a search and shrinking find.
 
-    What a demand on runs in time waited for in vain is not shrunk.
+    The counterexample to an `eventually` property of a simulation is not shrunk.
     """
     if item := _ITEMS.get(prop):
         verdict = searches_of(item.session).report(item)[prop]
@@ -81,17 +82,17 @@ def counterexample(prop: Property) -> tuple[Choice, ...]:
         verdict = check(prop, seconds=_SECONDS_MAX)
     assert verdict.broken, verdict
     shrunk = verdict if prop.sort is Sort.EVENTUALLY else shrink(verdict)
-    verdict.of.scenario.renew()  # or its module keeps every step of the search
+    verdict.of.scenario.renew()  # or its module would keep every step of the search
     return tuple(shrunk.schedule)
 
 
 def steps(schedule: Iterable[Choice]) -> list[Choice]:
-    """The deliveries and timers of a schedule: faults, and what clients ask, are no steps."""
+    """Return the deliveries and timers of `schedule`, without faults and client requests."""
     return [e for e in schedule if e.kind in (Kind.DELIVER, Kind.FIRE) and not e.is_fault]
 
 
 def assert_keeps(bug: Property, theorems: Iterable[Property]) -> None:
-    """A bug breaks none of these, as far as a short search sees: it is caught for its own sake."""
+    """Assert that a short search of the scenario of `bug` violates none of `theorems`."""
     scenario = bug.scenario.afresh()
     report = explore(scenario, *(each.over(scenario) for each in theorems), max_worlds=10_000)
     for verdict in report.verdicts.values():
@@ -101,9 +102,9 @@ def assert_keeps(bug: Property, theorems: Iterable[Property]) -> None:
 def broken_by(
     theorems: Iterable[Property], scenario: Any, faults: Any, seed: int, until: float, **wrong: Any
 ) -> str:
-    """The name of the theorem that one run in time breaks; empty where it breaks none.
+    """Return the name of the property that one simulated run violates, or "" if there is none.
 
-    Those of the scenario are judged; `wrong` are its arguments.
+    Only the `theorems` of `scenario` are checked. `wrong` has the scenario's arguments.
     """
     asked = [
         each.over(scenario, each.name, **wrong)

@@ -1,6 +1,6 @@
-"""Each fault of a disk has a mistake that it alone shows, and what is right survives them all.
+"""Each disk fault exposes a bug that no other does, and the correct protocols survive them all.
 
-All of it is searched exhaustively: no run under another fault shows the mistake.
+The searches are exhaustive, so no run under another fault exposes the bug.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ THEOREMS: dict[Any, Property] = {
     copying: bad_disks.a_trusted_copy_holds_what_it_acknowledged,
     rejoining: bad_disks.a_copy_that_rejoined_holds_what_it_acknowledged,
 }
-# What a right protocol says that it does not survive, and so no variant of it does.
+# The faults that a correct protocol is documented not to survive, nor do its variants.
 OUTSIDE = {copying: {"lying sync", "wiped disk", "stale disk"}}
 
-# Each mistake: its scenario, what is wrong in it, and the faults that show it. Those of one row
-# look the same to a protocol: a lying sync shows as an older disk, and what a full disk does not
-# take is not synced. What a crash alone shows, all that comes with crashes shows.
+# For each bug: its scenario, the buggy arguments, and the faults that expose it. The faults in one
+# row look the same to a protocol: a lost sync looks like a stale disk, and a write to a full disk
+# is unsynced. A bug that a crash exposes is exposed by every fault that comes with crashes.
 MISTAKES: dict[str, tuple[Any, dict[str, Any], set[str]]] = {
     "VotesInMemory": (electing, {"voter": broken.VotesInMemory}, set(MENU)),
     "VotesBeforeSync": (
@@ -73,7 +73,7 @@ MISTAKES: dict[str, tuple[Any, dict[str, Any], set[str]]] = {
 
 
 def shown(scenario: Any, faults: Iterable[str], **wrong: Any) -> set[str]:
-    """Those of the faults under which some run breaks the property."""
+    """Return those of `faults` under which some run violates the property of `scenario`."""
     theorem, found = THEOREMS[scenario], set()
     for fault in faults:
         verdict = check(theorem.over(scenario, theorem.name, fault=fault, **wrong))

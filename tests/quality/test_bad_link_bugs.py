@@ -1,4 +1,4 @@
-"""Each fault of the network has a mistake that it alone shows, and what is right survives it."""
+"""Each network fault exposes a bug that no other does, and the correct protocols survive it."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from tests.models.bad_links import MENU, UNTIL, copying, group, lending
 from tests.models.broken import bad_links as broken
 from tests.quality.bugs import broken_by, variants
 
-# How many seeds a fault has to show its mistake, and no other fault may.
+# A fault must expose its bug with one of these seeds, and no other fault with any.
 SEEDS = range(1, 6)
 
-# Each mistake: its scenario and the argument that is wrong, the property that it breaks, and the
-# faults that show it. Those of one row look the same to a protocol: a damaged message is dropped,
-# so it is lost; jitter lets messages overtake each other, as reordering does; an echo is copies.
+# For each bug: its scenario, the buggy argument, the violated property, and the faults that expose
+# it. The faults in one row look the same to a protocol: a corrupted message is dropped, jitter
+# reorders messages, and an echo duplicates them.
 MISTAKES: dict[str, tuple[Any, str, Property, set[str]]] = {
     "CountsWhoIsLeft": (group, "kind", bad_links.no_two_lead_for_long, {"partition"}),
     "TrustsItsOwnSends": (
@@ -62,12 +62,12 @@ THEOREMS = [each for each in vars(bad_links).values() if isinstance(each, Proper
 
 
 def said(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
-    """The name of the property that a run under this fault breaks; empty where it breaks none."""
+    """Return the name of the property that a run under `fault` violates, or ""."""
     return broken_by(THEOREMS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
 
 def seeds_of(mistake: str, fault: str) -> list[int]:
-    """The seeds with which this fault shows this mistake."""
+    """Return the seeds with which `fault` exposes `bug`."""
     scenario, argument, theorem, _ = MISTAKES[mistake]
     wrong = {argument: getattr(broken, mistake)}
     names = {seed: said(scenario, fault, seed, **wrong) for seed in SEEDS}

@@ -1,4 +1,4 @@
-"""Each fault of a node or a clock has a mistake that it alone shows; what is right survives."""
+"""Each node or clock fault exposes a bug that no other does. The correct protocols survive it."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from tests.quality.bugs import broken_by, variants
 
 SEEDS = range(1, sized(2, 4))
 
-# Each mistake: its scenario and the argument that is wrong, the property that it breaks, and the
-# fault that shows it.
+# For each bug: its scenario, the buggy argument, the violated property, and the fault that exposes
+# it.
 MISTAKES: dict[str, tuple[Any, str, Property, str]] = {
     "TrustsItsTimer": (reading, "holder", bad_clocks.no_read_is_stale, "pause"),
     "ReadsTheLendersClock": (reading, "holder", bad_clocks.no_read_is_stale, "clock offset"),
@@ -40,7 +40,7 @@ MISTAKES: dict[str, tuple[Any, str, Property, str]] = {
     "KeepsItInMemory": (logging, "log", bad_nodes.what_is_acknowledged_is_in_the_log, "crash"),
 }
 SCENARIOS = [reading, stamping, buffering, watching, asking, logging]
-# What a right protocol says that it does not survive, and so no variant of it does.
+# The faults that a correct protocol is documented not to survive, nor do its variants.
 OUTSIDE = {reading: ["clock stops"]}
 THEOREMS = [
     each
@@ -51,7 +51,7 @@ THEOREMS = [
 
 
 def said(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
-    """The name of the property that a run under this fault breaks; empty where it breaks none."""
+    """Return the name of the property that a run under `fault` violates, or ""."""
     return broken_by(THEOREMS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
 

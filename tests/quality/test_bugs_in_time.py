@@ -1,6 +1,6 @@
-"""Wrong protocols under load are caught in virtual time, within a few runs each.
+"""Simulations under load catch a buggy protocol within a few runs.
 
-It keeps the long runs honest: what breaks nothing in a thousand runs has something to break.
+This shows that the soak tests are not vacuous.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ NS = phi_accrual_simulation.NS
 
 
 class WatcherThatGoesBack(phi_accrual_simulation.Watcher):
-    """Its detectors take an older heartbeat for the last."""
+    """Its detectors set `last_heard` from a reordered heartbeat."""
 
     def detector(self) -> PhiAccrualDetector:
         return phi_accrual.GoesBack(first_interval=NS // 5, min_deviation=NS // 20, window=10)
 
 
-# Runs within which some property catches a mistake; the first that does is the last.
+# The number of runs within which a property must catch a bug. The first violation ends them.
 RUNS = 1000
 
 
 def is_caught(load: str, mistake: Any) -> bool:
-    """Whether properties of a load catch a mistake, by the scenarios that have it, in turn."""
+    """Return whether a swarm scenario of the module `load` catches the variant `bug`."""
     properties = list(properties_in(import_module(f"properties.{load}")))
     for scenario, group in group_by_scenario(properties):
         policy = scenario.bounds.by
@@ -44,7 +44,7 @@ def is_caught(load: str, mistake: Any) -> bool:
         try:
             wrong.check_arguments()
         except ScenarioError:
-            continue  # it has no place for a mistake
+            continue  # it takes no buggy variant
         judged = [
             replace(each, scenario=wrong) for each in group if each.sort is not Sort.REACHABLE
         ]

@@ -1,4 +1,4 @@
-"""Each kind of lie has a mistake that it alone shows, and what is right survives them all."""
+"""Each Byzantine fault exposes a bug that no other does, and the correct protocols survive all."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from tests.models.broken import byzantine as broken
 from tests.models.byzantine import Account, Deposit, Member, Payer
 from tests.quality.bugs import variants
 
-# To speak for another helps who tells each something else.
+# Forging is only useful to a node that also equivocates.
 LIES: dict[str, dict[str, int]] = {
     "equivocate": {"equivocates": 2},
     "replay": {"replays": 2},
     "forge": {"forges": 1, "equivocates": 2},
     "silence": {"silent": 1},
 }
-# Forged names make many worlds: in so many of them the mistakes are found.
+# Forged names multiply the states. The bugs are found within this many.
 WORLDS_MAX = 5_000_000
 QUICK = ("", "equivocate", "replay", "silence")
 
@@ -40,7 +40,7 @@ def paying(lie: str = "", account: type[Account] = Account) -> World:
 
 
 AGREED = right.no_two_members_deliver_different_values
-# It is judged where the source says one thing to all that it tells anything.
+# This is checked only if the source does not equivocate.
 TOLD = right.whoever_was_told_delivers
 ONE_THING = ("", "replay", "silence")
 COUNTED = right.no_deposit_counts_twice
@@ -50,7 +50,7 @@ MISTAKES: dict[str, tuple[Any, dict[str, Any], Property, set[str]]] = {
         broadcasting,
         {"member": broken.BelievesTheSource},
         AGREED,
-        {"equivocate", "forge"},  # it also believes what is said in another's name
+        {"equivocate", "forge"},  # it also accepts a forged `Init`
     ),
     "TrustsNames": (broadcasting, {"member": broken.TrustsNames}, AGREED, {"forge"}),
     "WaitsForAll": (broadcasting, {"member": broken.WaitsForAll}, TOLD, {"silence"}),
@@ -59,7 +59,7 @@ MISTAKES: dict[str, tuple[Any, dict[str, Any], Property, set[str]]] = {
 
 
 def shown(scenario: Any, prop: Property, lies: Iterable[str], **wrong: Any) -> set[str]:
-    """Those of the lies under which the property is found broken."""
+    """Return those of `lies` under which `prop` is violated."""
     lies = [lie for lie in lies if prop is not TOLD or lie in ONE_THING]
     judged = {lie: prop.over(scenario, prop.name, lie=lie, **wrong) for lie in lies}
     return {lie for lie, each in judged.items() if check(each, max_worlds=WORLDS_MAX).broken}

@@ -1,4 +1,4 @@
-"""A wrong client or roll call is caught within seconds, by a counterexample of a stated length."""
+"""A buggy client or roll call is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 

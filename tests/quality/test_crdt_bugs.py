@@ -1,4 +1,4 @@
-"""Each wrong replicated type and store is caught, by a counterexample of a stated length."""
+"""Each buggy replicated type and store is caught, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from happysim import Property
 from properties.crdt.bugs import safety as crdt
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
-# Deliveries and timers of the counterexample; an update takes one delivery, telling it takes two.
+# Deliveries and timers of the counterexample. An update takes one step, and gossiping it two.
 STEPS = {
-    crdt.a_removed_element_would_come_back: 4,  # an add, told to the other, who removes it
+    crdt.a_removed_element_would_come_back: 4,  # an add, its gossip, and a remove
     crdt.a_number_comes_back_as_text: 1,
-    crdt.a_replica_writes_under_the_id_of_another: 3,  # an increment, told to the other
+    crdt.a_replica_writes_under_the_id_of_another: 3,  # an increment and its gossip
     crdt.three_increments_count_as_two: 6,
     crdt.three_increments_count_as_two_in_the_end: 11,
     crdt.who_merges_whom_makes_a_difference: 2,  # two writes

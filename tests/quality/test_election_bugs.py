@@ -1,4 +1,4 @@
-"""Each wrong leader election is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy leader election is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from happysim import Property
 from properties.election.bugs import safety as election
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
-# Deliveries and timers of the counterexample. What a demand waited for in vain is not shrunk.
+# Deliveries and timers of the counterexample. Those of `eventually` properties are not shrunk.
 STEPS = {
-    election.a_dead_bully_is_never_missed: 2,  # the most senior stands, and is heard of
-    election.a_dead_leader_on_the_ring_is_never_missed: 4,  # a token skips two, and is heard of
+    election.a_dead_bully_is_never_missed: 2,  # the highest rank wins and announces it
+    election.a_dead_leader_on_the_ring_is_never_missed: 4,  # a token skips two, and a victory
     election.a_candidate_that_gives_up_is_lost: 2,
     election.a_dead_bully_is_never_replaced: 40,
     election.a_dead_leader_on_the_ring_is_never_replaced: 50,
-    election.nobody_is_ever_elected: 1,  # two that have voted for themselves are left
+    election.nobody_is_ever_elected: 1,  # two that voted for themselves remain
     election.nobody_is_elected_in_time: 250,
     election.an_old_victory_replaces_a_newer_leader: 7,
     election.a_victory_of_another_term: 1,
     election.elections_without_end: 0,
     election.a_term_is_forgotten: 1,
-    election.a_vote_is_lost_in_a_crash: 6,  # two stand, and both get the same vote
+    election.a_vote_is_lost_in_a_crash: 6,  # two candidates get the same vote
     election.two_bullies_win_one_term: 3,
     election.a_senior_follows_a_junior: 3,
     election.two_halves_elect_two_leaders: 6,

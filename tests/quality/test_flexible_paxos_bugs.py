@@ -1,4 +1,4 @@
-"""Each wrong Flexible Paxos is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy Flexible Paxos is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""On protocols drawn at random both explorers make one graph, with the worlds of a plain search."""
+"""On random protocols both explorers build the same graph, with the states of a plain search."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every hazard of the catalogue is held off by the library, caught in a variant, and on record."""
+"""For each catalogued hazard, the library is safe, a variant is caught, and a trace is saved."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_the_catalogue_is_complete_and_every_trace_replays_as_recorded() -> None
     assert show_hazards(console, thinned(listed, 4), properties(), ROOT), out.getvalue()
     for prop in (prop for each in listed for prop in each.caught_by):
         assert any(saved(home_of(prop), ROOT / each) for each in ("traces", "tests/models/traces"))
-    # For each there is a property of the correct protocol that judges alike.
+    # Each hazard has a matching property of the correct protocol.
     assert " - " not in out.getvalue()
 
 

@@ -1,4 +1,4 @@
-"""Each client that trusts its clock is caught within seconds, in a search that has none."""
+"""Each client that trusts its clock is caught within seconds by a search, which has no clock."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from happysim import Property
 from properties.lock.bugs import leases as lease
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of
 
-# Choices: both ask, are heard and granted, and two rounds of the server's timer between.
+# Choices: both clients request and get the lock, with two rounds of the lease timer in between.
 CHOICES = {
     lease.one_client_believes_to_have_the_lock: 8,
     lease.one_believes_counting_from_the_grant: 8,

@@ -1,4 +1,4 @@
-"""Each wrong lock service is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy lock service is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from happysim import Property
 from properties.lock.bugs import single_server as lock
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
-# Deliveries and timers of the counterexample. A copy of the protocol needs so many to go wrong.
+# The most deliveries and timers that each counterexample may have.
 STEPS = {
     lock.a_lock_is_held_without_a_timer: 1,
     lock.a_waiter_waits_for_ever: 2,  # both requests arrive, and the holder dies
@@ -16,7 +16,7 @@ STEPS = {
     lock.an_old_release_frees_the_next_holders_lock: 8,
     lock.a_hold_that_was_let_go_comes_back_for_ever: 4,  # two requests, a round, and one again
     lock.a_waiter_gets_what_is_left_of_a_lease: 1,
-    # Each worker asks and is granted, two rounds between, and the writes arrive in wrong order.
+    # Each worker gets a grant, with two rounds in between, and the writes arrive out of order.
     lock.a_stale_write_is_accepted: 8,
     lock.the_newest_token_is_forgotten: 3,
     lock.two_clients_hold_under_one_token: 4,  # two requests, two grants, a restart between

@@ -1,4 +1,4 @@
-"""Each wrong Multi-Paxos is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy Multi-Paxos is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ STEPS = {
     multi_paxos.an_answer_of_the_first_time_in_office_counts: 3,
     multi_paxos.two_rounds_choose_together: 2,
 }
-# What a variant does not break, so that it is caught for its own mistake.
+# Invariants that a variant must not violate, so that it is caught for its own bug.
 KEPT = {
     multi_paxos.reports_ignored: (right.single_leader_per_ballot, right.promises_are_kept),
     multi_paxos.stale_entry_committed: (right.single_leader_per_ballot, right.promises_are_kept),

@@ -1,4 +1,4 @@
-"""Each wrong Paxos is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy Paxos is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, step
 STEPS = {
     paxos.two_values_in_a_ballot: 6,
     paxos.two_values_of_a_ballot_chosen: 7,
-    paxos.nothing_is_decided: 9,  # seven steps of nodes; the client asks and is told
+    paxos.nothing_is_decided: 9,  # seven steps of nodes, a request and a response
     paxos.client_never_answered: 7,
     paxos.one_node_never_decides: 1,
     paxos.attempt_never_repeated: 0,

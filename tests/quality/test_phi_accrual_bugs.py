@@ -1,4 +1,4 @@
-"""Each wrong accrual detector is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy accrual detector is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from happysim import Kind, Property
 from properties.phi_accrual.bugs import safety as phi_accrual
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of
 
-# Heartbeats sent and heard, and ticks of the watcher's clock.
+# Heartbeats sent and received, and ticks of the watcher's clock.
 STEPS = {
     phi_accrual.last_heard_goes_back: 4,
     phi_accrual.a_live_process_is_suspected: 5,

@@ -1,4 +1,4 @@
-"""A library of others, unmodified, in a search and in time."""
+"""PySyncObj, an unmodified third-party library, in a search and in a simulation."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""Each wrong Raft is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy Raft is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from tests.quality.bugs import (
     steps,
 )
 
-# Deliveries between servers, and their timers, from the servers' start to the violation. What the
-# clients ask and are told, and crashes, come on top.
+# Deliveries between servers and their timers, from the initial state to the violation. Client
+# messages and crashes do not count.
 STEPS = {
-    raft.same_term_double_vote: 7,  # two stand, one is elected and heard of, its voter votes again
+    raft.same_term_double_vote: 7,  # two candidates; one wins, and its voter votes again
     raft.stale_tail_counted: 8,  # two elections of three steps, a request and its reply
     raft.stale_tail_counted_and_lost: 11,  # and a third election
     raft.late_reply_counted: 26,  # four elections among five servers
@@ -33,16 +33,16 @@ STEPS = {
     raft.no_timer_after_stepping_down: 5,
     raft.no_timer_after_a_restart: 1,
     raft.one_server_never_commits: 1,
-    raft.vote_lost_in_a_crash: 6,  # two stand, and both get the same vote
+    raft.vote_lost_in_a_crash: 6,  # two candidates get the same vote
     raft.entry_lost_in_a_crash: 5,  # an election, a request and its reply
-    raft.old_entry_committed: 18,  # figure 8: four elections, and a reply that was refused
+    raft.old_entry_committed: 18,  # figure 8: four elections, and a rejection
     raft.old_entry_applied: 22,
     raft.what_was_held_in_an_earlier_term_counts: 20,
     # An election by pre-vote of five steps, and n3 times out twice.
     raft_elections.pre_vote_begins_a_term: 9,
-    raft_elections.a_leader_that_works_is_deposed: 11,  # n1 itself advises n3 to stand
+    raft_elections.a_leader_that_works_is_deposed: 11,  # n1 itself grants n3 a pre-vote
     raft_elections.another_is_elected_beside_a_leader_that_works: 7,
-    # n1 is elected and heard of; n2 and n3 stand, n2 hears n1 again, and of n3's term.
+    # n1 is elected. n2 and n3 time out, and n2 hears from n1 again and learns n3's term.
     raft_elections.a_vote_against_a_leader_that_is_heard: 15,
     raft_snapshots.a_command_is_applied_twice: 2,  # the server leads, and leads again
     raft_snapshots.confirmed_entries_are_thrown_away: 8,
@@ -61,13 +61,13 @@ STEPS = {
     raft_membership.a_learner_leads: 16,  # two elections of 4 and 5 steps, and two changes
     raft_membership.clients_are_sent_to_who_is_gone: 12,
     raft_membership.a_snapshot_says_that_there_are_no_members: 4,
-    raft_transfer.two_successors_lead: 9,  # n2 by the order, and n3 by the votes of n1 and n3
+    raft_transfer.two_successors_lead: 9,  # n2 by TimeoutNow, n3 by the votes of n1 and n3
     raft_reads.a_deposed_leader_answers: 11,
     raft_reads.an_old_answer_confirms_a_read: 12,
     raft_reads.a_new_leader_misses_a_write: 10,
 }
 MODULES = (raft, raft_elections, raft_snapshots, raft_membership, raft_transfer, raft_reads)
-# What a variant does not break, so that it is caught for its own mistake.
+# Invariants that a variant must not violate, so that it is caught for its own bug.
 KEPT = {
     raft.same_term_double_vote: (right.terms_monotonic, right.who_does_not_lead_will_stand),
     raft.stale_tail_counted: (
@@ -103,7 +103,7 @@ KEPT = {
 
 
 def begun_with(prop: Property, monkeypatch: pytest.MonkeyPatch) -> list[Choice]:
-    """The choices that the scenario itself takes, from the servers' start."""
+    """Return the choices of the scripted prefix of the scenario of `prop`."""
     taken: list[Choice] = []
     step = World.step
 
@@ -118,7 +118,7 @@ def begun_with(prop: Property, monkeypatch: pytest.MonkeyPatch) -> list[Choice]:
 
 
 def is_between_servers(step: Choice) -> bool:
-    """True for a timer, and for a message between servers."""
+    """Return whether `step` is a timer or a message between servers."""
     return step.kind is Kind.FIRE or (step.source.startswith("n") and step.node.startswith("n"))
 
 

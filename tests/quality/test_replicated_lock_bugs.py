@@ -1,4 +1,4 @@
-"""Each wrong replicated lock is caught within seconds, by a counterexample of a stated length."""
+"""Each buggy replicated lock is caught within seconds, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from happysim import Property
 from properties.lock.bugs import safety as broken
 from tests.quality.bugs import ADD_LENGTH, cases, counterexample, listed, name_of, steps
 
-# Deliveries and timers of the counterexample. A copy of the protocol needs so many to go wrong.
+# The most deliveries and timers that each counterexample may have.
 STEPS = {
     broken.a_lease_lasts_for_ever: 1,
     broken.an_inner_release_frees_the_outer_hold: 5,  # two requests, two grants, a release
-    # Both ask, two rounds between, each is granted, and the writes arrive in wrong order.
+    # Each client gets a grant, with two rounds in between, and the writes arrive out of order.
     broken.a_stale_write_is_accepted: 8,
     broken.a_client_that_overslept_writes: 33,  # with the election, on three servers
     broken.a_new_leader_repeats_a_token: 15,  # an election and three commits on two servers
@@ -28,7 +28,7 @@ STEPS = {
     broken.a_client_waits_that_has_gone: 5,
     broken.a_renewed_lock_is_taken: 40,
 }
-# What must come true in the end has no counterexample that could be shorter.
+# The counterexample to an `eventually` property cannot be shortened.
 ENDLESS = [broken.a_dead_holder_keeps_its_lock]
 
 

@@ -1,4 +1,4 @@
-"""Each wrong primary, chain and leader is caught within seconds, in a stated number of steps."""
+"""Each bug in primary-backup, chain and multi-leader replication is caught in a stated length."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ STEPS = {
     chain.what_the_middle_had_is_lost: 1,
     chain.one_lost_message_stops_the_chain: 2,
     chain.a_client_waits_for_an_update_that_is_gone: 7,
-    chain.lost_news_stops_the_chain: 8200,  # what a demand waited for in vain is not shrunk
+    chain.lost_news_stops_the_chain: 8200,  # an `eventually` property is not shrunk
     chain.an_answered_update_is_on_no_server: 3,
     chain.a_live_tail_answers_from_the_past: 400,
     chain.a_lease_of_a_newer_chain_is_trusted: 230,

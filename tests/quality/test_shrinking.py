@@ -1,6 +1,6 @@
 """How well shrinking works: how small the results are, and how much work it takes.
 
-Work is counted in choices that were followed again, so that it is the same on every machine.
+Work is counted in replayed choices, so that it is the same on every machine.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from properties.lock.bugs import single_server as lock
 from properties.raft.bugs import safety as raft
 from properties.support.sizes import sized, thinned
 
-# -- mistakes found at random --------------------------------------------------------------------
+# -- bugs found by random search -----------------------------------------------------------------
 
 MISTAKES = [
     lock.a_stale_write_is_accepted,
@@ -57,7 +57,8 @@ def test_a_mistake_found_at_random_shrinks_to_what_a_full_search_finds(prop: Pro
     assert len(broken) > 1
     assert max(length(each) for each in broken) > length(best)
     assert {length(shrink(each)) for each in broken} == {length(best)}
-    # Without looking for a shorter one exhaustively: a bound in the way may leave a step or three.
+    # Without the exhaustive search for a shorter one, a state constraint may leave a few extra
+    # steps.
     assert max(length(shrink(each, prove_worlds=0)) for each in broken) <= length(best) * 5 // 4
 
 
@@ -114,7 +115,7 @@ class Adder(Node):
 
 
 class Chatter(Node):
-    """Talks and listens for ever, and has nothing to do with the rest."""
+    """Exchanges irrelevant messages forever."""
 
     mood: int = 0
     heard: int = 0
@@ -146,12 +147,12 @@ def no_addition_is_lost(world: World) -> bool:
 
 @always(adding, chatters=3)
 def little_is_heard(world: World) -> bool:
-    """Takes a long counterexample, whatever one leaves out."""
+    """Every counterexample to this is long."""
     return sum(node.heard for node in world.nodes(Chatter)) < 40
 
 
 def long_run(prop: Property, seed: int) -> Broken:
-    """A run of random choices until a property is broken, or for 999 choices."""
+    """Return a random run that ends when `prop` is violated, within 999 choices."""
     random = Random(seed, "noise")
     world, schedule = first_world(prop.scenario, ""), []
     for _ in range(999):
@@ -165,7 +166,7 @@ def long_run(prop: Property, seed: int) -> Broken:
 
 @pytest.fixture
 def followed(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Choice, ...]]:
-    """The schedules that shrinking follows."""
+    """Record the schedules that shrinking replays."""
     found = []
 
     def counted(*asked: Any, **options: Any) -> Any:
@@ -193,7 +194,8 @@ def test_a_long_counterexample_takes_no_more_than_a_second_or_so(
     seed: int, followed: list[tuple[Choice, ...]]
 ) -> None:
     broken = long_run(little_is_heard, seed)
-    # Two words are heard for each that is said, and 40 in all; what is left over is mood.
+    # The property needs 40 deliveries, and each broadcast gives two.
     assert length(shrink(broken, prove_worlds=0)) < 70
-    # Some 20,000 choices a second. Trying each move of each choice took ten times as many.
+    # About 20,000 choices are replayed per second. Trying every move of each took ten times as
+    # many.
     assert sum(map(len, followed)) < 25_000

@@ -1,9 +1,9 @@
-"""Every protocol of the library, many runs in virtual time: crashes, cuts, losses, wrong clocks.
+"""Soak tests: many simulated runs of each protocol, with crashes, partitions, loss and bad clocks.
 
-Each has a thorough suite. Some also have scenarios under load in `properties/<protocol>/`;
-each file's own test makes few runs of them. Here are a thousand of each, under `make soak`; the
-environment variable SOAK_RUNS says how many. `pytest -m slow -s tests/quality/test_soak.py` shows
-what was done. With `-k clients_see` only what clients are told is judged, which takes far less.
+Each protocol has a thorough suite. Some also have scenarios under load in `properties/<protocol>/`,
+whose own tests make few runs. `make soak` makes a thousand of each, or as many as the environment
+variable SOAK_RUNS says. `pytest -m slow -s tests/quality/test_soak.py` prints the counts. `-k
+clients_see` checks only the clients' histories, which is much faster.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from properties.support.sizes import sized, thinned
 
 RUNS = int(os.environ.get("SOAK_RUNS", "1000"))
 
-# Protocols by the file that has them under load.
+# The module with each protocol's scenario under load.
 LOADS = {
     "raft": "raft.under_load",
     "raft in full": "raft.changes_under_load",
@@ -42,7 +42,7 @@ LOADS = {
 
 NOT_PROTOCOLS = ("Case", "Suite", "op_crdt", "state_crdt")
 SIZES = tuple(range(2, 8))
-# By the argument that says how many servers there are. `members`: at first, and those that join.
+# Values for each argument that sets the number of servers. `members` is (initial, joining).
 SIZED: dict[str, tuple[Any, ...]] = {
     "size": SIZES,
     "stores": SIZES,
@@ -51,7 +51,7 @@ SIZED: dict[str, tuple[Any, ...]] = {
 
 
 COUNTS = "counts_are_linearizable", "every_client_is_done"
-# For each protocol a load, and those of its properties that go by what clients are told.
+# For each protocol, a load and those of its properties that read only the clients' histories.
 SEEN_BY_CLIENTS = {
     "raft": ("raft in full", *COUNTS),
     "election": ("status", "members_tell_the_truth"),
@@ -72,7 +72,7 @@ SEEN_BY_CLIENTS = {
 
 
 def loads(protocol: str) -> Iterator[tuple[Scenario, Sequence[Property], Swarm]]:
-    """Each scenario that is drawn from a swarm: 2 to 7 servers, which may all crash at once."""
+    """Yield each swarm scenario of `protocol`, with 2 to 7 servers that may all crash at once."""
     properties = list(properties_in(import_module(f"properties.{LOADS[protocol]}")))
     for scenario, group in group_by_scenario(properties):
         policy = scenario.bounds.by
@@ -86,7 +86,7 @@ def loads(protocol: str) -> Iterator[tuple[Scenario, Sequence[Property], Swarm]]
 
 
 def soak(protocol: str, runs: int) -> list[Report]:
-    """So many runs of each load of a protocol."""
+    """Return the reports of `runs` runs of each load of `protocol`."""
     return [
         explore(scenario, *group, by=replace(by, runs=runs, keep_going=True))
         for scenario, group, by in loads(protocol)
@@ -94,7 +94,7 @@ def soak(protocol: str, runs: int) -> list[Report]:
 
 
 def broken(reports: list[Report]) -> list[str]:
-    """What went wrong: the property, what it said, and in which run."""
+    """Return a description of each violation: the property, its reason, and the run."""
     return [
         f"{prop.name}: {verdict.reason} ({' '.join(verdict.notes)})"
         for report in reports
@@ -148,7 +148,7 @@ def test_a_few_runs_break_nothing_and_judge_everything(protocol: str) -> None:
 
 @pytest.mark.parametrize("protocol", thinned((each for each in LOADS if each != "lock"), 3))
 def test_a_load_has_as_many_servers_as_are_drawn(protocol: str) -> None:
-    """But for the lock server, which is alone. A master, a store or a client may come on top."""
+    """The lock server is exempt, because it is always alone. Masters and clients are extra."""
     counts = [
         [
             len(scenario.function(**dict(scenario.arguments), **{name: each}).nodes(Node))

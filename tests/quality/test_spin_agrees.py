@@ -1,4 +1,4 @@
-"""The verdicts under fairness are those of SPIN, on five models and a wrong variant of each."""
+"""Verdicts under fairness agree with SPIN, on five models and a buggy variant of each."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def ever(system: Any) -> bool:
 WORK = unfair("sends", "goes_passive")
 EATS = claim(fair.philosophers, ever, lambda system: system.held[0] == 2)
 DONE = claim(fair.alternating_bit, None, lambda system: system.acked == 2, unfair("loses"))
-# By the name of its formula for SPIN: a property, and whether SPIN 6.5.2 finds that it holds of
-# the right model. None holds of the variant.
+# By the name of its SPIN formula: a property, and whether SPIN 6.5.2 finds that it holds for the
+# correct model. None holds for the variant.
 CLAIMS = {
     "enters": (claim(fair.peterson, lambda it: it.at[0] == 1, lambda it: it.at[0] == 3), True),
     "somebody_eats": (claim(fair.philosophers, ever, lambda it: 2 in it.held), True),

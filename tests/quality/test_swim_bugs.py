@@ -1,4 +1,4 @@
-"""Each wrong member of a SWIM group is caught within seconds, by a short counterexample."""
+"""Each buggy member of a SWIM group is caught within seconds, by a short counterexample."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from happysim import Property
 from properties.swim.bugs import safety as swim
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
-# Deliveries and timers of the counterexample. At 0 the property itself plays calm rounds.
-# What a demand waited for in vain is not shrunk.
+# Deliveries and timers of the counterexample. It is 0 if the property itself runs synchronous
+# rounds. Counterexamples to `eventually` properties are not shrunk.
 STEPS = {
     swim.suspects_are_never_buried: 3,  # a ping, no ack, no indirect ack
     swim.a_member_never_heard_of_stays_alive: 0,

@@ -1,4 +1,4 @@
-"""Each client that lets go too early is caught, by a counterexample of a stated length."""
+"""Each client that unlocks too early is caught, by a counterexample of a stated length."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from happysim import Property, check
 from tests.models.broken import two_phase_locking
 from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, steps
 
-# Deliveries of the counterexample, and what the verdict calls it.
+# The deliveries of the counterexample, and the anomaly that the verdict names.
 BUGS = {
-    # Each reads, lets go, and locks the key that the other has read.
+    # Each client reads, unlocks, and locks the key that the other has read.
     two_phase_locking.two_transactions_skew_their_writes: (10, "write skew (G2)"),
     # One key is read before the other client appends to it, one after.
     two_phase_locking.half_of_a_transaction_is_read: (7, "read skew (G-single)"),

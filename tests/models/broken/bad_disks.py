@@ -1,6 +1,6 @@
-"""Protocols of `tests/models/bad_disks.py` that lack one precaution, each shown by one fault alone.
+"""Buggy variants of `tests/models/bad_disks.py`, each of which exactly one fault exposes.
 
-What only one vote of several, or only a record, can show is in `tests/models/broken/faults.py`.
+The variants that need a quorum of votes or a single record are in `tests/models/broken/faults.py`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class VotesThoughTheDiskIsFull(Voter):
     def asked(self, host: Host, sender: str, request: AskVote) -> None:
         if self.vote is None:
             self.vote = sender
-        with suppress(DiskFull):  # surely there will be room for the next one
+        with suppress(DiskFull):  # the bug: it votes although the sync failed
             host.sync()
         if self.vote == sender:
             host.reply(Vote())
@@ -38,14 +38,14 @@ class ForgetsWhatWasRenamed(Voter2):
 
 
 class TakesAnEmptyDiskForANewOne(Rejoiner):
-    """Thinks that it has never been here."""
+    """Treats a wiped disk as its first start."""
 
     def may_trust(self, host: Host) -> bool:
         return not self.has_joined
 
 
 class TrustsADiskThatReadsWell(Rejoiner):
-    """A disk that shows what it held before is whole, and nobody can tell by looking at it."""
+    """Trusts any disk without errors, although a rolled-back disk has none."""
 
     def may_trust(self, host: Host) -> bool:
         return self.has_joined and not host.torn and not host.damaged

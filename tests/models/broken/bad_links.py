@@ -1,7 +1,7 @@
-"""Protocols of `tests/models/bad_links.py` without one precaution, each shown by one fault alone.
+"""Buggy variants of `tests/models/bad_links.py`, each of which exactly one fault exposes.
 
-Properties that ask for something within a time are only judged in time: told without a clock, a run
-that breaks them need not show why.
+Properties with a deadline are checked only in virtual time, because a counterexample without a
+clock need not show the violation.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from tests.models.bad_links import (
 
 
 class CountsWhoIsLeft(Member):
-    """A majority of those that it has heard of lately, not of all: both sides of a cut have one."""
+    """Needs only a majority of the reachable members, which both sides of a partition have."""
 
     def may_lead(self) -> bool:
         lower = [name for name in self.hears() if name < self.name]
@@ -35,28 +35,28 @@ class CountsWhoIsLeft(Member):
 
 
 class SupportsWhomItHears(Member):
-    """Does not ask whether that one hears it."""
+    """Supports a peer without checking that the peer hears it."""
 
     def choose(self) -> str:
         return min([self.name, *self.hears()])
 
 
 class TrustsItsOwnSends(Member):
-    """Leads on as long as it hears the others: it takes for granted that they hear it."""
+    """Keeps leading while it hears the others, assuming that they hear it too."""
 
     def may_lead(self) -> bool:
         return Member.may_lead(self) or (self.led_since > 0 and 2 * len(self.hears()) > len(NAMES))
 
 
 class CountsWhomItHears(Member):
-    """Counts those it hears as its voters: the bridge between two sides votes on both."""
+    """Counts every connected peer as a supporter, so a bridge node votes on both sides."""
 
     def supporters(self) -> int:
         return 1 + len(self.mutual())
 
 
 class WantsToSeeAll(Member):
-    """Only who hears everyone that is heard of may lead: in a ring there is no such node."""
+    """Requires a leader to hear every known member, which no node in a ring does."""
 
     def choose(self) -> str:
         able = [name for name in self.mutual() if self.beats[name].sees_all]
@@ -64,7 +64,7 @@ class WantsToSeeAll(Member):
 
 
 class TrustsTheFirstPeerBack(Member):
-    """Cut off from all, it takes the state of the first peer that it hears again."""
+    """Adopts the state of the first peer that it hears after being isolated."""
 
     def take(self, now: int, beat: Beat) -> None:
         last = max(self.heard.values(), default=now)
@@ -75,7 +75,7 @@ class TrustsTheFirstPeerBack(Member):
 
 
 class WantsAnswersAtOnce(Member):
-    """Takes a peer for dead that has not answered within half a second."""
+    """Presumes that a peer is dead if it has not responded within half a second."""
 
     def mutual(self) -> list[str]:
         echoes = {name: dict(self.beats[name].hears).get(self.name) for name in self.hears()}
@@ -86,9 +86,9 @@ class WantsAnswersAtOnce(Member):
 
 
 class ResendsAfterSilence(Source):
-    """Takes messages for lost only where nothing at all came back for a while."""
+    """Retransmits only after a period with no responses at all."""
 
-    back: set[str] = set()  # who is heard again
+    back: set[str] = set()  # the peers that have resumed responding
 
     @on(Stored)
     def stored(self, host: Host, sender: str, stored: Stored) -> None:
@@ -106,21 +106,21 @@ class ResendsAfterSilence(Source):
 
 
 class ResendsAtOnce(Source):
-    """Sends everything again with every write, until it is acknowledged."""
+    """Resends every unacknowledged write with each new write."""
 
     def is_overdue(self, copy: str, when: int) -> bool:
         return True
 
 
 class KnowsOnlyItsOwnCopies(Shelf):
-    """Looks for copies among what the source says it sent again: the network makes some, too."""
+    """Deduplicates only marked retransmissions, although the network duplicates messages too."""
 
     def is_new(self, put: Put) -> bool:
         return not put.again or put.number not in self.stored
 
 
 class ShowsTheLastToArrive(Shelf):
-    """Takes what was sent once to arrive in order."""
+    """Assumes that first transmissions arrive in order."""
 
     def show(self, put: Put) -> None:
         self.newest = max(self.newest, put.number) if put.again else put.number
@@ -130,7 +130,7 @@ class ShowsTheLastToArrive(Shelf):
 
 
 class TakesOldWrites(Store):
-    """Looks at no token: a write of an old holder may come late."""
+    """Ignores tokens, and so accepts a late write from an earlier holder."""
 
     def accepts(self, request: Write) -> bool:
         return True
@@ -140,7 +140,7 @@ class TakesOldWrites(Store):
 
 
 def under(fault: str) -> Simulated:
-    """Runs under a fault of the menu."""
+    """Return the policy that simulates `fault` of the menu."""
     return simulated(1, runs=5, until=bad_links.UNTIL, faults=bad_links.MENU[fault])
 
 

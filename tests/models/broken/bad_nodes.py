@@ -1,7 +1,7 @@
-"""Protocols of `bad_nodes.py` and `bad_clocks.py` that lack a precaution, shown by one fault alone.
+"""Buggy variants of `bad_nodes.py` and `bad_clocks.py`, each of which exactly one fault exposes.
 
-Properties that ask for something within a time are only judged in time: told without a clock, a run
-that breaks them need not show why.
+Properties with a deadline are checked only in virtual time, because a counterexample without a
+clock need not show the violation.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from tests.models.bad_nodes import SECOND, Append, Asker, Log, Question
 
 
 class TrustsItsTimer(Holder):
-    """Looks at its clock no more once it has set a timer: what came in a pause is handled first."""
+    """Relies on a timer instead of its clock, but after a pause, queued reads are handled first."""
 
     holds: bool = False
 
@@ -35,24 +35,24 @@ class TrustsItsTimer(Holder):
 
 
 class ReadsTheLendersClock(Holder):
-    """Takes the end of the lease as the lender's clock tells it, and all clocks to agree."""
+    """Compares the lender's expiry time with its own clock, assuming that clocks agree."""
 
     def end_of(self, lent: Lent) -> int:
         return lent.until - MARGIN
 
 
 class KeepsAFixedMargin(Holder):
-    """Its margin does not grow with the lease, as what a clock gains or loses does."""
+    """Uses a fixed safety margin, although drift grows with the length of the lease."""
 
     def end_of(self, lent: Lent) -> int:
         return lent.asked + LEASE - 6 * SECOND // 10
 
 
-# -- stamps ----------------------------------------------------------------------------------------
+# -- timestamps ------------------------------------------------------------------------------------
 
 
 class BreaksTiesOnly(Author):
-    """Tells apart stamps of one time, and takes time never to go back."""
+    """Orders timestamps with the same time, but assumes that the clock never goes back."""
 
     def stamp(self, now: int) -> None:
         self.count = self.count + 1 if now == self.time else 0
@@ -63,17 +63,17 @@ class BreaksTiesOnly(Author):
 
 
 class FlushesByTheClock(Buffer):
-    """Waits for a second to pass, however much comes."""
+    """Flushes only after a second on its clock, however many entries arrive."""
 
     def is_much(self) -> bool:
         return False
 
 
-# -- a watch ---------------------------------------------------------------------------------------
+# -- a failure detector ----------------------------------------------------------------------------
 
 
 class ReadsTimeoutsOffTheClock(Watcher):
-    """One look at the clock is enough to suspect everyone."""
+    """Suspects peers after a single check of the clock."""
 
     def is_silent(self, name: str, now: int) -> bool:
         return now - self.heard[name] > SILENCE
@@ -83,7 +83,7 @@ class ReadsTimeoutsOffTheClock(Watcher):
 
 
 class AsksAllAgain(Asker):
-    """Asks everything that is unanswered, each time: who is slow only gets more to do."""
+    """Resends every unanswered question each time, which overloads a slow server."""
 
     def ask(self, host: Host) -> None:
         for number in range(1, self.number + 1):
@@ -95,7 +95,7 @@ class AsksAllAgain(Asker):
 
 
 class SyncsEachEntry(Log):
-    """Waits for its disk with each entry, and comes to nothing else."""
+    """Syncs each entry separately, and so cannot keep up on a slow disk."""
 
     @on(Append)
     def append(self, host: Host, sender: str, entry: Append) -> None:
@@ -111,7 +111,7 @@ class KeepsItInMemory(Log):
 
 
 def under(fault: str) -> Simulated:
-    """Runs under a fault of the menu."""
+    """Return the policy that simulates `fault` of the menu."""
     return simulated(1, runs=5, until=bad_nodes.UNTIL, faults=bad_nodes.MENU[fault])
 
 

@@ -1,4 +1,4 @@
-"""Protocols that believe too much. Each is caught by a node that lies in one way."""
+"""Protocols that trust their peers too much. One kind of Byzantine fault exposes each."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.models.byzantine import Account, Deposit, Echo, Init, Member, group
 
 
 class BelievesTheSource(Member):
-    """Delivers what the source has said, without asking the others."""
+    """Delivers the source's value without waiting for echoes."""
 
     @on(Init)
     def told(self, host: Host, sender: str, init: Init) -> None:
@@ -17,7 +17,7 @@ class BelievesTheSource(Member):
 
 
 class TrustsNames(Member):
-    """Does not look who has signed."""
+    """Does not check signatures."""
 
     def is_genuine(self, sender: str, echo: Echo) -> bool:
         return True

@@ -1,7 +1,7 @@
-"""Protocols that trust their disks too much. Each lacks one precaution, and is caught.
+"""Protocols that trust their disks too much. Each lacks one precaution.
 
-What is wrong is in the name of a class or of a scenario; each property is one of
-`tests/models/faults.py`, claimed of that.
+The name of a class or a scenario states the bug. Each property is one from
+`tests/models/faults.py`, applied to it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class TrustsDamagedRecords(Copy):
 
 
 class RepairsOnlyWhatIsDamaged(Copy):
-    """Takes the damaged records alone from what it fetches."""
+    """Replaces only the damaged records with those that it fetches."""
 
     bad: tuple[int, ...] = ()
 

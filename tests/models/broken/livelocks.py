@@ -1,4 +1,4 @@
-"""Six protocols that can go on for ever without getting anywhere."""
+"""Six protocols that can livelock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Networks with one mistake each, which every protocol on them would have to live with."""
+"""Buggy variants of the simulated network, with one bug each."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.models.network import (
 
 
 class LetsThrough(Partition):
-    """Nothing that is sent crosses; what was on its way does."""
+    """Blocks new messages, but lets those already in flight cross."""
 
     def begin(self, simulation: Any) -> Any:
         end = super().begin(simulation)
@@ -38,7 +38,7 @@ a_message_crosses_a_partition = must_break(
 
 
 class HealsAll(Partition):
-    """Its end is the end of every other, too."""
+    """Heals every other partition too when it ends."""
 
     def begin(self, simulation: Any) -> Any:
         super().begin(simulation)
@@ -70,7 +70,7 @@ one_end_heals_another_partition = must_break(
 
 @dataclass(frozen=True)
 class Bottomless(Link):
-    """However much was sent before, a message leaves at once."""
+    """Never queues a message, however much was sent before it."""
 
     @property
     def occupied_ns(self) -> int:

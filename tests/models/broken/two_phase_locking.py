@@ -1,4 +1,4 @@
-"""Clients that let go of a lock before they have all, and the anomalies that follow."""
+"""Clients that release a lock before they hold all of them, and the resulting anomalies."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.models.two_phase_locking import Client, Unlock
 
 
 class UnlocksWhatItRead(Client):
-    """Locks for reading last as long as the read, as at the level "read committed"."""
+    """Releases a read lock right after the read, as under read committed."""
 
     def _after(self, host: Host, kind: str, key: str) -> None:
         if kind == "r":
@@ -17,7 +17,7 @@ class UnlocksWhatItRead(Client):
 
 
 class AppendsAtOnce(Client):
-    """Each append is there for others before the next one is."""
+    """Makes each append visible before the next one."""
 
     def _after(self, host: Host, kind: str, key: str) -> None:
         if kind == "append":

@@ -1,4 +1,4 @@
-"""GCounter and PNCounter: what they count, and what they refuse."""
+"""GCounter and PNCounter: counting, merging, and invalid amounts."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_a_counter_learnt_by_gossip_counts_under_the_id_of_its_receiver() -> Non
 
 
 def test_known_limit_two_writers_under_one_id_lose_an_increment_and_nothing_shows_it() -> None:
-    """What the test above avoids. A count says how many, not which: both writers reach a = 2."""
+    """A count does not identify its increments, so both writers reach a = 2."""
     at_a = GCounter("a")
     at_a.increment()
     at_b = at_a.copy()

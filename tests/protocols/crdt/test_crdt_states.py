@@ -1,4 +1,4 @@
-"""What every type promises of its states, and the errors for what is not one."""
+"""The states of every CRDT type, and the errors for malformed ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deltas by hand: what one holds, and that it waits for those before it."""
+"""Deltas: their contents, and their dependence on earlier deltas."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from happysim.protocols.crdt import GCounter, MVRegister, ORSet, PNCounter
 
 
 def change(replica: Any, value: str) -> Any:
-    """The delta of one more value."""
+    """Write `value` to `replica`, and return the delta."""
     return replica.add_delta(value) if isinstance(replica, ORSet) else replica.set_delta(value)
 
 
@@ -18,7 +18,7 @@ def change(replica: Any, value: str) -> Any:
 def test_a_delta_waits_for_those_of_its_writer_before_it(kind: Any) -> None:
     writer, reader = kind("a"), kind("b")
     deltas = [change(writer, value) for value in ("x", "y", "z")]
-    # The second value of a register says that the first is gone, and so needs no delta before it.
+    # A register's second delta also covers the first dot, so it needs no earlier delta.
     early = deltas[1:] if kind is ORSet else deltas[2:]
     assert not any(reader.merge_delta(delta) for delta in early)
     assert reader == kind("b")

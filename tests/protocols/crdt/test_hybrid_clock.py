@@ -1,4 +1,4 @@
-"""HybridClock: never back, near the clock, and effects after their causes."""
+"""HybridClock: monotonic, close to the physical clock, and consistent with causality."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_an_effect_is_after_its_cause_on_a_slower_clock() -> None:
 
 
 def test_of_two_writers_who_know_nothing_of_each_other_the_later_wins() -> None:
-    """A Lamport clock would say that `a`, who wrote twice, is later."""
+    """A Lamport clock would favour the replica that wrote twice."""
     early, late = LWWRegister("b"), LWWRegister("a")
     early.set("first", now=100)
     early.set("second", now=101)

@@ -1,8 +1,8 @@
-"""Each type is a join semilattice, and reads as a model that knows nothing of its representation.
+"""Each type is a join semilattice, and agrees with an independent model of its semantics.
 
 A run is a list of steps over three replicas. A step is an operation, or the delivery of any state
 that any replica ever had, so states arrive late, out of order and twice. The model keeps a log of
-operations and, for each state, the set of those it has heard of: a state's causal past.
+operations, and for each state its causal past: the operations that it has seen.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def count_of(log: Log, past: Past) -> int:
 
 
 def newest_of(log: Log, past: Past) -> object:
-    """A write is one above all in its past; ties go to the larger replica id."""
+    """Return the winning write by Lamport timestamp. The larger replica id breaks ties."""
 
     def timestamp(i: int) -> int:
         return 1 + max((timestamp(j) for j in log[i].past), default=0)
@@ -59,7 +59,7 @@ def newest_of(log: Log, past: Past) -> object:
 
 
 def elements_of(log: Log, past: Past) -> set[object]:
-    """In is what has an add that no known remove of the same element had heard of."""
+    """Return the elements that have an add which no remove in `past` has seen."""
 
     def removed(i: int) -> bool:
         return any(
@@ -73,13 +73,13 @@ def elements_of(log: Log, past: Past) -> set[object]:
 
 
 def values_of(log: Log, past: Past) -> set[object]:
-    """In is what no known write had heard of."""
+    """Return the values of the writes that no other write in `past` has seen."""
     return {typed(log[i].args[0]) for i in past if not any(i in log[j].past for j in past)}
 
 
 @dataclass(frozen=True)
 class Crdt:
-    """A type under test, its operations, how it is read, and how the model reads."""
+    """A type under test, its operations, and functions that read it and its model."""
 
     make: Callable[[str], Any]
     operations: st.SearchStrategy[tuple[str, tuple[Any, ...]]]
@@ -152,7 +152,7 @@ class Run:
         self.history.append((replica.state(), self.pasts[who]))
 
     def of(self, state: Any) -> Any:
-        """A bystander that holds `state`."""
+        """Return a fourth replica with `state`."""
         return type(self.replicas[0]).from_state("d", state)
 
     def join(self, *states: Any) -> Any:
@@ -212,7 +212,7 @@ def test_merging_again_changes_nothing(run: Run, pick: Any) -> None:
 
 @law
 def test_the_order_is_that_of_the_merge(run: Run, pick: Any) -> None:
-    """x <= y is computed without merging; it must say the same as merging does."""
+    """`leq` is computed without merging, so it could disagree."""
     x, y = pick(), pick()
     assert run.of(x).leq(y) == (run.join(x, y) == y)
     assert run.of(x).leq(run.join(x, y))
@@ -262,7 +262,7 @@ def test_equal_replicas_have_equal_frozen_values_and_unequal_ones_do_not(
 
 @law
 def test_a_delta_brings_what_the_state_would(run: Run, pick: Any) -> None:
-    """To whoever has what it starts from, be it another's state, and to whoever has more."""
+    """This holds from the delta's base state, even another replica's, and from any later one."""
     for replica in run.replicas:
         since = pick()
         delta = replica.delta_since(since)
@@ -278,7 +278,7 @@ def test_a_delta_brings_what_the_state_would(run: Run, pick: Any) -> None:
 @settings(max_examples=sized(15, 60), deadline=None, derandomize=True)
 @given(data=st.data())
 def test_deltas_of_single_changes_converge_in_any_order(kind: str, data: st.DataObject) -> None:
-    """One that comes too early changes nothing, and is joined when it comes again."""
+    """A delta that is too early changes nothing, and is merged when it arrives again."""
     crdt = CRDTS[kind]
     writer, deltas = crdt.make("a"), []
     for method, args in data.draw(st.lists(crdt.operations, max_size=6)):

@@ -1,4 +1,4 @@
-"""LWWRegister: which write wins, and which are refused."""
+"""LWWRegister: which write wins, and which writes are invalid."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def written(replica: str, value: Any, timestamp: int | None = None) -> LWWRegist
 
 @pytest.mark.parametrize("timestamp", [None, 5])
 def test_equal_timestamps_are_broken_by_replica_id_in_every_order(timestamp: int | None) -> None:
-    # The largest value is not that of the largest id, so that comparing values would show.
+    # The largest id does not have the largest value, so comparing values would fail this test.
     states = [written(*write, timestamp).state() for write in (("a", 9), ("b", 3), ("c", 7))]
     for order in permutations(states):
         reader = LWWRegister("d")

@@ -1,4 +1,4 @@
-"""ORSet: what a remove takes away, and which elements are different."""
+"""ORSet: which adds a remove cancels, and which elements are distinct."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CRDTStore: what clients are answered, how stores come to agree, and when they come to rest."""
+"""CRDTStore: responses to clients, convergence, and quiescence."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ def client(store: str, *requests: Any) -> Generator[Any, Any, None]:
 
 
 def world_of(faults: Faults | None = None, **requests: tuple[Any, ...]) -> World:
-    """Stores a and b, and a client of each that has requests, named after it: at_a, at_b."""
+    """Return the stores a and b, and a client (at_a, at_b) for each that has `requests`."""
     scripts = [Script(f"at_{store}", client, store, *asked) for store, asked in requests.items()]
     return World.of(CRDTStore("a"), CRDTStore("b"), *scripts, faults=faults)
 
 
 def take(world: World, *beginnings: str) -> World:
-    """Take the first choice with each of these beginnings in turn."""
+    """For each of `beginnings` in turn, take the first choice with that prefix."""
     for beginning in beginnings:
         found = [each for each in world.choices() if str(each).startswith(beginning)]
         assert found, f"no {beginning} among {world.choices()}"
@@ -55,7 +55,7 @@ def take(world: World, *beginnings: str) -> World:
 
 
 def ask(world: World, *stores: str) -> World:
-    """Let the client of each store make its next request and hear the answer."""
+    """Complete the next request of the client of each of `stores`."""
     for store in stores:
         at = f"at_{store}"
         world = take(world, f"invoke {at}", f"deliver {at} ->", f"deliver {store} -> {at}")
@@ -98,7 +98,7 @@ def test_a_client_reads_what_it_wrote_and_so_does_another_after_gossip(
 
 
 def test_a_name_may_be_a_counter_here_and_a_set_there() -> None:
-    """Two stores that have not heard of each other cannot be kept from that."""
+    """Two stores that have not gossiped yet cannot prevent this."""
     world = take(ask(world_of(a=(Increment("k"),), b=(Add("k", 1),)), "a", "b"), *TELL_B)
     assert (world["b"].value("counter", "k"), world["b"].value("set", "k")) == (1, (1,))
 

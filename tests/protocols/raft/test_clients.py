@@ -1,4 +1,4 @@
-"""What servers do about requests, one behaviour at a time; most are of patient servers."""
+"""How Raft servers handle client requests, mostly with `patient=True`."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ from tests.support.worlds import answers
 
 
 def patient(*clients: Script, **options: Any) -> World:
-    """Three patient servers, of which none leads."""
+    """Return three patient servers without a leader."""
     return cluster(3, *clients, machine=Journal(), patient=True, **options)
 
 
 def led(*clients: Script, **options: Any) -> World:
-    """n1 leads them; n2 has voted for it, and neither n2 nor n3 has heard of it yet."""
+    """Return three patient servers. n1 has won with n2's vote, and has not announced it yet."""
     return elect(patient(*clients, **options), "n1", "n2")
 
 
 def hears(world: World, leader: str, follower: str) -> World:
-    """The world after a follower has heard of the leader of the newest term."""
+    """Return the state after `follower` receives an AppendEntries of the current `leader`."""
     term = world[leader].current_term
     return world.follow(f"deliver {leader} -> {follower} AppendEntries(term={term},")
 
 
 def forwarded(world: World, source: str, target: str) -> int:
-    """How often a request is on its way from one server to another."""
+    """Return the number of forwarded requests in flight from `source` to `target`."""
     return sum(
         isinstance(each.message, Forwarded) and (each.source, each.target) == (source, target)
         for each in world.in_flight
@@ -38,7 +38,7 @@ def forwarded(world: World, source: str, target: str) -> int:
 
 
 def first(rest: str) -> str:
-    """How an AppendEntries begins that brings something for the first place of the log."""
+    """Return the prefix of an AppendEntries for the start of the log, followed by `rest`."""
     return f"AppendEntries(term=1, prev_index=0, prev_term=0, {rest}"
 
 
@@ -91,14 +91,14 @@ def test_a_patient_server_whose_entry_gives_way_passes_the_command_on() -> None:
     assert [each.term for each in world["n1"].log.entries] == [2]
     numbered = Forwarded(MINE, ClientRequest("x", 1))
     assert (world["n1"].kept, forwarded(world, "n1", "n2")) == ([numbered], 1)
-    # Or it leads again itself, before the other has got it.
+    # Or n1 is re-elected before n2 has received the command.
     assert elect(world, "n1", "n3")["n1"].log.entries[-1] == Entry(3, "x", MINE, 1)
     world = world.follow("deliver n1 -> n2 Forwarded")
     assert world["n2"].log.entries[-1] == Entry(2, "x", MINE, 1)
     assert answers(world, "c1") == []
 
 
-# -- commands that await no answer ---------------------------------------------------------------
+# -- commands that expect no response ------------------------------------------------------------
 
 
 def posts(*servers: str) -> Any:
@@ -110,7 +110,7 @@ def test_a_post_to_a_server_that_does_not_lead_is_dropped() -> None:
     world = hears(elect(cluster(3, Script("c1", posts, "n2")), "n1", "n2"), "n1", "n2")
     before = len(world.in_flight)
     world = world.follow("invoke c1")
-    # It changes nothing and says nothing, which is no choice.
+    # A delivery without any effect is not a choice.
     assert not any("deliver c1" in str(choice) for choice in world.choices())
     assert len(world.in_flight) == before + 1
 
@@ -128,7 +128,7 @@ def test_a_post_is_passed_on_once_and_kept_only_while_nobody_leads() -> None:
 
 
 class Poster(Node):
-    """A client that is a node, and awaits no answer."""
+    """A client node that expects no response."""
 
     def on_start(self, host: Host) -> None:
         host.send("n1", ClientRequest("x"))
@@ -143,7 +143,7 @@ def test_what_a_node_asks_without_a_number_is_dropped_where_it_is_not_served() -
 
 
 class Asker(Node):
-    """A client that is a node: it numbers its commands."""
+    """A client node that numbers its commands."""
 
     answered: list[Answered] = []
 

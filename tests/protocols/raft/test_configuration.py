@@ -1,4 +1,4 @@
-"""Configurations as values: what a quorum is, and what may follow what."""
+"""Configurations: their quorums, and the legal changes between them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pre-vote and check-quorum, one behaviour at a time; and that nobody is locked out by them."""
+"""Pre-vote and check-quorum, and that they never block an election permanently."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def sent(world: World) -> list[tuple[str, str, object]]:
 
 
 def steady() -> World:
-    """n1 leads term 1, and n2 and n3 hear it."""
+    """Return a cluster in which n1 leads term 1, and n2 and n3 hear from it."""
     world = elect(cluster(3, no_op=True, heartbeats=True, **CAREFUL), "n1", "n2")
     return world.follow(*(f"deliver n1 -> n{number} AppendEntries" for number in (2, 3)))
 
@@ -53,7 +53,7 @@ def test_pre_votes_for_a_server_that_follows_again_are_too_late() -> None:
         "n2",
         "n3",
     ]
-    # They change nothing, which is no choice.
+    # A delivery without any effect is not a choice.
     assert not any("PreVoteGranted(term=2)" in str(choice) for choice in world.choices())
 
 
@@ -79,7 +79,7 @@ def test_a_cluster_of_one_needs_nobody_to_answer() -> None:
 
 
 def pair(longer: RaftNode, shorter: RaftNode) -> World:
-    """Two of three servers, of which the third is gone."""
+    """Return a cluster of `longer`, `shorter`, and a third server that takes no part."""
     for each, other in ((longer, shorter), (shorter, longer)):
         each.peers = (other.name, "n1")
         each.heartbeat_seconds = None
@@ -88,7 +88,7 @@ def pair(longer: RaftNode, shorter: RaftNode) -> World:
 
 
 def test_a_longer_log_is_not_locked_out_by_a_server_in_a_newer_term() -> None:
-    """n3 cannot win with its log, and n2 has to hear of n3's term before it can."""
+    """n3 cannot win with its log, and n2 cannot win until it learns n3's term."""
     two, three = RaftNode("n2", log=Log([Entry(1)])), RaftNode("n3", current_term=7)
     two.current_term = 1
     world = pair(two, three).follow("fire n2 election", "deliver n2 -> n3 PreVote(term=2,")
@@ -107,7 +107,7 @@ def test_a_longer_log_is_not_locked_out_by_a_vote_in_the_term_it_asks_for() -> N
 
 
 def test_a_leader_of_an_older_term_is_told_by_whom_it_cannot_lead() -> None:
-    """Without pre-vote n3 went on alone; n1 gives way, else n3 could never be led again."""
+    """Without pre-vote, n3 advanced its term alone. n1 must step down, or n3 could never follow."""
     world = elect(cluster(3, heartbeats=True, check_quorum=True), "n1", "n2")
     world = world.follow("fire n3", "fire n3", "deliver n1 -> n3 AppendEntries(term=1")
     world = world.follow("deliver n3 -> n1 NewerTerm(term=2)")

@@ -1,4 +1,4 @@
-"""Raft in virtual time: leases, and how calm a cluster is that nothing happens to."""
+"""Raft in virtual time: leases, and the stability of a cluster without faults."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def servers(size: int = 3, **options: Any) -> list[RaftNode]:
 @pytest.mark.parametrize("size", [1, 3, 5])
 @pytest.mark.parametrize(
     "options",
-    # Without pre-votes, whoever does not wait anew at each heartbeat begins a term.
+    # Without pre-vote, a follower that did not reset its timer on heartbeats would start a term.
     [{}, {"lease_reads": True}, {"pre_vote": False, "check_quorum": False}],
     ids=["plain", "leases", "no pre-vote"],
 )
@@ -53,7 +53,7 @@ def reads_after_a_write(server: str, took: int) -> Any:
 
 
 def rounds_of(lease_reads: bool, count: int) -> tuple[int, list[Any]]:
-    """How many rounds n1 has asked for, and what a client is told that reads so many times."""
+    """Return the number of n1's probe rounds, and the results of a client's `count` reads."""
     clients = [
         Script("a1", makes_lead, 1.0, "n1", "n1", "n2", "n3"),
         Script("c1", reads_after_a_write, "n1", count),
@@ -83,7 +83,7 @@ def test_a_leader_that_hands_over_has_no_lease_any_more_and_its_successor_has() 
 
 
 def test_a_leader_that_told_another_to_stand_has_no_lease_any_more_in_its_term() -> None:
-    """Though nothing came of it: the order may be late, and its voters do not wait."""
+    """This holds even if the transfer fails, because `TimeoutNow` may arrive late."""
     clients = [
         Script("a1", makes_lead, 0.8, "n1", "n1", "n2", "n3"),
         Script("a2", makes_lead, 1.2, "n2", "n1"),
@@ -99,7 +99,7 @@ def test_a_leader_that_told_another_to_stand_has_no_lease_any_more_in_its_term()
 def test_a_lease_is_shorter_than_any_clock_may_make_an_election_timeout() -> None:
     held = RaftNode("n1", lease_reads=True, clock_drift=0.1).lease_seconds()
     fast, slow = 1.1, 0.9
-    # n1's clock is the slowest, and the one of whoever may elect another is the fastest.
+    # n1 has the slowest clock, and a follower that could elect another leader has the fastest.
     assert held / slow == pytest.approx(0.15 / fast)
 
 

@@ -1,4 +1,4 @@
-"""The log as a value: what it answers does not depend on how much of it was discarded."""
+"""`Log`: the results of its queries do not depend on how much of it was compacted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The machines that come with Raft."""
+"""The state machines that come with Raft."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def results(*commands: Any) -> list[Any]:
 
 
 def test_a_map_answers_as_a_dict_does() -> None:
-    """Against Python's dict, over random commands."""
+    """Compare it with Python's dict over random commands."""
     random, model = Random(1, "commands"), dict[str, Any]()
     commands: list[Any] = []
     expected: list[Any] = []
@@ -90,7 +90,7 @@ def test_rounds_go_by_at_the_leader_of_a_machine_in_which_time_passes() -> None:
     assert [world[name].timers for name in ("n1", "n2")] == [("round",), ("election",)]
     world = world.follow("fire n1 round")
     assert world["n1"].timers == ("round",)
-    # Nothing is held, so that the end of the round means nothing.
+    # No lock is held, so the end of the round needs no command.
     assert world["n1"].log.last_index == 0
     assert elect(cluster(3), "n1", "n2")["n1"].timers == ()
 

@@ -1,4 +1,4 @@
-"""Changes of membership, one behaviour at a time."""
+"""Raft's membership changes, one behaviour at a time."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ def voters(*names: str, learners: tuple[str, ...] = ()) -> Configuration:
 
 
 def longest(world: World, beginning: str) -> str:
-    """Of the choices that begin so, the one that says most."""
+    """Return the longest choice that starts with `beginning`."""
     texts = (str(choice) for choice in world.choices() if not choice.crashing)
     return max((each for each in texts if each.startswith(beginning)), key=len)
 
 
 def entries_arrive(world: World, leader: str, follower: str, previous: int = -1) -> World:
-    """The longest AppendEntries at hand, or the one behind `previous`, and its reply."""
+    """Deliver the longest AppendEntries, or the one after `previous`, and its reply."""
     term = world[leader].current_term
     which = f"(term={term}, prev_index={previous}," if previous >= 0 else f"(term={term},"
     world = world.follow(longest(world, f"deliver {leader} -> {follower} AppendEntries{which}"))
@@ -45,7 +45,7 @@ def entries_arrive(world: World, leader: str, follower: str, previous: int = -1)
 
 
 def ready(*clients: Any, size: int = 3, joining: int = 0, **options: Any) -> World:
-    """n1 leads, and has committed its no-op with n2."""
+    """Return a cluster in which n1 leads, and has committed its no-op with n2."""
     world = elect(changing(size, joining, *clients, no_op=True, **options), "n1", "n2")
     return entries_arrive(world, "n1", "n2")
 
@@ -90,12 +90,12 @@ def test_a_leader_that_removes_itself_leads_until_that_is_committed_without_it()
     assert (world["n1"].role, world["n1"].commit_index) == (Role.FOLLOWER, 2)
     world = world.follow("deliver n1 -> a1")
     assert answers(world, "a1") == [voters("n2", "n3")]
-    # It knows that it has left, so it stands no more.
+    # It knows that its removal is committed, so it starts no more elections.
     assert world.follow("fire n1")["n1"].role is Role.FOLLOWER
 
 
 def test_a_server_that_was_not_told_so_still_stands() -> None:
-    """Section 4.2.2: it may be the only one whose log has what is needed."""
+    """Section 4.2.2: it may be the only server with an up-to-date log."""
     world = ask(ready(admin("a1", "n1", "n2 n3")), "a1")
     world = world.follow("fire n2", "fire n2", "deliver n2 -> n1 RequestVote(term=3")
     assert not world["n1"].configuration.has_vote("n1")
@@ -184,7 +184,7 @@ def test_one_change_at_a_time_and_none_before_the_leaders_term_has_a_commit() ->
 
 
 def test_what_is_so_already_is_answered_once_a_majority_has_confirmed_it() -> None:
-    """Another leader may have changed it meanwhile."""
+    """Another leader may have changed the configuration in the meantime."""
     world = ask(ready(admin("a1", "n1", "n1 n2 n3")), "a1")
     assert not any(each.target == "a1" for each in world.in_flight)
     world = entries_arrive(world, "n1", "n2", 1).follow("deliver n1 -> a1")
@@ -197,7 +197,7 @@ def test_who_does_not_lead_says_who_does() -> None:
 
 
 def test_a_joint_change_stays_in_the_log_until_it_is_finished_and_answered() -> None:
-    """A snapshot would not say who asked for it."""
+    """A snapshot would not identify its client."""
     options = PLAIN | {"heartbeat_seconds": None, "max_entries": 1, "machine": CasRegister()}
     # n1 takes no snapshots, so that n3 gets entries from it.
     every = {"n1": None, "n2": 1, "n3": 1}
@@ -207,7 +207,7 @@ def test_a_joint_change_stays_in_the_log_until_it_is_finished_and_answered() -> 
     world = ask(entries_arrive(world, "n1", "n2"), "a1")
     world = entries_arrive(world, "n1", "n2", 1)
     assert (world["n1"].commit_index, world["n1"].log.last_index) == (2, 3)
-    # n3 is told of the joint configuration, and that it is committed, but not of what follows.
+    # n3 learns that the joint configuration is committed, but not of the final one.
     world = entries_arrive(world, "n1", "n3", 0)
     world = world.follow(longest(world, "deliver n1 -> n3 AppendEntries(term=1, prev_index=1"))
     third = world["n3"]
@@ -238,7 +238,7 @@ def test_a_joint_change_takes_two_entries_and_is_answered_once() -> None:
     assert world["n1"].configuration == joint
     world = world.follow("deliver n1 -> n4 AppendEntries", "deliver n4 -> n1 AppendEntriesRefusal")
     world = entries_arrive(world, "n1", "n4", 0)
-    assert world["n1"].commit_index == 1  # of the old voters n1 alone has it
+    assert world["n1"].commit_index == 1  # of the old voters, only n1 has it
     world = entries_arrive(world, "n1", "n2", 1)
     assert (world["n1"].commit_index, world["n1"].configuration) == (2, voters("n1", "n4"))
     assert not any(each.target == "a1" for each in world.in_flight)

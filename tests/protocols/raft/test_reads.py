@@ -1,4 +1,4 @@
-"""Reads outside of the log, one behaviour at a time."""
+"""Raft's reads that bypass the log, one behaviour at a time."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.worlds import answers
 
 
 def steady(*clients: Script, **options: Any) -> World:
-    """n1 leads three servers and has committed its no-op."""
+    """Return three servers, of which n1 leads and has committed its no-op."""
     world = elect(cluster(3, *clients, no_op=True, **options), "n1", "n2")
     return world.follow("deliver n1 -> n2 AppendEntries", "deliver n2 -> n1 AppendEntriesReply")
 
@@ -83,7 +83,7 @@ def test_a_cluster_of_one_answers_at_once() -> None:
 def test_a_copy_of_a_request_is_answered_once() -> None:
     world = steady(Script("c1", reads, "n1"), faults=Faults(duplicates=1)).follow("invoke c1")
     world = world.follow("duplicate c1 -> n1 Read", "deliver c1 -> n1")
-    # The copy changes nothing and says nothing, which is no choice.
+    # The duplicate has no effect, so its delivery is not a choice.
     assert not any(str(choice).startswith("deliver c1") for choice in world.choices())
     assert len(world["n1"].reads) == 1
 

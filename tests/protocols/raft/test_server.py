@@ -1,4 +1,4 @@
-"""What a Raft server does, one behaviour at a time, along schedules made by hand."""
+"""The behaviour of a Raft server, along scripted schedules."""
 
 from __future__ import annotations
 
@@ -38,9 +38,9 @@ from happysim.protocols.raft.replication import common_index, rejection_for
 from properties.raft.safety import ask, client, cluster, elect, first_leader
 from tests.support.worlds import answers
 
-# How the rest of an AppendEntries begins that brings something for the first place of the log.
+# The prefix of the fields of an AppendEntries with an entry for the start of the log.
 FIRST_ENTRY = ", prev_index=0, prev_term=0, entries=(E"
-# What the leader of term 1 sends when it has its no-op, and a command behind it.
+# The AppendEntries of term 1 with only the no-op, and with a command after it.
 NO_OP = f"AppendEntries(term=1, prev_index=0, prev_term=0, entries=({Entry(1)!r},)"
 BOTH = f"AppendEntries(term=1, prev_index=0, prev_term=0, entries=({Entry(1)!r}, E"
 
@@ -52,7 +52,7 @@ def terms_in(server: NodeView) -> list[int]:
 def replicate(
     world: World, leader: str, follower: str, which: str = "", answer: str = "Reply"
 ) -> World:
-    """One AppendEntries arrives, and its reply (or its refusal)."""
+    """Deliver one AppendEntries from `leader` to `follower`, and its reply or rejection."""
     term = world[leader].current_term
     return world.follow(
         f"deliver {leader} -> {follower} AppendEntries(term={term}{which}",
@@ -154,7 +154,7 @@ def test_a_late_request_does_not_shorten_a_log_and_vouches_for_its_own_part_only
 
 
 def test_a_refusal_for_an_old_term_says_nothing_of_the_log() -> None:
-    """n1 leads term 3 when it hears that a request of its own came too late in term 1."""
+    """n1 leads term 3 when it gets the response to a request that it sent in term 1."""
     world = elect(cluster(3), "n1", "n2")
     world = world.follow("fire n3", "fire n3", "deliver n3 -> n1 RequestVote(term=2")
     world = elect(world, "n1", "n2").follow("deliver n1 -> n2 AppendEntries(term=1")
@@ -163,7 +163,7 @@ def test_a_refusal_for_an_old_term_says_nothing_of_the_log() -> None:
 
 
 def test_an_entry_of_an_older_term_is_committed_by_one_of_its_own() -> None:
-    """Section 5.4.2: by its replicas alone it is not."""
+    """Section 5.4.2: counting its replicas does not commit it."""
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Read()))]
     world = ask(elect(cluster(3, *clients), "n1", "n2"), "c1")
     world = elect(world.follow("fire n2", "deliver n2 -> n1 RequestVote(term=2"), "n1", "n2")
@@ -175,7 +175,7 @@ def test_an_entry_of_an_older_term_is_committed_by_one_of_its_own() -> None:
 
 
 def five_entries(**options: Any) -> World:
-    """n1 leads term 1 with five commands in its log, and n2 has heard of none."""
+    """Return a cluster whose leader n1 has five commands, of which n2 has received none."""
     clients = [client(f"c{number}", ("n1", Write(number))) for number in range(1, 6)]
     world = elect(cluster(3, *clients, **options), "n1", "n2")
     for each in clients:
@@ -184,7 +184,7 @@ def five_entries(**options: Any) -> World:
 
 
 def sent_to(world: World, follower: str) -> list[tuple[int, int]]:
-    """Where each AppendEntries on its way begins, and how many entries it has."""
+    """Return (prev_index, number of entries) for each AppendEntries in flight to `follower`."""
     found = [sent.message for sent in world.in_flight if sent.target == follower]
     requests = [each for each in found if isinstance(each, AppendEntries) and each.entries]
     return sorted((each.prev_index, len(each.entries)) for each in requests)
@@ -241,17 +241,17 @@ def test_what_a_pipeline_lost_is_refused_behind_the_gap_and_sent_again() -> None
 
 
 def test_a_refusal_passes_over_a_whole_term() -> None:
-    """End of section 5.3: n1 led terms 1 and 3, n2 term 2 alone; their logs share one entry."""
+    """End of section 5.3: n1 led terms 1 and 3, and n2 term 2. Their logs share one entry."""
     theirs = Log([Entry(1), *[Entry(2)] * 9])
     said = rejection_for(theirs, 3, 8)
     assert said == AppendEntriesRefusal(3, 8, conflict_term=2, first_index=2)
     assert common_index(Log([Entry(1), *[Entry(3)] * 9]), said) == 1
-    # Where the leader has that term too, it tries behind its own last entry of it.
+    # If the leader has that term too, it resumes after its own last entry of it.
     assert common_index(Log([Entry(1), *[Entry(2)] * 3, Entry(3)]), said) == 4
     assert rejection_for(theirs, 3, 11) == AppendEntriesRefusal(
         3, 11, conflict_term=0, first_index=11
     )
-    # The place that was refused is not where they agree, whatever else was said.
+    # The logs never match at the rejected index, whatever the hint says.
     assert common_index(Log([Entry(1), Entry(2)]), AppendEntriesRefusal(3, 1, 2, 1)) == 0
 
 
@@ -311,7 +311,7 @@ def test_a_copy_of_a_request_is_not_appended_again_and_gets_the_same_answer() ->
 
 
 def test_a_command_that_is_repeated_is_applied_once() -> None:
-    """Section 6.3 of the dissertation: the client numbers it, and gets the one result there is."""
+    """Dissertation, section 6.3: a retry has the same serial, and gets the same result."""
 
     def repeats() -> Iterator[Any]:
         for number, command in ((1, "a"), (1, "a"), (2, "b")):
@@ -376,7 +376,7 @@ def test_a_restarted_leader_applies_its_log_again_in_its_next_term() -> None:
     assert answers(world, "c1") == [None, 1]
 
 
-# -- making a cluster -----------------------------------------------------------------------------
+# -- building a cluster ---------------------------------------------------------------------------
 
 
 def test_a_cluster_of_one_elects_itself_and_commits_at_once() -> None:

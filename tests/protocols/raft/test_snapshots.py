@@ -1,4 +1,4 @@
-"""Snapshots, one behaviour at a time."""
+"""Raft's snapshots, one behaviour at a time."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.support.hosts import noting
 
 
 def a_command_applied(*commands: str, **options: int) -> World:
-    """n1 leads term 1; the first command is on n2, and applied and discarded on n1."""
+    """Return a cluster whose leader n1 has committed the first command with n2, and compacted."""
     world = ask(elect(snapshots(3, *asking(*commands), **options), "n1", "n2"), "c1")
     return world.follow(
         "deliver n1 -> n2 AppendEntries(term=1, prev_index=0, prev_term=0, entries=(E",
@@ -58,13 +58,13 @@ def test_a_follower_that_needs_what_is_discarded_gets_the_snapshot_then_the_rest
 
 
 def longest(world: World, beginning: str) -> str:
-    """Of the choices that begin so, the one that says most."""
+    """Return the longest choice that starts with `beginning`."""
     texts = (str(choice) for choice in world.choices() if not choice.crashing)
     return max((each for each in texts if each.startswith(beginning)), key=len)
 
 
 def a_late_snapshot() -> World:
-    """n3 has two commands, and knows of no commit; the snapshot after the first is on its way."""
+    """Return a state in which n3 has two uncommitted entries, and a snapshot of one in flight."""
     faults = Faults(crashes=1, unsynced_loss=True)
     world = elect(snapshots(3, *asking("a", "b", "c"), faults=faults), "n1", "n2")
     world = ask(world, "c1")
@@ -92,7 +92,7 @@ def test_a_snapshot_that_was_confirmed_cannot_be_lost() -> None:
 
 
 def test_a_snapshot_holds_the_configuration_of_its_place() -> None:
-    """n1 has let n3 go, at index 3, and has applied what comes before that."""
+    """n1 has appended the removal of n3 at index 3, and has applied the entries before it."""
     clients = client("c1", ("n1", Write(1))), admin("a1", "n1", "n1 n2")
     world = elect(changing(3, 0, *clients, no_op=True, snapshot_entries=1), "n1", "n2")
     world = world.follow("deliver n1 -> n2 AppendEntries", "deliver n2 -> n1 AppendEntriesReply")
@@ -106,7 +106,7 @@ def test_a_snapshot_holds_the_configuration_of_its_place() -> None:
 
 def test_a_snapshot_that_is_lost_is_sent_again() -> None:
     world = ask(a_command_applied("a", "b", "c"), "c2")
-    world = ask(world, "c3")  # sent behind a snapshot that n3 has not got
+    world = ask(world, "c3")  # follows a snapshot that n3 has not received
     behind = "AppendEntries(term=1, prev_index=1"
     world = world.follow(f"deliver n1 -> n3 {behind}", "deliver n3 -> n1 AppendEntriesRefusal")
     kept = [each.message for each in world.in_flight if each.target == "n3"]
@@ -126,7 +126,7 @@ def test_a_log_that_contradicts_a_snapshot_goes_as_a_whole_and_its_clients_are_t
     mine, theirs = Operation("c1", 1), Operation("c2", 1)
     waiting = client("c1", ("n2", "x")), client("c2", ("n2", "b"))
     kept = Snapshot(2, 2, ("a", "b"), (("c2", 1, 2),))
-    # c2 gave its command to another server as well, where it was applied.
+    # c2 also sent its command to another server, where it was applied.
     given_up = Log([Entry(1, "x", mine, 1), Entry(1, "b", theirs, 1)])
     servers = [
         RaftNode("n1", current_term=2, snapshot=kept, log=Log([], 2, 2), **PLAIN),

@@ -1,4 +1,4 @@
-"""What a server of Raft sends in one step, and which timers it sets."""
+"""The messages that a Raft server sends in one step, and the timers that it sets."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def follower(*entries: Entry, **settings: Any) -> Any:
 
 
 def leader(*entries: Entry, **settings: Any) -> Any:
-    """Of term 2, with its no-op behind the entries."""
+    """Return the leader of term 2, whose log has `entries` and then its no-op."""
     server, host = follower(*entries, **settings), host_of()
     server.miss_leader(host)
     server.take_vote(host, "n2", Vote(2))

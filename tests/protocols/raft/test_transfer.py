@@ -30,7 +30,7 @@ from tests.support.worlds import answers
 
 
 def up_to_date(*clients: Script, **options: Any) -> World:
-    """n1 leads three servers that hear it; n2 has its whole log."""
+    """Return three servers that hear from the leader n1. n2 has its whole log."""
     options = {"no_op": True, "check_quorum": True} | options
     world = elect(cluster(3, *clients, **options), "n1", "n2")
     world = world.follow(*(f"deliver n1 -> n{number} AppendEntries" for number in (2, 3)))
@@ -58,7 +58,7 @@ def test_a_server_that_lags_behind_is_brought_up_to_date_first() -> None:
 
 
 def sent(world: World, kind: type, to: str) -> int:
-    """How many messages of a kind are on their way to a node."""
+    """Return the number of messages of this `kind` in flight to the node `to`."""
     return sum(isinstance(each.message, kind) and each.target == to for each in world.in_flight)
 
 
@@ -145,7 +145,7 @@ def test_a_read_and_a_change_are_passed_on_as_well() -> None:
 
 
 def test_a_request_is_passed_on_once_and_refused_where_it_ends_up() -> None:
-    """n2 takes n1 for the leader, and n1 takes n3 for it."""
+    """n2 believes that n1 leads, and n1 believes that n3 does."""
     world = ask(up_to_date(client("c1", ("n2", Read())), forward=True, check_quorum=False), "c1")
     world = elect(world, "n3", "n2")
     world = world.follow("deliver n3 -> n1 RequestVote", "deliver n3 -> n1 AppendEntries")
