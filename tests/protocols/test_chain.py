@@ -49,7 +49,7 @@ def test_an_update_is_answered_by_the_tail_and_acknowledged_up_the_chain() -> No
     assert world["n1"].timers == ()
 
 
-def test_updates_that_overtake_each_other_are_taken_in_order() -> None:
+def test_reordered_updates_are_applied_in_order() -> None:
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", X2))]
     world = chain_of(2, *clients, network="unordered").follow(*ask("c1", "n1"), *ask("c2", "n1"))
     both = tuple(world["n1"].sent)
@@ -59,7 +59,7 @@ def test_updates_that_overtake_each_other_are_taken_in_order() -> None:
     assert (world["n2"].last, world["n2"].state) == (2, (("x", 2),))
 
 
-def test_requests_are_sent_to_where_they_are_served() -> None:
+def test_requests_are_redirected_to_the_server_that_serves_them() -> None:
     world = chain_of(2, client("c1", ("n2", X1), ("n1", READ)))
     for server in ("n2", "n1"):
         world = world.follow(*ask("c1", server), f"deliver {server} -> c1")
@@ -70,7 +70,7 @@ def test_requests_are_sent_to_where_they_are_served() -> None:
     ("machine", "dirty"),
     [(KeyValue(), {"x": True, "y": False}), (Journal(), {"x": True, "y": True})],
 )
-def test_a_key_is_dirty_by_its_own_versions_and_where_there_are_no_keys_by_any(
+def test_a_key_is_dirty_by_its_own_updates_or_by_any_without_keys(
     machine: Any, dirty: dict[str, bool]
 ) -> None:
     server = ChainServer("n1", first_chain("n1", "n2"), Reads.ANY, machine=machine)
@@ -92,7 +92,7 @@ def test_craq_answers_a_clean_key_alone_and_asks_the_tail_of_a_dirty_one(
     assert answers(world.follow("deliver n1 -> c2"), "c2") == [None]
 
 
-def test_who_is_taken_out_sends_those_who_wait_for_an_answer_to_the_tail() -> None:
+def test_a_removed_server_redirects_its_pending_queries_to_the_tail() -> None:
     world = a_reader_is_taken_out().follow("deliver n1 -> c2")
     assert answers(world, "c2") == [Redirect("n2")]
     assert world["n1"].asking == {}
@@ -124,7 +124,7 @@ def test_a_server_that_joins_is_full_once_it_has_the_state() -> None:
 
 
 @pytest.mark.parametrize(("back", "sent_away"), [("n1", 1), ("n2", 0)])
-def test_who_comes_back_sends_a_client_away_only_where_the_update_came_in(
+def test_a_rejoining_server_redirects_a_client_only_if_it_was_the_head(
     back: str, sent_away: int
 ) -> None:
     """n2 got the update from n1, which may still forward it."""
@@ -151,7 +151,7 @@ def test_who_comes_back_sends_a_client_away_only_where_the_update_came_in(
         ),
     ],
 )
-def test_a_wrong_chain_is_refused(make: Any, says: str) -> None:
+def test_an_invalid_chain_is_rejected(make: Any, says: str) -> None:
     with pytest.raises(ProtocolError, match=says):
         make()
 
@@ -176,7 +176,7 @@ class Network:
         """Do nothing."""
 
 
-def test_a_server_that_is_reported_dead_does_not_count_as_heard_of() -> None:
+def test_a_server_reported_as_failed_does_not_count_as_alive() -> None:
     master, host = ChainMaster("master", ("n1", "n2")), cast(Host, Network())
     master.heard = {"n1", "n2"}
     master.take_report(host, "n1", Failed("n2"))
@@ -195,7 +195,7 @@ def test_a_server_that_fails_while_it_joins_leaves_the_place_to_another() -> Non
     assert master.is_back("n3")
 
 
-def test_who_does_not_answer_a_ping_is_out_with_the_next_and_back_when_it_answers_again() -> None:
+def test_a_silent_server_is_removed_and_rejoins_when_it_responds() -> None:
     world = chain_of(3, pings=True, network="unordered").follow("fire master")
     for server in ("n1", "n3"):
         world = world.follow(f"deliver master -> {server} CurrentChain", f"deliver {server}")
@@ -209,7 +209,7 @@ def test_who_does_not_answer_a_ping_is_out_with_the_next_and_back_when_it_answer
     assert world["master"].chain == Chain(3, ("n1", "n3", "n2"), (("n2", 3),))
 
 
-def test_who_has_yet_to_get_the_state_stays_so_when_another_fails() -> None:
+def test_a_joining_server_is_still_joining_after_another_fails() -> None:
     master, host = ChainMaster("master", ("n1", "n2"), spares=("n3",)), cast(Host, Network())
     master.append(host, "n3")
     master.take_out(host, "n1")
@@ -218,7 +218,7 @@ def test_who_has_yet_to_get_the_state_stays_so_when_another_fails() -> None:
     assert master.chain.epoch == 3  # n3 alone would not have the state
 
 
-def test_only_the_joining_that_is_under_way_comes_to_an_end() -> None:
+def test_joined_counts_only_for_the_current_join() -> None:
     master = ChainMaster(
         "master", ("n1",), spares=("n2",), chain=Chain(5, ("n1", "n2"), (("n2", 5),))
     )
@@ -229,7 +229,7 @@ def test_only_the_joining_that_is_under_way_comes_to_an_end() -> None:
     assert master.chain == Chain(5, ("n1", "n2"))
 
 
-def test_what_the_master_decides_is_on_its_disk_before_anybody_hears_of_it() -> None:
+def test_the_master_syncs_a_decision_before_announcing_it() -> None:
     master, host = ChainMaster("master", ("n1", "n2")), Noting()
     master.take_report(cast(Host, host), "n1", Failed("n2"))
     assert (host.syncs, len(host.sent)) == (1, 2)
@@ -238,7 +238,7 @@ def test_what_the_master_decides_is_on_its_disk_before_anybody_hears_of_it() -> 
     assert (master.chain.joining, host.syncs) == ((), 2)
 
 
-def test_a_server_has_its_life_and_the_newest_chain_on_its_disk() -> None:
+def test_a_server_syncs_its_incarnation_and_the_newest_chain() -> None:
     server, host = ChainServer("n2", first_chain("n1", "n2")), Noting()
     server.on_start(cast(Host, host))
     assert (server.life, host.syncs) == (1, 1)
@@ -246,7 +246,7 @@ def test_a_server_has_its_life_and_the_newest_chain_on_its_disk() -> None:
     assert (server.chain.epoch, host.syncs) == (2, 2)
 
 
-def test_a_copy_of_an_update_is_answered_again_by_the_head_and_not_applied_again() -> None:
+def test_a_duplicate_update_is_answered_again_by_the_head_but_not_applied() -> None:
     world = chain_of(1, client("c1", ("n1", X1)), faults=Faults(duplicates=1), network="unordered")
     world = world.follow("invoke c1", "duplicate c1 -> n1 Update", "deliver c1 -> n1 Update")
     world = world.follow("deliver c1 -> n1 Update")
@@ -254,7 +254,7 @@ def test_a_copy_of_an_update_is_answered_again_by_the_head_and_not_applied_again
     assert world["n1"].last == 1
 
 
-def test_a_new_successor_is_asked_how_far_it_is_and_sent_no_more_than_it_lacks() -> None:
+def test_a_new_successor_is_asked_for_its_progress_and_sent_only_missing_updates() -> None:
     world = chain_of(3, client("c1", ("n1", X1)), Watchdog("dog", "n2"), network="unordered")
     world = world.follow(*ask("c1", "n1"), "act dog", "deliver dog -> master")
     world = world.follow("deliver master -> n1 CurrentChain", "deliver master -> n3 CurrentChain")

@@ -31,7 +31,9 @@ def host_at(seconds: int) -> Any:
 @pytest.mark.parametrize(
     ("handler", "sign"), [("hear", Here()), ("greet", Hello(2)), ("grant", Alive(0))]
 )
-def test_no_sign_of_life_keeps_a_server_that_is_complained_of(handler: str, sign: Any) -> None:
+def test_a_server_reported_as_unreachable_is_removed_although_it_responds(
+    handler: str, sign: Any
+) -> None:
     master, host = ChainMaster("master", NAMES, check_seconds=1.0), host_at(0)
     master.hear_complaint(host, "n1", Unreachable("n2"))
     for name in NAMES:
@@ -41,7 +43,7 @@ def test_no_sign_of_life_keeps_a_server_that_is_complained_of(handler: str, sign
 
 
 @pytest.mark.parametrize("gets_a_lease", [True, False])
-def test_a_query_that_waits_goes_on_with_a_lease_and_with_the_timer(gets_a_lease: bool) -> None:
+def test_a_pending_query_resumes_on_a_lease_and_on_the_resend_timer(gets_a_lease: bool) -> None:
     asked, host = Operation("c", 1), host_at(0)
     tail = ChainServer("n3", first_chain(*NAMES), has_leases=True, asking={asked: Get("x")})
     if gets_a_lease:
@@ -52,14 +54,14 @@ def test_a_query_that_waits_goes_on_with_a_lease_and_with_the_timer(gets_a_lease
 
 
 @pytest.mark.parametrize("is_told", [False, True])
-def test_known_limit_before_its_first_ping_a_server_must_be_told_of_leases(is_told: bool) -> None:
+def test_known_limit_before_its_first_ping_a_server_needs_has_leases(is_told: bool) -> None:
     host = Mock(spec=Host, now=0, operation=Operation("c", 1))
     ChainServer("n3", first_chain(*NAMES), has_leases=is_told).query(host, "c", Query(Get("x")))
     assert host.respond.called is not is_told
 
 
 @pytest.mark.parametrize(("server", "leases"), [("n1", 1), ("spare", 0)])
-def test_a_lease_is_for_those_in_the_chain(server: str, leases: int) -> None:
+def test_only_servers_in_the_chain_get_a_lease(server: str, leases: int) -> None:
     master, host = ChainMaster("master", NAMES, ("spare",), check_seconds=1.0), host_at(0)
     master.grant(host, server, Alive(0))
     assert [type(each.args[0]) for each in host.reply.mock_calls] == [Lease] * leases

@@ -41,7 +41,7 @@ def test_a_second_report_makes_no_new_chain() -> None:
 
 
 @pytest.mark.parametrize(("name", "passed", "answers"), [("n2", 1, 0), ("n3", 0, 1)])
-def test_an_update_is_passed_on_once_and_answered_once(
+def test_an_update_is_forwarded_once_and_answered_once(
     name: str, passed: int, answers: int
 ) -> None:
     server, host = ChainServer(name, FIRST, acked=0), host_of(name)
@@ -52,17 +52,19 @@ def test_an_update_is_passed_on_once_and_answered_once(
 
 
 @pytest.mark.parametrize(("stable", "asks"), [(0, 1), (1, 0)])
-def test_a_successor_that_has_all_is_asked_until_the_tail_has(stable: int, asks: int) -> None:
+def test_an_up_to_date_successor_is_polled_until_the_tail_has_the_update(
+    stable: int, asks: int
+) -> None:
     ChainServer("n1", FIRST, last=1, acked=1, stable=stable).resend(host := host_of())
     assert len(sent(host, Forward)) == asks
 
 
-def test_a_successor_that_lacks_what_is_stable_gets_the_state() -> None:
+def test_a_successor_that_lacks_committed_updates_gets_a_snapshot() -> None:
     ChainServer("n1", FIRST, last=1, acked=0, stable=1).resend(host := host_of())
     assert sent(host, Snapshot)
 
 
-def test_who_restarts_greets_until_it_is_answered() -> None:
+def test_a_restarted_server_repeats_hello_until_it_is_answered() -> None:
     tail, host = ChainServer("n3", FIRST, life=1), host_of("n3")
     tail.on_start(host)
     tail.resend(host)
@@ -71,7 +73,7 @@ def test_who_restarts_greets_until_it_is_answered() -> None:
     assert (tail.may_answer, tail.is_resending) == (True, False)
 
 
-def test_who_joins_waits_for_the_state_syncs_it_and_says_so_until_it_is_heard() -> None:
+def test_a_joining_server_syncs_the_state_and_repeats_joined() -> None:
     tail, host = ChainServer("n3", JOINING), host_of("n3")
     tail.take_updates(host_of(), "n2", Forward(2, 0, UPDATE))
     assert tail.last == 0
@@ -82,13 +84,13 @@ def test_who_joins_waits_for_the_state_syncs_it_and_says_so_until_it_is_heard() 
 
 
 @pytest.mark.parametrize("kept", [1, 2, 3])
-def test_a_client_is_sent_away_only_if_its_update_is_lost(kept: int) -> None:
+def test_a_client_is_redirected_only_if_its_update_is_lost(kept: int) -> None:
     server, host = ChainServer("n3", JOINING, sessions={"c": Session(2, 1, None)}), host_of()
     server.refuse_undone(host, {"c": Session(kept, 1, None)})
     assert host.respond.called is (kept < 2)
 
 
-def test_the_timer_runs_just_while_a_query_waits() -> None:
+def test_the_resend_timer_runs_only_while_a_query_waits() -> None:
     tail, host = ChainServer("n3", FIRST, Reads.ANY, has_leases=True), host_of(operation=ASKED)
     tail.query(host, "c", Query("x"))
     assert tail.is_resending
@@ -120,7 +122,7 @@ def test_a_snapshot_replaces_the_log() -> None:
     assert not deposed.holds((1, 1))
 
 
-def test_who_was_told_of_a_newer_epoch_keeps_it_and_takes_no_older_view() -> None:
+def test_a_newer_epoch_is_synced_and_older_views_are_ignored() -> None:
     primary, host = primary_with_a_command(), host_of()
     primary.retire(host, "n2", Retired(3))
     assert host.sync.called
@@ -128,7 +130,7 @@ def test_who_was_told_of_a_newer_epoch_keeps_it_and_takes_no_older_view() -> Non
     assert primary.view.epoch == 1
 
 
-def test_late_news_of_a_view_does_not_unsettle_it() -> None:
+def test_a_late_announcement_does_not_unsettle_a_view() -> None:
     primary = primary_with_a_command()
     primary.take_view(host_of(), "views", CurrentView(primary.view, False))
     assert primary.is_settled

@@ -71,7 +71,7 @@ def test_a_client_needs_names_of_servers(servers: Any) -> None:
         ClusterClient(servers)
 
 
-def test_a_node_that_has_lost_count_is_told_its_last_serial() -> None:
+def test_a_node_that_has_lost_count_gets_its_last_serial() -> None:
     sessions = {"app": (5, "done"), "c": (5, "done")}
     asked = NodeOperation("app", 1)
     assert recall(sessions, asked, 1) == (False, ((asked, OldSerial(5)),))
@@ -85,7 +85,7 @@ class Till(ClientNode):
         self.told.append((command, result))
 
 
-def test_a_node_that_has_lost_count_goes_on_from_what_it_is_told() -> None:
+def test_a_node_that_has_lost_count_continues_after_the_reported_serial() -> None:
     """The server has applied five of its commands, but its own disk records none."""
     known = Snapshot(1, 1, ("before",), (("app", 5, 1),), Configuration(frozenset({"n1"})))
     server = RaftNode("n1", log=Log([], 1, 1), snapshot=known)
@@ -111,9 +111,7 @@ ONE = Increment("n")
         ([ClientRequest(ONE), ClientRequest(ONE)], 2),
     ],
 )
-def test_an_update_that_is_repeated_under_its_number_counts_once(
-    requests: list[Any], total: int
-) -> None:
+def test_a_retried_update_with_the_same_serial_counts_once(requests: list[Any], total: int) -> None:
     asks = [("s1", request) for request in requests]
     scenario = World.of(CRDTStore("s1"), CRDTStore("s2"), Script("c", repeats, *asks))
     world = Simulation(scenario, seed=1).run(5.0).world
@@ -121,7 +119,7 @@ def test_an_update_that_is_repeated_under_its_number_counts_once(
     assert world["s2"].value("counter", "n") == total
 
 
-def test_a_search_comes_to_an_end_with_a_node_that_asks() -> None:
+def test_a_search_with_a_client_node_terminates() -> None:
     """The first server is a backup, which redirects to the primary."""
 
     def scenario() -> World:
@@ -168,16 +166,14 @@ class Forgetful(Node):
         (CRDTStore("s"), ONE),
     ],
 )
-def test_every_service_tells_a_node_that_it_has_used_larger_numbers(
-    server: Node, command: Any
-) -> None:
+def test_every_service_answers_an_old_serial_with_the_last_one(server: Node, command: Any) -> None:
     run = Simulation(World.of(server, Forgetful("app", "s", command)), seed=1)
     answers = run.run(1.0).world["app"].answers
     assert [each.serial for each in answers] == [5, 1]
     assert answers[1].result == OldSerial(5)
 
 
-def test_an_answer_that_took_long_goes_to_the_last_time_that_it_was_asked_for() -> None:
+def test_a_slow_response_goes_to_the_latest_retry() -> None:
     """The backup is 0.9 s away, so four attempts time out before the command is replicated."""
 
     def ask() -> Iterator[Any]:
@@ -217,9 +213,7 @@ def test_a_script_is_answered_on_a_network_that_is_slower_than_its_timeout() -> 
     ("first", "timeouts"),
     [(TimedOut(), [1] * 6 + [2, 2, 4, 4, 8, 8] + [16] * 6), (NotLeader(None), [1] * 18)],
 )
-def test_a_timeout_grows_only_while_nobody_has_ever_answered(
-    first: Any, timeouts: list[int]
-) -> None:
+def test_a_timeout_grows_only_until_the_first_response(first: Any, timeouts: list[int]) -> None:
     client = ClusterClient(["n1", "n2"], timeout=1)
     asking, found = client.ask("x"), []
     next(asking)
@@ -229,7 +223,7 @@ def test_a_timeout_grows_only_while_nobody_has_ever_answered(
     assert found == timeouts
 
 
-def test_after_three_rounds_in_vain_all_are_asked_until_the_next_command() -> None:
+def test_after_three_failed_rounds_redirects_are_ignored_until_the_next_command() -> None:
     client = ClusterClient(["n1", "n2", "n3"])
     for _ in range(2):
         next(client.ask("x"))

@@ -16,7 +16,7 @@ class Till(ClientNode):
         self.told.append((command, result))
 
 
-def test_commands_are_asked_for_one_after_the_other_and_each_gets_its_result() -> None:
+def test_commands_are_submitted_in_order_and_each_gets_its_result() -> None:
     till, host = Till("till", ("n1",)), Mock(spec=Host)
     till.ask(host, "first")
     till.ask(host, "second")
@@ -41,7 +41,7 @@ def test_a_command_is_on_disk_before_it_is_sent() -> None:
     assert host.mock_calls[:2] == [call.sync(), call.send("n1", ClientRequest("first", 1))]
 
 
-def test_no_answer_is_awaited_for_ever() -> None:
+def test_every_request_has_a_timeout() -> None:
     host = Mock(spec=Host)
     Till("till", ("n1",), answer_seconds=2.0).ask(host, "first")
     host.set_timer.assert_called_once_with("no answer", 2.0)

@@ -65,7 +65,7 @@ def test_a_write_stays_in_its_cluster(kind: Any, field: str) -> None:
 
 
 @pytest.mark.parametrize("kind", AGREEING)
-def test_servers_that_are_named_like_two_clusters_are_warned_of(kind: Any) -> None:
+def test_names_that_look_like_two_clusters_give_a_warning(kind: Any) -> None:
     with pytest.warns(
         UserWarning, match=rf"'east3'\] and \['west1.*cluster_of\({kind.__name__},"
     ) as told:
@@ -92,7 +92,7 @@ def test_one_cluster_may_span_regions(kind: Any, recwarn: pytest.WarningsRecorde
         ("n1.eu n2.eu n3.eu n1.us n2.us n3.us n4.us", r"'n3.eu'\] and \['n1.us'"),
     ],
 )
-def test_two_clusters_are_warned_of_under_other_names(names: str, told: str) -> None:
+def test_other_naming_schemes_of_two_clusters_give_a_warning(names: str, told: str) -> None:
     with pytest.warns(UserWarning, match=told):
         World.of(*map(PaxosNode, names.split()))
 
@@ -101,7 +101,7 @@ def test_two_clusters_are_warned_of_under_other_names(names: str, told: str) -> 
     "names",
     ["a x", "a b c w x y z", "a b c d w x y z", "na nb nc nd ne nf", "n1 n2 n3 n4 n5 spare"],
 )
-def test_what_looks_like_one_cluster_is_not_warned_of(
+def test_names_that_look_like_one_cluster_give_no_warning(
     names: str, recwarn: pytest.WarningsRecorder
 ) -> None:
     World.of(*map(PaxosNode, names.split()))
@@ -193,7 +193,7 @@ def test_the_registers_of_a_store_are_a_map(script: Any) -> None:
     assert results(CRDTStore("east1"), script, *requests) == [None, 1, None, 2]
 
 
-def test_a_leader_of_several_is_asked_like_any_map() -> None:
+def test_a_multi_leader_node_serves_the_generic_map_operations() -> None:
     told = results(MultiLeaderNode("east1"), calls, Put("k", 1), Get("k"), Delete("k"), Get("k"))
     assert [each.value for each in told] == [(1,), (1,), (), ()]
 

@@ -17,12 +17,14 @@ from tests.support.handlers import NAMES, SECOND, host_of, sent
 @pytest.mark.parametrize(
     ("before", "blamed"), [([], "b"), (["ab"], "b"), (["cd"], "b"), (["ac"], "a")]
 )
-def test_who_complains_of_a_second_server_is_to_blame(before: list[Any], blamed: str) -> None:
+def test_a_server_that_reports_a_second_peer_is_the_one_removed(
+    before: list[Any], blamed: str
+) -> None:
     assert server_to_remove(before, "a", "b") == blamed
 
 
 @pytest.mark.parametrize("is_pinged", [True, False])
-def test_a_server_of_a_chain_complains_after_four_resends(is_pinged: bool) -> None:
+def test_a_chain_server_reports_its_successor_after_four_resends(is_pinged: bool) -> None:
     head, host = ChainServer("n1", first_chain(*NAMES), has_leases=is_pinged), host_of()
     for resend in range(5):
         assert not sent(host)
@@ -32,13 +34,15 @@ def test_a_server_of_a_chain_complains_after_four_resends(is_pinged: bool) -> No
 
 
 @pytest.mark.parametrize(("server", "seconds"), [("n3", 1.0), ("n2", None)])
-def test_a_master_hears_complaints_of_successors_if_it_pings(server: str, seconds: Any) -> None:
+def test_a_master_accepts_only_reports_of_successors_and_only_if_it_pings(
+    server: str, seconds: Any
+) -> None:
     master = ChainMaster("master", NAMES, check_seconds=seconds)
     master.hear_complaint(host_of(), "n1", Unreachable(server))
     assert not master.refused
 
 
-def test_a_link_that_works_again_says_nothing_of_another() -> None:
+def test_one_healed_link_does_not_heal_another() -> None:
     master = ChainMaster("master", NAMES, apart=[("n1", "n2"), ("n1", "n3")])
     master.hear_of_link(host_of(), "n1", Reached("n2"))
     assert master.apart == [("n1", "n3")]
@@ -57,13 +61,13 @@ def test_a_lease_is_renewed_four_times_a_round() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "pings"), [(1.0, 1), (None, 0)])
-def test_who_restarts_need_not_wait_for_the_next_ping(seconds: Any, pings: int) -> None:
+def test_a_restarted_server_is_pinged_immediately(seconds: Any, pings: int) -> None:
     host = host_of()
     ChainMaster("master", NAMES, check_seconds=seconds).greet(host, "n1", Hello(2))
     assert len(sent(host, Ping)) == pings
 
 
-def test_a_backup_that_answers_has_all_of_its_time_again() -> None:
+def test_a_response_resets_a_backups_silence() -> None:
     primary = PrimaryBackupServer("n1", first_view(*NAMES), is_watched=True)
     primary.lose_patience(host_of(), "n2")
     primary.take_confirm(host_of(), "n2", Confirm(1, (0, 0), True))
@@ -71,7 +75,7 @@ def test_a_backup_that_answers_has_all_of_its_time_again() -> None:
     assert not sent(host)
 
 
-def test_a_primary_complains_to_no_service_that_it_has_not_heard_from() -> None:
+def test_a_primary_reports_nothing_before_the_service_has_pinged() -> None:
     primary, host = PrimaryBackupServer("n1", first_view(*NAMES)), host_of(now=9 * SECOND)
     primary.lose_patience(host_of(), "n2")
     primary.lose_patience(host, "n2")
@@ -89,7 +93,7 @@ def test_a_primary_complains_to_no_service_that_it_has_not_heard_from() -> None:
         (["n1 gone", "n1 n2"], NAMES, ("n1", "n3")),
     ],
 )
-def test_a_primary_goes_if_it_reaches_no_backup_and_they_will_do(
+def test_a_primary_that_reaches_no_backup_is_replaced_if_they_suffice(
     complaints: list[str], sealing: Any, members: tuple[str, ...]
 ) -> None:
     service, host = ViewService("views", NAMES, epoch=2), host_of()
@@ -103,26 +107,26 @@ def test_a_primary_goes_if_it_reaches_no_backup_and_they_will_do(
 
 
 @pytest.mark.parametrize(("sealing", "is_enough"), [("n1", True), ("n2", False)])
-def test_also_in_async_a_view_comes_from_the_last(sealing: str, is_enough: bool) -> None:
+def test_async_mode_also_needs_a_server_of_the_settled_view(sealing: str, is_enough: bool) -> None:
     sealed = {sealing: Sealed(3, 1, (0, 0), Mode.ASYNC)}
     assert ViewService("v", NAMES, settled=View(2, "n1"), sealed=sealed).is_enough() is is_enough
 
 
 @pytest.mark.parametrize(("name", "named"), [("n1", None), ("n2", "n1")])
-def test_a_deposed_primary_sends_nobody_to_itself(name: str, named: str | None) -> None:
+def test_a_deposed_primary_does_not_redirect_to_itself(name: str, named: str | None) -> None:
     server, host = PrimaryBackupServer(name, first_view(*NAMES), epoch=2), host_of(name)
     server.take(host, Operation("c", 1), "x")
     assert host.respond.call_args.args == (NotPrimary(named),)
 
 
-def test_a_successor_that_answers_has_all_of_its_time_again() -> None:
+def test_a_response_resets_a_successors_silence() -> None:
     head = ChainServer("n1", first_chain(*NAMES), has_leases=True, silent_since=0)
     head.take_ack(host_of(), "n2", Ack(1, 0, 0))
     head.lose_patience(host := host_of(now=9 * SECOND))
     assert not sent(host)
 
 
-def test_a_master_that_restarts_takes_nobody_out_before_a_round_is_over() -> None:
+def test_a_restarted_master_removes_no_server_in_its_first_round() -> None:
     """Leases from before its restart may still be valid."""
     master, host = ChainMaster("master", NAMES, check_seconds=1.0), host_of()
     master.on_start(host)

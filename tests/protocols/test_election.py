@@ -68,7 +68,7 @@ def test_members_divide_a_world_into_groups() -> None:
     assert views(world) == [("a2", 2), ("a2", 2), (None, 0), ("b2", 2)]
 
 
-def test_the_longer_name_is_senior() -> None:
+def test_a_longer_name_has_a_higher_rank() -> None:
     assert sorted(["n10", "n9", "n2"], key=seniority) == ["n2", "n9", "n10"]
 
 
@@ -81,7 +81,7 @@ def test_the_longer_name_is_senior() -> None:
         ({"heartbeat_seconds": 0.2}, r"less than the 0\.15 of leader_seconds"),
     ],
 )
-def test_what_cannot_be_meant_is_refused(wrong: dict[str, object], said: str) -> None:
+def test_invalid_options_are_rejected(wrong: dict[str, object], said: str) -> None:
     with pytest.raises(ProtocolError, match=said):
         LeaderElection("n1", **wrong)  # type: ignore[arg-type]
 
@@ -93,7 +93,7 @@ def test_what_cannot_be_meant_is_refused(wrong: dict[str, object], said: str) ->
     ("name", "known", "own"),
     [("n1", 0, 1), ("n3", 0, 3), ("n1", 1, 4), ("n2", 2, 5), ("n2", 3, 5), ("n3", 7, 9)],
 )
-def test_terms_are_dealt_out_in_turn(name: str, known: int, own: int) -> None:
+def test_terms_are_assigned_round_robin(name: str, known: int, own: int) -> None:
     member = LeaderElection(name, members=("n1", "n2", "n3"), current_term=known)
     assert member.own_term(None) == own  # type: ignore[arg-type]
 
@@ -124,12 +124,12 @@ def test_a_restarted_member_knows_its_term_and_no_leader() -> None:
 # -- bully ----------------------------------------------------------------------------------------
 
 
-def test_the_most_senior_wins_at_once() -> None:
+def test_the_highest_rank_wins_at_once() -> None:
     world = group(3).follow("fire n3 leader", "deliver n3 -> n1 V", "deliver n3 -> n2 V")
     assert views(world) == [("n3", 3)] * 3
 
 
-def test_an_answer_ends_a_challenge_and_the_senior_stands_itself() -> None:
+def test_an_answer_ends_a_challenge_and_its_sender_starts_an_election() -> None:
     world = group(3).follow("fire n1 leader", "deliver n1 -> n2 C", "deliver n2 -> n1 C")
     assert views(world) == [(None, 1), (None, 2), (None, 0)]
     assert [member.timers for member in members_of(world)] == [
@@ -147,12 +147,12 @@ def test_a_challenge_of_an_older_term_is_answered_and_begins_no_election() -> No
     assert any("n3 -> n1 Campaign(term=3, step=Answer())" in str(each) for each in world.choices())
 
 
-def test_who_hears_of_no_senior_leads() -> None:
+def test_a_member_leads_if_no_higher_rank_answers() -> None:
     world = group(3).follow("fire n2 leader", "fire n2 campaign", "deliver n2 -> n1 V")
     assert views(world) == [("n2", 2), ("n2", 2), (None, 0)]
 
 
-def test_a_senior_that_comes_back_takes_over() -> None:
+def test_a_higher_rank_that_recovers_takes_over() -> None:
     world = group(3).follow("fire n2 leader", "fire n2 campaign", "deliver n2 -> n3 V")
     assert views(world)[2] == ("n3", 3)
     world = world.follow("deliver n3 -> n2 V")
@@ -162,13 +162,13 @@ def test_a_senior_that_comes_back_takes_over() -> None:
 # -- ring -----------------------------------------------------------------------------------------
 
 
-def test_a_token_goes_round_and_elects_the_most_senior() -> None:
+def test_a_token_circles_the_ring_and_elects_the_highest_rank() -> None:
     world = group(3, "ring").follow("fire n3 leader", "deliver n3 -> n1 C", "deliver n1 -> n2 C")
     world = world.follow("deliver n2 -> n3 Campaign(term=3, step=Token(candidate='n3'))")
     assert views(world)[2] == ("n3", 3)
 
 
-def test_a_junior_candidate_is_replaced() -> None:
+def test_a_lower_ranked_candidate_is_replaced() -> None:
     world = group(3, "ring").follow("fire n1 leader", "deliver n1 -> n2 C")
     assert any(
         "n2 -> n3 Campaign(term=2, step=Token(candidate='n2'))" in str(choice)
@@ -184,7 +184,7 @@ def test_the_dead_are_skipped_and_a_token_of_a_dead_candidate_is_dropped() -> No
     assert (world["n1"].current_leader, world["n1"].timers) == (None, ("leader",))
 
 
-def test_who_knows_that_the_token_arrived_skips_nobody_and_waits_for_the_winner() -> None:
+def test_after_a_receipt_a_member_waits_for_the_winner() -> None:
     world = group(3, "ring").follow("fire n1 leader")
     assert world["n1"].timers == ("campaign",)
     world = world.follow("deliver n1 -> n2 C")
@@ -192,7 +192,7 @@ def test_who_knows_that_the_token_arrived_skips_nobody_and_waits_for_the_winner(
     assert world["n1"].timers == ("leader",)
 
 
-def test_a_token_that_comes_again_is_not_passed_on() -> None:
+def test_a_duplicate_token_is_not_forwarded() -> None:
     world = group(3, "ring", faults=Faults(duplicates=1)).follow(
         "fire n3 leader",
         "duplicate n3 -> n1",
@@ -252,7 +252,7 @@ class Timers:
         """Do nothing."""
 
 
-def test_a_vote_in_a_term_that_is_known_gives_the_candidate_time_anew() -> None:
+def test_granting_a_vote_in_the_current_term_resets_the_timer() -> None:
     voter, host = LeaderElection("n2", strategy=RandomizedStrategy()), cast(Host, Timers())
     voter.current_term = 3
     voter.strategy.heed(voter, host, "n1", Campaign(3, SeekVote()))
@@ -285,7 +285,7 @@ class Dictator:
         return True
 
 
-def test_a_strategy_of_ones_own_needs_no_more_than_four_methods() -> None:
+def test_a_custom_strategy_needs_only_four_methods() -> None:
     world = group(3, Dictator).follow("fire n2 leader", "deliver n2 -> n1 Campaign")
     world = world.follow("deliver n1 -> n2 V", "deliver n1 -> n3 V")
     assert views(world) == [("n1", 1)] * 3
@@ -301,7 +301,7 @@ class Idle(Dictator):
         pass
 
 
-def test_who_leaves_an_election_to_others_does_so_again_later() -> None:
+def test_the_failure_timer_is_set_even_if_the_strategy_does_nothing() -> None:
     member, host = LeaderElection("n1", strategy=Idle()), Noting("n2")
     for over in (member.miss_leader, member.expire):
         host.timers = {}
@@ -391,9 +391,7 @@ def test_after_a_partition_one_leader_is_left(strategy: str) -> None:
 
 
 @pytest.mark.parametrize(("strategy", "leaders"), [("bully", 2), ("ring", 2), ("randomized", 1)])
-def test_known_limit_a_member_that_reaches_a_part_of_a_majority_may_lead_that_part(
-    strategy: str, leaders: int
-) -> None:
+def test_known_limit_a_partial_partition_can_leave_two_leaders(strategy: str, leaders: int) -> None:
     """n2, n3 and n5 are connected, and n4 reaches only n3, which bully and ring do not support.
 
     n4 leads n3 in a higher term, and n5, which leads n2, never finds out. No majority agrees.

@@ -77,17 +77,17 @@ def test_a_quorum_of_phase_2_chooses(
     assert chosen_by(world, *acceptors) == 1
 
 
-def test_one_server_may_choose_where_all_elect() -> None:
+def test_one_server_may_choose_if_all_must_elect() -> None:
     assert chosen_by(led((4, 1), "n2", "n3", "n4")) == 1
 
 
-def test_quorums_by_name_that_need_not_meet_are_refused_when_a_server_is_made() -> None:
+def test_disjoint_named_quorums_are_rejected_by_the_constructor() -> None:
     rows, _ = grid([["n1", "n2"], ["n3", "n4"]])
     with pytest.raises(HappysimError, match=r"n1: .* elected by \{n1, n2\} .* what \{n3, n4\} "):
         FlexiblePaxosNode("n1", phase_1=rows, phase_2=rows)
 
 
-def test_sizes_that_need_not_meet_are_refused_once_the_cluster_is_known() -> None:
+def test_disjoint_quorum_sizes_are_rejected_once_the_cluster_is_known() -> None:
     said = r"elected by \{n1, n2\} .* what \{n3, n4\} chose; make every quorum of phase_1 intersect"
     with pytest.raises(HappysimError, match=said):
         FlexiblePaxosNode("n1", peers=("n2", "n3", "n4"), phase_1=2, phase_2=2)
@@ -95,7 +95,7 @@ def test_sizes_that_need_not_meet_are_refused_once_the_cluster_is_known() -> Non
         World.of(*(FlexiblePaxosNode(name, phase_1=2, phase_2=2) for name in NAMES))
 
 
-def test_a_size_and_a_majority_have_to_meet_too() -> None:
+def test_a_size_and_a_majority_must_intersect_too() -> None:
     with pytest.raises(HappysimError, match="could miss what"):
         World.of(*(MultiPaxosNode(name, phase_2=1) for name in NAMES))
 
@@ -107,13 +107,15 @@ def test_a_size_and_a_majority_have_to_meet_too() -> None:
         (4, listed(["n1", "n5"])),
     ],
 )
-def test_quorums_of_strangers_are_refused(phase_1: Quorums | int, phase_2: Quorums | int) -> None:
+def test_quorums_with_non_members_are_rejected(
+    phase_1: Quorums | int, phase_2: Quorums | int
+) -> None:
     with pytest.raises(HappysimError, match=r"n1: phase_[12] names n5, not in the cluster"):
         World.of(*(FlexiblePaxosNode(name, phase_1=phase_1, phase_2=phase_2) for name in NAMES))
 
 
 @pytest.mark.parametrize("size", [0, 5])
-def test_sizes_that_there_are_not_are_refused(size: int) -> None:
+def test_sizes_out_of_range_are_rejected(size: int) -> None:
     with pytest.raises(HappysimError, match=f"needed={size} of 4 votes"):
         World.of(*(FlexiblePaxosNode(name, phase_1=4, phase_2=size) for name in NAMES))
 

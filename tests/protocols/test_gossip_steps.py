@@ -22,13 +22,13 @@ def test_the_first_write_sets_the_timer_and_the_next_leaves_it(kind: Any, handle
         assert host.set_timer.call_count == 1
 
 
-def test_an_update_that_changes_nothing_is_no_news() -> None:
+def test_an_update_that_changes_nothing_is_not_gossiped() -> None:
     store = CRDTStore("n1")
     store.remove(host_of(), "c", Remove("s", 1))
     assert not store.lacking
 
 
-def test_equal_digests_settle_it_for_both() -> None:
+def test_equal_digests_end_the_gossip_on_both_sides() -> None:
     one, host = CRDTStore("n1", digests=True), host_of()
     one.write(host, "c", Put("k", 1))
     other = CRDTStore("n2", entries=dict(one.entries))
@@ -47,19 +47,19 @@ def test_each_key_is_in_one_leaf() -> None:
     assert sorted(key for path in "01" for key, _ in leader.leaf(path)) == list("abcd")
 
 
-def test_a_delta_that_gives_a_known_dot_another_value_is_refused() -> None:
+def test_a_delta_that_gives_a_known_dot_another_value_is_rejected() -> None:
     register = MVRegister("a")
     register.set(1)
     with pytest.raises(ValueError, match="its own id"):
         register.merge_delta(MVRegister("a").set_delta(2))
 
 
-def test_a_value_that_cannot_be_read_is_refused_when_it_arrives() -> None:
+def test_a_value_that_cannot_be_read_is_rejected_when_it_arrives() -> None:
     with pytest.raises(ValueError, match="no such tag"):
         dots.unpack(((("a", 1), ("no such tag", 1)),), "values")
 
 
-def test_a_write_is_later_than_all_that_its_leader_has_heard_of() -> None:
+def test_a_write_is_later_than_all_that_its_leader_has_seen() -> None:
     one, other, host = MultiLeaderNode("n1", clock=7), MultiLeaderNode("n2"), host_of()
     one.serve_without_context(host, "c", Put("a", 1))
     other.take_push(host, "n1", sent(host)[0][1])

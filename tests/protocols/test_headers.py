@@ -19,7 +19,7 @@ FILES = {
 
 
 @pytest.mark.parametrize("name", FILES)
-def test_a_file_says_what_it_promises_follows_assumes_and_does_otherwise(name: str) -> None:
+def test_a_module_states_its_source_assumptions_and_deviations(name: str) -> None:
     header = ast.get_docstring(ast.parse(FILES[name].read_text(encoding="utf-8"))) or ""
     places = [header.find(heading) for heading in HEADINGS]
     assert 0 < places[0] < places[1] < places[2], (

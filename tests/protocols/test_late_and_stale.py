@@ -47,7 +47,7 @@ def test_a_pre_vote_counts_for_the_term_that_it_was_asked_for(host: Any, term: i
     assert server.current_term == term
 
 
-def test_a_follower_commits_only_what_is_known_to_be_the_leaders(host: Any) -> None:
+def test_a_follower_commits_only_entries_known_to_match_the_leader(host: Any) -> None:
     server = raft_in_term_2(host, raft.Entry(1, "shared"), raft.Entry(1, "of a deposed leader"))
     server.take_entries(host, "n2", raft.AppendEntries(2, 1, 1, (), commit_index=2))
     assert server.state == ("shared",)
@@ -59,7 +59,7 @@ def test_a_snapshot_has_the_term_of_its_last_entry(host: Any) -> None:
     assert server.make_snapshot(host).term == 1
 
 
-def test_an_operation_that_was_overwritten_may_be_asked_for_again(host: Any) -> None:
+def test_an_overwritten_operation_may_be_retried(host: Any) -> None:
     server = raft_in_term_2(host, raft.Entry(1, "lost", ASKED, 1))
     assert ASKED in server.pending
     server.take_entries(host, "n2", raft.AppendEntries(2, 0, 0, (raft.Entry(2),), 0))
@@ -73,35 +73,35 @@ def test_a_lease_counts_from_the_round_that_was_answered(host: Any) -> None:
     assert server.lease_until == int(server.lease_seconds() * 10**9)
 
 
-def test_a_leader_gives_way_to_the_highest_ballot_among_what_was_chosen(host: Any) -> None:
+def test_a_leader_steps_down_for_the_highest_ballot_among_chosen_entries(host: Any) -> None:
     server = MultiPaxosNode("n1", ballot=Ballot(2, "n1"), role=multi_paxos.Role.LEADER)
     entries = tuple(multi_paxos.Entry(Ballot(number, "n2")) for number in (1, 3, 1))
     server.catch_up(host, "n2", multi_paxos.Chosen(1, entries))
     assert (server.is_leader, server.ballot) == (False, Ballot(3, "n2"))
 
 
-def test_a_restart_applies_what_was_chosen_and_not_what_was_accepted(host: Any) -> None:
+def test_a_restart_applies_chosen_entries_but_not_accepted_ones(host: Any) -> None:
     log: Any = [multi_paxos.Entry(Ballot(1, "n2"), command) for command in ("chosen", "accepted")]
     server = MultiPaxosNode("n1", log=log, chosen=1)
     server.on_start(host)
     assert server.state == ("chosen",)
 
 
-def test_a_head_answers_no_repetition_before_the_tail_has_it(host: Any) -> None:
+def test_a_head_answers_no_retry_before_the_tail_has_the_update(host: Any) -> None:
     head = ChainServer("n1", first_chain(*NAMES))
     for _ in range(2):
         head.put_in_order(host, ASKED, "x")
     assert (head.last, host.respond.called) == (1, False)
 
 
-def test_a_seal_of_the_epoch_before_is_none(host: Any) -> None:
+def test_a_seal_of_the_previous_epoch_is_ignored(host: Any) -> None:
     service = ViewService("views", NAMES, epoch=3, view=View(2, "n1", NAMES[1:]))
     service.take_seal(host, "n2", Sealed(2, 1, (0, 0), Mode.SYNC))
     service.take_seal(host, "n3", Sealed(3, 2, (2, 1), Mode.SYNC))
     assert list(service.sealed) == ["n3"]
 
 
-def test_who_was_a_backup_before_does_not_settle_the_next_view(host: Any) -> None:
+def test_a_former_backup_does_not_settle_the_next_view(host: Any) -> None:
     primary = PrimaryBackupServer("n1", first_view("n1", "n2"))
     primary.on_start(host)
     primary.take_view(host, "views", CurrentView(View(2, "n1", ("n3",)), is_settled=False))
@@ -109,7 +109,7 @@ def test_who_was_a_backup_before_does_not_settle_the_next_view(host: Any) -> Non
     assert sent == ["Here", "Replicate"]
 
 
-def test_a_command_that_a_snapshot_undoes_is_not_taken_for_done(host: Any) -> None:
+def test_a_command_that_a_snapshot_undoes_loses_its_session(host: Any) -> None:
     deposed = PrimaryBackupServer("n1", first_view("n1", "n2"))
     deposed.take(host, ASKED, "x")
     deposed.take_snapshot(host, "n2", primary_backup.Snapshot(2, (0, 0), (), ()))

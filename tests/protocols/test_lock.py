@@ -83,7 +83,7 @@ class TwoHolds(Node):
 TWO_ROUNDS = ("fire lock lease", "fire lock lease")
 
 
-def test_a_held_lock_goes_to_whoever_has_waited_longest() -> None:
+def test_a_released_lock_goes_to_the_first_waiter() -> None:
     world = world_of(
         c1=(Acquire("L", 1), Release("L", 1, 1)),
         c2=(Acquire("L", 1),),
@@ -108,7 +108,7 @@ def test_holds_of_one_grant_share_its_token_and_the_last_release_frees_the_lock(
     assert answers(world, "c2") == [LockGrant("L", 2, 1)]
 
 
-def test_an_acquire_asked_again_is_the_same_hold() -> None:
+def test_a_retried_acquire_is_the_same_hold() -> None:
     world = world_of(c1=(Acquire("L", 1), Acquire("L", 1), Release("L", 1, 1)))
     world = ask(world, "c1", "c1")
     assert answers(world, "c1") == [LockGrant("L", 1, 1)] * 2
@@ -117,7 +117,7 @@ def test_an_acquire_asked_again_is_the_same_hold() -> None:
     assert world["lock"].timers == ()
 
 
-def test_all_that_a_client_waits_for_is_granted_at_once() -> None:
+def test_all_queued_holds_of_a_client_are_granted_at_once() -> None:
     """Otherwise its second hold would wait in the queue for its first."""
     holder = Script("c1", client, Acquire("L", 1), Release("L", 1, 1))
     world = World.of(LockServer("lock"), TwoHolds("c2"), holder)
@@ -161,14 +161,14 @@ def test_a_request_under_an_older_grant_leaves_the_newer_one_alone(late: Any, an
     assert world["lock"].leases["L"] == Lease(2, "c1", {2}, aged={2})
 
 
-def test_a_copy_of_a_request_is_queued_once() -> None:
+def test_a_duplicate_request_is_queued_once() -> None:
     world = world_of(Faults(duplicates=1), c1=(Acquire("L", 1),), c2=(Acquire("L", 1),))
     world = take(ask(world, "c1"), "invoke c2", "duplicate c2", "deliver c2 -> lock")
     assert len(world["lock"].waiters) == 1
     assert not any(str(each).startswith("deliver c2 -> lock") for each in world.choices())
 
 
-def test_locks_are_held_apart_and_one_timer_serves_them_all() -> None:
+def test_locks_are_independent_and_share_one_timer() -> None:
     world = world_of(c1=(Acquire("L", 1),), c2=(Acquire("M", 1), Renew("M", 2, 1)))
     world = take(ask(world, "c1", "c2"), "fire lock lease")
     world = take(ask(world, "c2"), "fire lock lease")
@@ -176,7 +176,7 @@ def test_locks_are_held_apart_and_one_timer_serves_them_all() -> None:
     assert world["lock"].timers == ("lease",)
 
 
-def test_a_round_that_is_under_way_is_not_begun_anew_by_another_grant() -> None:
+def test_another_grant_does_not_restart_the_current_round() -> None:
     server, host = LockServer("lock"), Noting()
     server.acquire(cast(Host, host), "c1", Acquire("a", 1))
     assert host.timers.pop("lease") == server.lease_seconds
@@ -193,7 +193,7 @@ def test_known_limit_a_restarted_server_has_forgotten_its_leases_but_not_its_tok
     assert answers(world, "c1")[1] == LockLost("L", 1)
 
 
-def test_a_store_refuses_a_token_older_than_the_newest_seen_even_before_a_restart() -> None:
+def test_a_store_rejects_an_older_token_even_after_a_restart() -> None:
     faults = Faults(crashes=1, crashable=("store",), unsynced_loss=True)
     world = world_of(faults, c1=(FencedWrite(1, "old"),), c2=(FencedWrite(2, "new"),) * 2)
     world = take(ask(world, "c2", "c2"), "crash store", "restart store")

@@ -49,7 +49,7 @@ class Bell:
         return "ring" if state else None
 
 
-def test_a_plain_machine_answers_who_asks_and_is_told_no_names() -> None:
+def test_a_plain_machine_responds_at_once_and_sees_no_client_names() -> None:
     sessions: dict[str, tuple[int, Any]] = {}
     state, answers = execute(Register(), None, sessions, Write(1), ONE, 1)
     assert (state, answers) == (1, ((ONE, None),))
@@ -58,7 +58,7 @@ def test_a_plain_machine_answers_who_asks_and_is_told_no_names() -> None:
     assert not is_service(Register())
 
 
-def test_a_service_answers_later_and_the_sessions_know_what() -> None:
+def test_a_service_responds_later_and_the_sessions_cache_the_result() -> None:
     sessions: dict[str, tuple[int, Any]] = {}
     state, answers = execute(Bell(), (), sessions, "wait", ONE, 1)
     assert (state, answers) == ((ONE,), ())
@@ -77,7 +77,7 @@ def test_a_late_answer_is_not_that_of_a_later_command() -> None:
     assert sessions == {"c1": (2, "else")}
 
 
-def test_who_asks_again_before_there_is_an_answer_gets_it_where_it_asked_last() -> None:
+def test_a_deferred_response_goes_to_the_latest_retry() -> None:
     """The machine sees the command once. A late duplicate of the first request changes nothing."""
     sessions: dict[str, tuple[int, Any]] = {}
     state, _ = execute(Bell(), (), sessions, "wait", ONE, 1)
@@ -97,7 +97,7 @@ def test_only_a_clients_last_command_is_answered_again_and_only_once_it_has_an_a
 
 
 @pytest.mark.parametrize("value", [Journal(), Addressed("x", ONE), Unanswered(ONE)])
-def test_what_machines_keep_are_values(value: Any) -> None:
+def test_machine_records_are_hashable_values(value: Any) -> None:
     assert hash(value) == hash(replace(value))
 
 
@@ -109,12 +109,12 @@ class Stateless:
 
 
 @pytest.mark.parametrize("wrong", ["map", Journal, Stateless()])
-def test_what_is_no_machine_is_refused(wrong: object) -> None:
+def test_an_invalid_machine_is_rejected(wrong: object) -> None:
     with pytest.raises(ProtocolError, match="is not a state machine; give an instance"):
         check_machine("n1", wrong)
 
 
-def test_a_machine_with_a_state_that_servers_would_share_is_refused() -> None:
+def test_a_machine_with_a_mutable_initial_state_is_rejected() -> None:
     class Words(Journal):
         initial: Any = []
 

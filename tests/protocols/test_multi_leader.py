@@ -66,7 +66,7 @@ STEPS = st.lists(st.tuples(st.integers(0, 2), st.booleans(), st.integers(0, 30))
 
 
 @pytest.mark.parametrize("read", [(("a", 1), ("b", 2), ("a", 3)), (("a", 3), ("b", 2), ("a", 1))])
-def test_who_has_read_at_two_leaders_overwrites_what_both_had(read: Context) -> None:
+def test_a_write_with_two_leaders_contexts_overwrites_both(read: Context) -> None:
     """The order in which the contexts are concatenated does not matter."""
     had = Record((("a", 3), ("b", 2)), (Version(("a", 3), "x"), Version(("b", 2), "y")))
     new = Version(("b", 4), "z")
@@ -76,7 +76,7 @@ def test_who_has_read_at_two_leaders_overwrites_what_both_had(read: Context) -> 
 @pytest.mark.parametrize("resolver", [Siblings(), LastWriterWins()])
 @settings(max_examples=sized(50, 150), deadline=None, derandomize=True)
 @given(steps=STEPS, order=st.permutations(range(3)))
-def test_leaders_that_know_the_same_have_the_same(
+def test_leaders_that_have_seen_the_same_writes_converge(
     resolver: Any, steps: list[Any], order: list[int]
 ) -> None:
     leaders = Leaders(resolver)
@@ -108,7 +108,9 @@ def test_a_write_replaces_what_it_has_seen_and_an_old_copy_does_not_come_back() 
         (Merged(), ["a", "b"], frozenset({1, 2})),
     ],
 )
-def test_a_resolver_says_what_becomes_of_siblings(resolver: Any, kept: Any, read: Any) -> None:
+def test_a_resolver_decides_which_siblings_are_kept_and_read(
+    resolver: Any, kept: Any, read: Any
+) -> None:
     ties = tuple(Version((who, 1), frozenset({n})) for n, who in enumerate("ab", 1))
     left = resolver.keep(ties)
     assert [each.dot[0] for each in left] == kept
@@ -116,7 +118,7 @@ def test_a_resolver_says_what_becomes_of_siblings(resolver: Any, kept: Any, read
     assert not resolver.read((Version(("a", 2), None, is_deleted=True),))
 
 
-def test_of_two_writes_the_newer_one_wins_whoever_made_it() -> None:
+def test_the_newer_write_wins_regardless_of_its_leader() -> None:
     newer, older = Version(("a", 2), "x"), Version(("b", 1), "y")
     assert LastWriterWins().keep((newer, older)) == (newer,)
 
@@ -164,7 +166,7 @@ def test_a_deleted_key_reads_as_nothing_and_its_tombstone_stays() -> None:
     assert [each.is_deleted for each in world["a"].records["k"].versions] == [True]
 
 
-def test_two_trees_are_compared_down_to_the_leaf_that_differs_and_then_both_rest() -> None:
+def test_anti_entropy_descends_to_the_differing_leaf_and_then_stops() -> None:
     world = leaders_and_clients({"a": (Put("k", "x"),)}, network="unordered")
     world = ask(world, "a").follow("fire a anti-entropy", "deliver a -> b Compare(digests=(('',")
     world = world.follow("deliver b -> a Compare(digests=(('0',", "deliver a -> b Leaf")
@@ -182,7 +184,7 @@ NEW = written(OLD, Version(("b", 2), "new"), OLD.seen)
     [(OLD, OLD, set()), (OLD, NEW, {"c"}), (NEW, OLD, {"b"}), (NOTHING, OLD, {"c"})],
     ids=["the same", "newer", "older", "first"],
 )
-def test_who_may_lack_something_is_compared_with(
+def test_peers_that_may_be_behind_are_marked_for_comparison(
     here: Record, heard: Record, unsure: set[str]
 ) -> None:
     """Leader a receives a push from b, and c is the third leader."""
@@ -192,14 +194,14 @@ def test_who_may_lack_something_is_compared_with(
     assert leader.records["k"] == joined(here, heard)
 
 
-def test_who_is_compared_with_and_differs_compares_as_well() -> None:
+def test_a_leader_that_finds_a_difference_compares_too() -> None:
     leader, (host, sent) = MultiLeaderNode("a", tree_depth=1), noting("b")
     leader.descend(host, "b", Compare((("", "another root"),)))
     assert leader.unsure == {"b"}
     assert [type(message) for _, message in sent] == [Compare]
 
 
-def test_a_leader_rests_once_it_trusts_everyone() -> None:
+def test_the_timer_stops_once_no_peer_may_differ() -> None:
     leader, host = MultiLeaderNode("a"), Noting("b", "c")
     leader.doubt(cast(Host, host), ["b", "c"])
     for peer, timers in (("b", ["anti-entropy"]), ("c", [])):
@@ -207,14 +209,14 @@ def test_a_leader_rests_once_it_trusts_everyone() -> None:
         assert [*host.timers] == timers
 
 
-def test_at_a_leaf_that_differs_all_is_shown_and_an_answer_is_wanted() -> None:
+def test_a_differing_leaf_is_sent_whole_and_expects_an_answer() -> None:
     leader, (host, sent) = MultiLeaderNode("a", tree_depth=0, records={"k": NEW}), noting("b")
     leader.descend(host, "b", Compare((("", "another root"),)))
     assert sent == [("the sender", Leaf("", (("k", NEW),), is_answer=False))]
 
 
 @pytest.mark.parametrize(("is_answer", "answers"), [(False, 1), (True, 0)])
-def test_a_leaf_is_answered_once_by_what_the_other_lacks(is_answer: bool, answers: int) -> None:
+def test_a_leaf_is_answered_once_and_only_if_it_differs(is_answer: bool, answers: int) -> None:
     leader, (host, sent) = MultiLeaderNode("a", tree_depth=0, records={"k": NEW}), noting("b")
     leader.take_leaf(host, "b", Leaf("", (("k", OLD),), is_answer=is_answer))
     assert sent == [("the sender", Leaf("", (("k", NEW),), is_answer=True))] * answers
@@ -222,7 +224,7 @@ def test_a_leaf_is_answered_once_by_what_the_other_lacks(is_answer: bool, answer
     assert len(sent) == answers
 
 
-def test_leaders_rest_at_first_and_compare_after_a_restart() -> None:
+def test_leaders_are_idle_at_first_and_compare_after_a_restart() -> None:
     faults = Faults(crashes=1, restarts=1)
     world = leaders_and_clients({}, leaders=("a", "b", "c"), faults=faults)
     assert [world[name].timers for name in "abc"] == [(), (), ()]
@@ -237,7 +239,7 @@ class Poster(Node):
         host.send("a", Put("k", "x"))
 
 
-def test_what_a_node_puts_is_written_and_not_answered() -> None:
+def test_a_nodes_put_is_written_and_not_answered() -> None:
     world = World.of(MultiLeaderNode("a", tree_depth=1), Poster("p")).follow("deliver p -> a")
     assert [each.value for each in world["a"].records["k"].versions] == ["x"]
     assert not any(each.target == "p" for each in world.in_flight)

@@ -90,7 +90,7 @@ def test_the_longest_pause_doubles_with_each_attempt_six_times() -> None:
     assert clock.seconds == [(1.0, most) for most in longest]
 
 
-def test_promises_of_a_majority_make_a_leader_which_beats_at_once() -> None:
+def test_a_majority_of_promises_elects_a_leader_that_sends_heartbeats_at_once() -> None:
     world = elect(cluster(3, heartbeats=True), "n1", "n2")
     assert (world["n1"].role, world["n1"].ballot) == (Role.LEADER, Ballot(1, "n1"))
     assert world["n1"].timers == ("heartbeat",)
@@ -98,12 +98,12 @@ def test_promises_of_a_majority_make_a_leader_which_beats_at_once() -> None:
     assert [world[name].leader for name in ("n1", "n2", "n3")] == ["n1"] * 3
 
 
-def test_half_of_the_servers_is_no_majority() -> None:
+def test_half_of_the_servers_is_not_a_majority() -> None:
     assert elect(cluster(4), "n1", "n2")["n1"].role is Role.CANDIDATE
     assert elect(cluster(4), "n1", "n2", "n3")["n1"].role is Role.LEADER
 
 
-def test_who_hears_of_a_higher_ballot_gives_way_and_will_stand_above_it() -> None:
+def test_a_preempted_leader_steps_down_and_later_uses_a_higher_ballot() -> None:
     world = elect(cluster(3, client("c1", ("n1", Read()))), "n1", "n2")
     world = ask(world, "c1").follow("fire n3 election", "fire n3 election")
     world = world.follow("deliver n1 -> n3 Accept", "deliver n3 -> n1 Rejected")
@@ -113,7 +113,7 @@ def test_who_hears_of_a_higher_ballot_gives_way_and_will_stand_above_it() -> Non
     assert world.follow("fire n1 election")["n1"].ballot == (3, "n1")
 
 
-def test_a_late_promise_elects_nobody() -> None:
+def test_a_late_promise_elects_no_leader() -> None:
     world = cluster(3).follow("fire n1", "deliver n1 -> n2 Prepare", "fire n3", "fire n3")
     world = world.follow("deliver n3 -> n1 Prepare(ballot=Ballot(2, 'n3')")
     assert not any("-> n1 Promise" in str(choice) for choice in world.choices())
@@ -127,7 +127,7 @@ def test_a_promise_of_an_earlier_ballot_does_not_count_nor_one_beyond_the_quorum
     assert not any("-> n1 Promise" in str(choice) for choice in world.choices())
 
 
-def test_pauses_grow_until_there_is_a_leader() -> None:
+def test_the_backoff_grows_until_there_is_a_leader() -> None:
     world = cluster(3, heartbeats=True).follow("fire n1", "fire n1", "fire n2")
     assert (world["n1"].attempts, world["n2"].attempts) == (2, 1)
     world = elect(world, "n1", "n3").follow("deliver n1 -> n2 Heartbeat")
@@ -145,7 +145,7 @@ def test_a_command_that_a_majority_accepted_is_chosen_and_answered() -> None:
     assert (world["n1"].chosen, world["n1"].state, answers(world, "c1")) == (1, 1, [None])
 
 
-def test_what_is_chosen_behind_a_gap_waits_for_it() -> None:
+def test_a_slot_chosen_after_a_gap_waits_for_it() -> None:
     clients = [client("c1", ("n1", Write(1))), client("c2", ("n1", Cas(1, 2)))]
     world = ask(ask(elect(cluster(3, *clients), "n1", "n2"), "c1"), "c2")
     world = accepted(world, "n1", "n2", slot=2)
@@ -160,7 +160,7 @@ def test_accepts_are_stored_by_slot_in_whatever_order_they_arrive() -> None:
     assert server.at(2).command == Write(2)
 
 
-def test_a_new_leader_proposes_again_what_was_reported_and_no_ops_for_gaps() -> None:
+def test_a_new_leader_reproposes_reported_entries_and_fills_gaps_with_no_ops() -> None:
     """n2 promises before it has accepted anything, and n3 has accepted the second slot."""
     world = elect(gap(), "n3", "n2")
     log = world["n3"].log
@@ -183,7 +183,7 @@ def test_of_two_reports_for_a_slot_the_one_of_the_higher_ballot_is_proposed_agai
     assert [entry.operation.client for entry in world["n1"].log] == ["c2"]
 
 
-def test_in_whichever_order_they_are_reported() -> None:
+def test_the_higher_ballot_wins_in_any_order_of_reports() -> None:
     node, (host, _) = MultiPaxosNode("n1"), noting("n2", "n3", "n4", "n5")
     node.role, node.ballot = Role.CANDIDATE, Ballot(3, "n1")
     late, early = Entry(Ballot(2, "n2"), Write(2)), Entry(Ballot(1, "n3"), Write(3))
@@ -210,7 +210,7 @@ def test_followers_learn_what_is_chosen_from_the_next_accept() -> None:
     assert (world["n2"].chosen, world["n2"].state) == (1, 1)
 
 
-def test_what_a_leader_is_told_was_chosen_may_be_the_gap_before_what_it_knows_to_be() -> None:
+def test_a_chosen_entry_from_a_peer_can_fill_a_leaders_gap() -> None:
     node, (host, sent) = MultiPaxosNode("n1", machine=CasRegister()), noting("n2", "n3")
     node.role, node.ballot, node.state = Role.LEADER, Ballot(2, "n1"), None
     node.log = [Entry(node.ballot, Write(1)), Entry(node.ballot, Write(2))]
@@ -246,7 +246,7 @@ def test_lost_accepts_are_sent_again_with_a_heartbeat_to_those_that_did_not_answ
     )
 
 
-def test_a_copy_of_an_answer_does_not_count_twice() -> None:
+def test_a_duplicate_accepted_does_not_count_twice() -> None:
     asking = client("c1", ("n1", Write(1)))
     world = elect(cluster(4, asking, faults=Faults(duplicates=1)), "n1", "n2", "n3")
     world = ask(world, "c1").follow("deliver n1 -> n2 Accept")
@@ -258,7 +258,7 @@ def test_a_copy_of_an_answer_does_not_count_twice() -> None:
 # -- clients --------------------------------------------------------------------------------------
 
 
-def test_who_does_not_lead_refuses_and_names_the_leader() -> None:
+def test_a_follower_rejects_a_request_and_names_the_leader() -> None:
     asking = client("c1", ("n2", Read()), ("n2", Read()))
     world = ask(cluster(3, asking, heartbeats=True), "c1")
     world = elect(world.follow("deliver n2 -> c1"), "n1", "n3")
@@ -298,7 +298,7 @@ def test_a_patient_server_keeps_a_request_until_it_has_applied_it() -> None:
     assert answers(world, "c1") == [None]
 
 
-def test_a_patient_leader_whose_entry_gives_way_passes_the_command_on() -> None:
+def test_a_patient_leader_forwards_the_command_of_an_overwritten_entry() -> None:
     clients = client("c1", ("n1", Write(1))), client("c2", ("n2", Write(2)))
     world = ask(patient(*clients), "c1")
     world = ask(elect(world, "n2", "n3"), "c2")
@@ -318,7 +318,7 @@ class Poster(Node):
         host.send("n1", ClientRequest(Write(1)))
 
 
-def test_what_a_node_asks_without_a_number_is_dropped_where_it_is_not_served() -> None:
+def test_a_nodes_request_without_a_serial_is_dropped_by_a_follower() -> None:
     servers = [MultiPaxosNode(name, heartbeat_seconds=None) for name in ("n1", "n2")]
     world = World.of(*servers, Poster("c1"))
     assert not any("deliver c1" in str(choice) for choice in world.choices())
@@ -326,7 +326,7 @@ def test_what_a_node_asks_without_a_number_is_dropped_where_it_is_not_served() -
     assert [entry.command for entry in world["n1"].log] == [Write(1)]
 
 
-def test_a_copy_of_a_request_gets_no_slot_of_its_own_and_the_same_answer() -> None:
+def test_a_duplicate_request_gets_no_new_slot_and_the_same_answer() -> None:
     world = cluster(3, client("c1", ("n1", Cas(None, 1))), faults=Faults(duplicates=2))
     world = elect(world, "n1", "n2").follow("invoke c1")
     world = world.follow("duplicate c1 -> n1", "duplicate c1 -> n1", "deliver c1 -> n1")
@@ -337,7 +337,7 @@ def test_a_copy_of_a_request_gets_no_slot_of_its_own_and_the_same_answer() -> No
     assert coming == [True, True]
 
 
-def test_a_command_that_its_client_repeats_takes_effect_once() -> None:
+def test_a_retried_command_takes_effect_once() -> None:
     """The first request is still open when the retry arrives, so each gets its own slot."""
     asking = Script("c1", insists_on, Cas(None, 1), "n1", "n1")
     world = ask(elect(cluster(3, asking), "n1", "n2"), "c1")
@@ -378,7 +378,7 @@ class Ticks:
         return "tick"
 
 
-def test_what_the_end_of_a_round_means_is_proposed_once_until_it_is_chosen() -> None:
+def test_the_end_of_a_round_is_proposed_once_until_it_is_chosen() -> None:
     servers = [
         MultiPaxosNode(name, machine=Ticks(), heartbeat_seconds=None) for name in ("n1", "n2")
     ]
@@ -404,7 +404,7 @@ def test_a_restarted_server_has_its_promise_its_log_and_what_was_chosen() -> Non
     assert (server.role, server.timers) == (Role.FOLLOWER, ("election",))
 
 
-def test_nothing_that_was_said_can_be_lost() -> None:
+def test_everything_sent_is_synced() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
     world = elect(cluster(3, client("c1", ("n1", Write(1))), faults=faults), "n1", "n2")
     world = accepted(ask(world, "c1"), "n1", "n2")
@@ -412,7 +412,7 @@ def test_nothing_that_was_said_can_be_lost() -> None:
     assert crashes == ["crash n1", "crash n2", "crash n3"]
 
 
-def test_whoever_knows_what_was_chosen_tells_it_also_after_a_restart() -> None:
+def test_any_server_shares_chosen_entries_even_after_a_restart() -> None:
     asking = client("c1", ("n1", Write(1)))
     faults = Faults(crashes=1)
     world = elect(cluster(3, asking, heartbeats=True, faults=faults), "n1", "n2")
@@ -427,7 +427,7 @@ def test_whoever_knows_what_was_chosen_tells_it_also_after_a_restart() -> None:
 # -- building a cluster ---------------------------------------------------------------------------
 
 
-def test_a_record_that_a_disk_has_lost_is_asked_for() -> None:
+def test_a_record_lost_on_disk_is_fetched_from_a_peer() -> None:
     """Regression: a server that had lost it sent an empty `Chosen`, which crashed the receiver."""
     names = ("n1", "n2", "n3")
 
@@ -448,7 +448,7 @@ def test_a_record_that_a_disk_has_lost_is_asked_for() -> None:
         assert all(server.log[: server.chosen])
 
 
-def test_what_is_chosen_is_told_up_to_the_first_gap() -> None:
+def test_chosen_entries_are_sent_up_to_the_first_gap() -> None:
     host, sent = noting("n2", "n3")
     server = MultiPaxosNode("n1")
     entries = [Entry(Ballot(1, "n1"), command) for command in "abc"]
@@ -473,13 +473,13 @@ def test_peers_divide_a_world_into_clusters() -> None:
 
 
 @pytest.mark.parametrize("peers", [("n1", "n2"), ("n2", "n2")])
-def test_peers_that_are_no_others_are_refused(peers: tuple[str, ...]) -> None:
+def test_peers_with_itself_or_a_duplicate_are_rejected(peers: tuple[str, ...]) -> None:
     with pytest.raises(HappysimError, match=r"n1: peers=.* each other server exactly once"):
         MultiPaxosNode("n1", peers=peers)
 
 
 @pytest.mark.parametrize("beat", [0.15, 0.2])
-def test_heartbeats_no_faster_than_elections_are_refused(beat: float) -> None:
+def test_heartbeats_no_faster_than_elections_are_rejected(beat: float) -> None:
     with pytest.raises(HappysimError, match=r"less than the 0\.15 of election_seconds"):
         MultiPaxosNode("n1", heartbeat_seconds=beat)
 
@@ -494,7 +494,7 @@ def keeps_asking(*servers: str) -> Iterator[Any]:
 
 
 @pytest.mark.parametrize("progress_seconds", [1.0, None])
-def test_a_leader_that_is_heard_and_hears_nobody_gives_way(progress_seconds: float | None) -> None:
+def test_a_leader_that_can_send_but_not_receive_steps_down(progress_seconds: float | None) -> None:
     """Otherwise its heartbeats would prevent elections forever."""
     names = ("n1", "n2", "n3")
     servers = [

@@ -66,7 +66,7 @@ def test_the_longest_wait_doubles_with_each_attempt_six_times() -> None:
     assert clock.seconds == [(1.0, most) for most in longest]
 
 
-def test_half_of_the_acceptors_is_no_majority() -> None:
+def test_half_of_the_acceptors_is_not_a_majority() -> None:
     world = promised(cluster(4, proposals=("x",)), "n1", "n2")
     assert world["n1"].value is None
     world = accepted(promised(world, "n1", "n3"), "n1", "n2")
@@ -74,7 +74,7 @@ def test_half_of_the_acceptors_is_no_majority() -> None:
     assert accepted(world, "n1", "n3")["n1"].chosen == "x"
 
 
-def test_an_acceptor_rejects_what_is_below_its_promise_and_says_what_it_promised() -> None:
+def test_an_acceptor_rejects_a_lower_ballot_and_reports_its_promise() -> None:
     world = promised(duel(), "n1", "n3").follow("deliver n2 -> n3 Prepare")
     world = world.follow("deliver n1 -> n3 Accept")
     assert world["n3"].accepted is None
@@ -156,7 +156,7 @@ def test_a_restarted_proposer_uses_a_new_ballot() -> None:
     assert world["n1"].ballot == (2, "n1")
 
 
-def test_nothing_that_was_said_can_be_lost() -> None:
+def test_everything_sent_is_synced() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
     world = promised(cluster(3, proposals=("x",), faults=faults), "n1", "n2")
     world = world.follow("deliver n1 -> n2 Accept")
@@ -164,7 +164,7 @@ def test_nothing_that_was_said_can_be_lost() -> None:
     assert crashes == ["crash n1", "crash n2", "crash n3"]
 
 
-def test_who_knows_the_decision_answers_any_question_with_it() -> None:
+def test_a_decided_node_answers_any_request_with_the_decision() -> None:
     world = cluster(1, proposals=("x",))
     assert world["n1"].chosen == "x"
     world = accepted(promised(duel(), "n1", "n3"), "n1", "n3").follow("deliver n2 -> n1 Prepare")
@@ -172,24 +172,24 @@ def test_who_knows_the_decision_answers_any_question_with_it() -> None:
     assert told.count(Decided("x")) == 2  # the broadcast, and the response
 
 
-def test_nodes_may_be_made_before_their_world_is() -> None:
+def test_nodes_can_be_created_before_their_world() -> None:
     nodes = [PaxosNode(f"n{number}") for number in range(3)]
     world = World.of(*nodes, client("c1", ("n0", "x"))).follow("invoke c1", "deliver c1 -> n0")
     assert accepted(promised(world, "n0", "n2"), "n0", "n2")["n0"].chosen == "x"
 
 
 @pytest.mark.parametrize("peers", [("n1", "n2"), ("n2", "n2")])
-def test_peers_that_are_no_others_are_refused(peers: tuple[str, ...]) -> None:
+def test_peers_with_itself_or_a_duplicate_are_rejected(peers: tuple[str, ...]) -> None:
     with pytest.raises(HappysimError, match=r"n1: peers=.* each other server exactly once"):
         PaxosNode("n1", peers=peers)
 
 
-def test_attempts_without_a_pause_are_refused() -> None:
+def test_a_zero_backoff_is_rejected() -> None:
     with pytest.raises(HappysimError, match=r"n1: retry_seconds=\(0, 0\) is not a range"):
         PaxosNode("n1", retry_seconds=(0, 0))
     PaxosNode("n1", retry_seconds=(0.2, 0.2))  # a constant backoff is allowed
 
 
-def test_none_is_no_value_to_propose() -> None:
+def test_proposing_none_is_rejected() -> None:
     with pytest.raises(HappysimError, match=r"c1 proposed None.*propose another"):
         cluster(3, client("c1", ("n1", None))).follow("invoke c1", "deliver c1 -> n1")

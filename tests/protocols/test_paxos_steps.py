@@ -17,19 +17,19 @@ ASKED = Operation("c", 1)
 LOW, HIGH = Ballot(1, "n2"), Ballot(2, "n3")
 
 
-def test_who_knows_the_decision_says_nothing_else() -> None:
+def test_a_decided_node_sends_only_the_decision() -> None:
     node, host = PaxosNode("n1", chosen="x"), host_of()
     node.promise(host, "n2", paxos.Prepare(LOW))
     node.accept(host, "n2", paxos.Accept(paxos.Proposal(LOW, "x")))
     assert sent(host) == [("n2", paxos.Decided("x"))] * 2
 
 
-def test_a_copy_of_a_prepare_is_promised_again() -> None:
+def test_a_duplicate_prepare_is_promised_again() -> None:
     PaxosNode("n1", promised=LOW).promise(host := host_of(), "n2", paxos.Prepare(LOW))
     assert sent(host) == [("n2", paxos.Promise(LOW, None))]
 
 
-def test_a_copy_of_a_proposal_is_not_answered_twice() -> None:
+def test_a_duplicate_proposal_is_not_answered_twice() -> None:
     node, host = PaxosNode("n1"), host_of(operation=ASKED)
     for _ in range(2):
         node.take_proposal(host, "c", paxos.Propose("x"))
@@ -45,7 +45,7 @@ def leader(host: Any, **settings: Any) -> MultiPaxosNode:
     return server
 
 
-def test_a_candidate_of_a_lower_ballot_is_told_the_higher() -> None:
+def test_a_lower_prepare_is_rejected_with_the_promised_ballot() -> None:
     MultiPaxosNode("n1", ballot=HIGH).promise(host := host_of(), "n2", multi_paxos.Prepare(LOW, 1))
     assert sent(host) == [("n2", multi_paxos.Rejected(HIGH))]
 
@@ -55,7 +55,7 @@ def test_heartbeats_can_be_turned_off() -> None:
     assert not sent(host, multi_paxos.Heartbeat)
 
 
-def test_who_gives_way_ends_the_timers_of_a_leader() -> None:
+def test_stepping_down_cancels_the_leaders_timers() -> None:
     leader(host_of()).give_way(host := host_of(), "n3", multi_paxos.Rejected(HIGH))
     assert {each.args[0] for each in host.cancel_timer.mock_calls} == {
         "heartbeat",
@@ -64,7 +64,7 @@ def test_who_gives_way_ends_the_timers_of_a_leader() -> None:
     }
 
 
-def test_what_is_held_goes_to_each_leader_once() -> None:
+def test_a_held_request_goes_to_each_leader_once() -> None:
     server, host = MultiPaxosNode("n1", patient=True), host_of(operation=ASKED)
     server.serve(host, "c", ClientRequest("x"))
     for ballot in (LOW, LOW, HIGH):
@@ -73,7 +73,7 @@ def test_what_is_held_goes_to_each_leader_once() -> None:
 
 
 @pytest.mark.parametrize("slot", [1, 2])
-def test_a_client_is_told_when_its_own_slot_is_given_away(slot: int) -> None:
+def test_a_client_is_notified_when_its_slot_is_overwritten(slot: int) -> None:
     server = MultiPaxosNode("n1", log=[multi_paxos.Entry(LOW, "x", ASKED, 1)])
     server.keep(host := host_of(), slot, multi_paxos.Entry(HIGH))
     assert host.respond.called is (slot == 1)

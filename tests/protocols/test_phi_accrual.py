@@ -90,19 +90,19 @@ def test_a_regular_process_is_available_until_a_beat_is_overdue() -> None:
     assert not detector.is_available(22.0)
 
 
-def test_an_acceptable_pause_is_waited_for_on_top() -> None:
+def test_an_acceptable_pause_delays_suspicion() -> None:
     patient = regular()
     patient.acceptable_pause = 5.0
     assert patient.phi(26.0) == pytest.approx(regular().phi(21.0))
 
 
-def test_a_dead_process_is_suspected_ever_more() -> None:
+def test_suspicion_of_a_dead_process_keeps_growing() -> None:
     phis = [regular().phi(20 * 10**power) for power in range(6)]
     assert phis == sorted(set(phis))
     assert phis[-1] > 1e12
 
 
-def test_the_window_forgets_what_came_before_it() -> None:
+def test_the_window_drops_older_intervals() -> None:
     detector = PhiAccrualDetector(window=5)
     for time in (0, 100, 200, 201, 202, 203, 204, 205):
         detector.heartbeat(time)
@@ -141,7 +141,7 @@ def test_a_process_that_beats_more_slowly_is_trusted_again() -> None:
     assert not any(suspected[10:])
 
 
-def test_seconds_and_nanoseconds_tell_the_same() -> None:
+def test_seconds_and_nanoseconds_give_the_same_phi() -> None:
     assert regular(unit=SECOND).phi(21 * SECOND) == pytest.approx(regular().phi(21.0))
 
 
@@ -188,7 +188,7 @@ def test_an_estimate_does_not_depend_on_the_order(intervals: list[int]) -> None:
     assert mean_and_deviation(intervals) == mean_and_deviation(sorted(intervals))
 
 
-def test_a_detector_is_plain_content_for_a_node() -> None:
+def test_a_detector_can_be_a_field_of_a_node() -> None:
     detector = regular()
     assert thaw(freeze(detector)) == detector
 
@@ -206,12 +206,12 @@ def test_a_detector_is_plain_content_for_a_node() -> None:
         {"acceptable_pause": -0.1},
     ],
 )
-def test_parameters_that_cannot_be_meant_are_refused(wrong: dict[str, float]) -> None:
+def test_invalid_parameters_are_rejected(wrong: dict[str, float]) -> None:
     with pytest.raises(ProtocolError, match=f"PhiAccrualDetector.*{next(iter(wrong))}="):
         PhiAccrualDetector(**wrong)  # type: ignore[arg-type]
 
 
-def test_times_that_are_no_numbers_are_refused() -> None:
+def test_a_timestamp_that_is_nan_is_rejected() -> None:
     with pytest.raises(ProtocolError, match="timestamp=nan: give a finite number"):
         PhiAccrualDetector().heartbeat(math.nan)
 
@@ -228,6 +228,6 @@ def test_at_the_threshold_a_process_counts_as_gone() -> None:
 
 
 @pytest.mark.parametrize("now", [math.nan, math.inf, 10**400, None])
-def test_a_time_that_is_none_is_refused_also_before_the_first_heartbeat(now: float) -> None:
+def test_an_invalid_time_is_rejected_even_before_the_first_heartbeat(now: float) -> None:
     with pytest.raises(ProtocolError, match="now="):
         PhiAccrualDetector().phi(now)

@@ -86,7 +86,7 @@ def test_a_backup_that_lags_by_more_than_the_log_gets_a_snapshot() -> None:
     assert world["n1"].timers == ()
 
 
-def test_a_copy_of_a_command_is_answered_again_and_not_applied_again() -> None:
+def test_a_duplicate_command_is_answered_again_but_not_applied() -> None:
     faults = Faults(duplicates=1)
     asking = client("c1", ("n1", X1))
     world = servers_and_service(1, asking, suspects=False, faults=faults, network="unordered")
@@ -112,14 +112,14 @@ def test_a_confirmation_of_an_older_epoch_does_not_count() -> None:
     assert (primary.confirmed, sent) == ({"n2": (0, 0)}, [])
 
 
-def test_a_confirmation_deposes_and_tells_who_was_deposed_no_more() -> None:
+def test_a_confirmation_of_a_newer_epoch_deposes_the_primary() -> None:
     primary, (host, sent) = PrimaryBackupServer("n1", View(3, "n1", ("n2",))), noting("n2")
     primary.take_confirm(host, "n2", Confirm(4, (0, 0), is_joined=True))
     assert not primary.is_primary
     assert (primary.epoch, primary.confirmed, sent) == (4, {}, [])
 
 
-def test_a_backup_that_restarts_leads_nothing() -> None:
+def test_a_restarted_backup_does_not_act_as_the_primary() -> None:
     faults = Faults(crashes=1, restarts=1, crashable=("n2",))
     world = servers_and_service(2, suspects=False, faults=faults)
     before = world["n2"]
@@ -156,7 +156,7 @@ def test_an_epoch_that_servers_are_asked_to_seal_cannot_be_lost() -> None:
     assert (world["views"].epoch, crashes) == (2, ["crash views"])
 
 
-def test_what_the_service_has_settled_cannot_be_lost() -> None:
+def test_a_settled_view_is_synced() -> None:
     faults = Faults(crashes=1, unsynced_loss=True, crashable=("views",))
     world = servers_and_service(2, faults=faults, network="unordered")
     world = succeed(suspect(world), "n2").follow(
@@ -178,7 +178,7 @@ def test_what_the_service_has_settled_cannot_be_lost() -> None:
         (Mode.SYNC, (), False),
     ],
 )
-def test_a_view_needs_one_who_has_all_that_was_answered(
+def test_a_view_change_needs_a_server_with_every_acknowledged_command(
     mode: Mode, sealed: tuple[str, ...], enough: bool
 ) -> None:
     service = ViewService("views", ("n1", "n2", "n3"))
@@ -186,13 +186,13 @@ def test_a_view_needs_one_who_has_all_that_was_answered(
     assert service.is_enough() is enough
 
 
-def test_who_is_no_primary_says_who_is() -> None:
+def test_a_backup_redirects_to_the_primary() -> None:
     world = servers_and_service(2, client("c1", ("n2", READ)), suspects=False)
     world = world.follow(*ask("c1", "n2"), "deliver n2 -> c1")
     assert answers(world, "c1") == [NotPrimary("n1")]
 
 
-def test_a_sealed_server_refuses_its_old_primary_which_then_stops() -> None:
+def test_a_sealed_server_rejects_its_old_primary_which_then_stops() -> None:
     world = servers_and_service(2, client("c1", ("n1", X1), ("n1", X2)), network="unordered")
     world = world.follow(*ask("c1", "n1"))
     world = succeed(suspect(world), "n2").follow("deliver n1 -> n2 Replicate")
@@ -217,7 +217,7 @@ def test_a_new_primary_answers_only_once_the_service_knows_its_view_is_settled()
     assert world["n2"].answered == 1
 
 
-def test_what_a_deposed_primary_alone_had_is_replaced_by_a_snapshot() -> None:
+def test_a_snapshot_replaces_a_deposed_primarys_unreplicated_entries() -> None:
     world = a_deposed_primary_returns().follow("deliver views -> n2 Seal(epoch=3)")
     assert world["n1"].last == (1, 1)
     world = world.follow(
@@ -232,7 +232,7 @@ def test_what_a_deposed_primary_alone_had_is_replaced_by_a_snapshot() -> None:
 
 
 @pytest.mark.parametrize(("kept", "refused"), [(None, True), (1, True), (2, False), (3, False)])
-def test_only_clients_whose_command_is_undone_are_sent_elsewhere(
+def test_only_clients_whose_command_is_undone_are_redirected(
     kept: int | None, refused: bool
 ) -> None:
     """This server has the second command of c, and the new primary has the one numbered `kept`."""
@@ -242,7 +242,7 @@ def test_only_clients_whose_command_is_undone_are_sent_elsewhere(
     assert sent == [("c", NotPrimary("n2"))] * refused
 
 
-def test_a_primary_that_restarts_goes_on_and_asks_where_its_backups_are() -> None:
+def test_a_restarted_primary_resumes_and_asks_for_its_backups_progress() -> None:
     world = a_server_restarts().follow(*ask("c1", "n1"), "crash n1", "restart n1")
     assert (world["n1"].last, world["n1"].confirmed) == ((1, 1), {})
     world = world.follow(f"deliver n1 -> n2 {Replicate(1, (1, 1), ())}", "deliver n2 -> n1 Confirm")
@@ -262,6 +262,6 @@ def test_a_primary_that_restarts_goes_on_and_asks_where_its_backups_are() -> Non
         (lambda: PrimaryBackupServer("n1", first_view("n1"), "semi"), "mode='semi'; give one of"),
     ],
 )
-def test_a_wrong_group_is_refused(make: Any, says: str) -> None:
+def test_an_invalid_group_is_rejected(make: Any, says: str) -> None:
     with pytest.raises(ProtocolError, match=says):
         make()

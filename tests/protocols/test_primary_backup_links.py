@@ -17,7 +17,7 @@ def primary_and_host() -> tuple[PrimaryBackupServer, Any]:
     return PrimaryBackupServer("n1", first_view(*NAMES), is_watched=True), Mock(spec=Host)
 
 
-def test_a_primary_complains_after_four_resends() -> None:
+def test_a_primary_reports_a_backup_after_four_resends() -> None:
     primary, host = primary_and_host()
     for resend in range(5):
         assert not host.send.called
@@ -26,7 +26,7 @@ def test_a_primary_complains_after_four_resends() -> None:
     host.send.assert_called_once_with("views", Unreachable("n2"))
 
 
-def test_a_primary_that_has_less_than_its_backup_has_the_view_changed() -> None:
+def test_a_primary_behind_its_backup_triggers_a_view_change() -> None:
     primary, host = primary_and_host()
     primary.take_confirm(host, "n2", Confirm(1, (1, 1), True))
     host.send.assert_called_once_with("views", Unreachable("n2"))

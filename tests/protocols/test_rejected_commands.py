@@ -126,7 +126,7 @@ def test_reads_are_rejected_too() -> None:
 
 
 @pytest.mark.parametrize("kind", [RaftNode, MultiPaxosNode])
-def test_a_replicated_lock_rejects_what_is_not_its_command(kind: Any) -> None:
+def test_a_replicated_lock_rejects_an_unknown_command(kind: Any) -> None:
     requests = ClientRequest("open", 1), ClientRequest("open", 1), ClientRequest(TryLock("L"), 2)
     first, again, grant = answers([kind("n1", machine=LockTable(("n1",)))], *requests)
     assert first == again
@@ -148,7 +148,7 @@ def test_a_crdt_store_rejects_a_retry_again_and_takes_keys_of_any_type() -> None
     assert [each.error for each in got[:3]] == ["ValueError", "ValueError", "ProtocolError"]
 
 
-def test_a_leader_of_many_rejects_what_its_resolver_cannot_merge() -> None:
+def test_a_multi_leader_node_rejects_a_value_that_its_resolver_cannot_merge() -> None:
     put = multi_leader.Put
     leaders = [MultiLeaderNode(name, resolver=Merged()) for name in NAMES]
     bad = put("k", "text", ()), put(5, 1), put("k", 1, ((7, "x"),))  # type: ignore[arg-type]
@@ -185,7 +185,7 @@ def test_a_faulty_machine_leaves_even_a_mutable_state_unchanged(command: str, er
     assert "0x" not in result.message
 
 
-def test_a_leader_of_many_rejects_a_malformed_context_or_key() -> None:
+def test_a_multi_leader_node_rejects_a_malformed_context_or_key() -> None:
     put: Any = multi_leader.Put
     bad = put("k", 1, ((7, 1),)), put("k", 1, (("n1", 1.5),)), put("\ud800", 1)
     got = answers([MultiLeaderNode(name) for name in NAMES], *bad)
@@ -208,12 +208,12 @@ class Sender(Node):
     ("sent", "kind"),
     [(Increment("n", -1), Rejected), (ClientRequest(Increment("n", -1), 1), Answered)],
 )
-def test_a_crdt_store_tells_a_node_of_a_rejection(sent: Any, kind: type) -> None:
+def test_a_crdt_store_sends_a_rejection_to_a_node(sent: Any, kind: type) -> None:
     run = simulate(World.of(CRDTStore("n1"), Sender("c", sent)), until=1)
     assert [type(each) for each in run.world["c"].got] == [kind]
 
 
-def test_a_craq_server_takes_a_command_without_a_key_for_one_of_every_key() -> None:
+def test_a_craq_server_treats_a_command_without_a_key_as_affecting_all() -> None:
     server = ChainServer("n1", first_chain(*NAMES), Reads.ANY, machine=KeyValue())
     server.sent = [SimpleNamespace(command=Read())]  # type: ignore[list-item]
     assert server.is_dirty(Get("a"))
@@ -231,6 +231,6 @@ def test_a_service_reports_a_rejected_read_and_a_rejected_command() -> None:
     assert seen == [(7, True)]
 
 
-def test_an_error_of_one_process_is_not_an_answer() -> None:
+def test_a_process_level_error_is_raised_instead_of_returned() -> None:
     with pytest.raises(MemoryError):
         apply_command(Faulty(), [], "memory")

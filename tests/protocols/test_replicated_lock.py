@@ -217,7 +217,7 @@ def test_each_command_answers(asked: list[tuple[str, Any]], last: list[tuple[str
     assert run(*asked)[-1] == last
 
 
-def test_who_asks_again_stands_in_the_queue_once_and_is_answered_once() -> None:
+def test_a_retrying_client_is_queued_once_and_answered_once() -> None:
     table = LockTable()
     state, _ = table.apply(table.initial, Addressed(ASK, Operation("c1", 1)))
     state, _ = table.apply(state, Addressed(ASK, Operation("c2", 7)))
@@ -244,7 +244,7 @@ def test_a_command_is_a_value(command: Any) -> None:
     assert command == replace(command)
 
 
-def test_a_renewal_that_nobody_awaits_renews() -> None:
+def test_a_renewal_without_a_client_still_renews() -> None:
     table = LockTable(("n1",))
     state, _ = table.apply(table.initial, Addressed(AcquireLock("L"), Operation("a", 1)))
     old, _ = table.apply(state, Expire())
@@ -252,7 +252,7 @@ def test_a_renewal_that_nobody_awaits_renews() -> None:
     assert table.apply(old, RenewLock("L", 1, 1)) == (replace(old, held=state.held), ())
 
 
-def test_a_round_that_was_over_already_ends_no_lease() -> None:
+def test_a_stale_expire_ends_no_lease() -> None:
     table = LockTable(("n1",))
     state, _ = table.apply(table.initial, Addressed(AcquireLock("L"), Operation("a", 1)))
     state, _ = table.apply(state, Expire(0))
@@ -260,7 +260,7 @@ def test_a_round_that_was_over_already_ends_no_lease() -> None:
     assert table.apply(state, Expire(1))[0].held == ()
 
 
-def test_a_table_refuses_other_commands() -> None:
+def test_a_table_rejects_other_commands() -> None:
     with pytest.raises(ProtocolError, match="LockTable does not take 'lock it'; it takes Acquire"):
         LockTable().apply(LockTable.initial, "lock it")
 
@@ -310,7 +310,7 @@ def test_requests_wait_for_a_leader(kind: Kind) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_dead_holders_lock_is_granted_to_who_waits(kind: Kind) -> None:
+def test_a_dead_holders_lock_is_granted_to_the_next_waiter(kind: Kind) -> None:
     def waits(lock: DistributedLock) -> Generator[Any, Any, None]:
         yield sleep(1.0)
         yield lock.acquire()
@@ -357,7 +357,7 @@ def test_tokens_outlive_a_restart_of_all(kind: Kind) -> None:
 
 
 @pytest.mark.parametrize("seed", range(1, 6))
-def test_the_first_form_outlives_a_restart_of_the_server_that_was_asked(seed: int) -> None:
+def test_acquiring_and_renewing_survive_a_restart_of_their_server(seed: int) -> None:
     """The server loses the request or its response, so a single attempt would wait forever."""
 
     def renews(lock: DistributedLock) -> Generator[Any, Any, None]:
@@ -418,7 +418,7 @@ def test_a_client_that_overslept_is_fenced_off(kind: Kind) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_request_outlives_the_leader_that_it_was_passed_on_to(kind: Kind) -> None:
+def test_a_forwarded_request_survives_a_crash_of_the_leader(kind: Kind) -> None:
     """c1 asks n2, which forwards the request to a crashed leader, and then to the next one."""
 
     def waits(lock: DistributedLock) -> Generator[Any, Any, None]:
@@ -459,7 +459,7 @@ DEAF = Partition(SERVERS, ["c1"], one_way=True)
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_node_that_repeats_its_request_is_answered_once_there_is_an_answer(kind: Kind) -> None:
+def test_a_retrying_node_is_answered_once_the_lock_is_granted(kind: Kind) -> None:
     run = Simulation(cluster(kind, keeps, others=(Asker("a"),)), seed=1)
     run.run_until(2.0)
     assert run.world["a"].heard == []
@@ -475,7 +475,7 @@ def test_an_answer_that_was_lost_is_given_again(kind: Kind) -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_who_gives_up_without_having_heard_of_its_grant_gives_it_back(kind: Kind) -> None:
+def test_a_client_that_times_out_releases_a_grant_that_it_missed(kind: Kind) -> None:
     def impatient(lock: DistributedLock) -> Generator[Any, Any, None]:
         yield sleep(1.0)
         assert (yield from lock.acquiring(timeout=0.5, attempt_seconds=0.25)) is None
@@ -486,7 +486,7 @@ def test_who_gives_up_without_having_heard_of_its_grant_gives_it_back(kind: Kind
     assert run.world["n1"].state.held == ()
 
 
-def test_without_heartbeats_a_server_serves_what_it_was_asked_before_it_led() -> None:
+def test_without_heartbeats_a_new_leader_serves_its_held_requests() -> None:
     """Otherwise its client would wait forever, because no later event would trigger it."""
     node = RaftNode("n1", heartbeat_seconds=None)
     lock = DistributedLock("mutex", [node])
@@ -502,7 +502,7 @@ def test_without_heartbeats_a_server_serves_what_it_was_asked_before_it_led() ->
     assert world["n1"].state.holding("mutex").session == "c1"
 
 
-def test_one_who_waited_too_long_is_told_and_stands_in_nobodys_way() -> None:
+def test_a_client_that_times_out_leaves_the_queue() -> None:
     def impatient(lock: DistributedLock) -> Generator[Any, Any, None]:
         yield sleep(1.0)
         timed_out = yield lock.acquire(timeout=0.25)
@@ -516,7 +516,7 @@ def test_one_who_waited_too_long_is_told_and_stands_in_nobodys_way() -> None:
     assert run.world["n1"].state.waiting == ()
 
 
-def test_a_renewed_lease_goes_on_and_an_old_grant_is_known_to_be_old() -> None:
+def test_a_renewed_lease_continues_and_an_expired_grant_is_lost() -> None:
     def renews(lock: DistributedLock) -> Generator[Any, Any, None]:
         grant = yield lock.acquire()
         for _ in range(5):
@@ -570,12 +570,12 @@ def test_a_stale_leader_grants_nothing() -> None:
         ),
     ],
 )
-def test_nodes_that_cannot_keep_a_lock_are_refused(nodes: list[Any], said: str) -> None:
+def test_nodes_that_cannot_replicate_a_lock_are_rejected(nodes: list[Any], said: str) -> None:
     with pytest.raises(ProtocolError, match=said):
         DistributedLock("mutex", nodes)
 
 
-def test_a_lease_that_lasts_no_time_is_refused() -> None:
+def test_a_lease_of_zero_seconds_is_rejected() -> None:
     with pytest.raises(ProtocolError, match="'L': lease_seconds=0; it must be positive"):
         DistributedLock("L", [RaftNode("n1")], lease_seconds=0)
 
@@ -602,14 +602,14 @@ def test_a_lock_has_its_nodes_join_the_network_that_it_is_given() -> None:
 LOCK = DistributedLock("L", [RaftNode(f"n{number}") for number in (1, 2, 3)])
 
 
-def test_a_client_takes_back_the_call_before_and_asks_the_first_server() -> None:
+def test_withdraw_cancels_the_previous_call_at_the_first_server() -> None:
     assert LOCK.withdraw() == call("n1", ClientRequest(WithdrawLock("L", 1)))
 
 
 @pytest.mark.parametrize(
     ("timeout", "waits"), [(0.0, [0.0]), (0.1, [0.1]), (1.0, [1.0]), (2.5, [1.0, 1.0, 0.5])]
 )
-def test_acquiring_asks_as_often_as_there_is_time_for_and_once_at_least(
+def test_acquiring_retries_until_its_timeout_and_tries_at_least_once(
     timeout: float, waits: list[float]
 ) -> None:
     attempts = len(waits)
@@ -625,7 +625,7 @@ def test_acquiring_asks_as_often_as_there_is_time_for_and_once_at_least(
     assert withdrawal == call("n1", ClientRequest(WithdrawLock("L", attempts)), timeout=1.0)
 
 
-def test_a_grant_in_the_hands_of_a_script_sends_and_is_what_it_was_granted() -> None:
+def test_a_held_lock_sends_its_requests_and_compares_by_its_grant() -> None:
     sent: list[Any] = []
     held = Grant("L", 7, 1, ("n1", "n2")).__bind__(sent)
     assert held.release() == call("n1", ClientRequest(ReleaseLock("L", 7, 1)))

@@ -104,7 +104,7 @@ def test_a_primary_that_has_lost_its_disk_is_replaced_and_comes_back() -> None:
 
 
 @pytest.mark.parametrize("victim", ["n1", "n2", "n3"])
-def test_a_chain_closes_over_a_dead_server_and_takes_it_back(victim: str) -> None:
+def test_a_chain_removes_a_dead_server_and_readmits_it(victim: str) -> None:
     names = ("n1", "n2", "n3")
     link = chain.first_chain(*names)
     simulation = simulated(
@@ -133,7 +133,7 @@ def keeps_asking(server: str, request: Any) -> Iterator[Any]:
 
 
 @pytest.mark.parametrize("protocol", ["chain", "primary-backup"])
-def test_an_impatient_client_does_not_keep_a_server_from_sending_again(protocol: str) -> None:
+def test_frequent_requests_do_not_postpone_retransmission(protocol: str) -> None:
     """Each request is a new update, and the resend timer must still fire."""
     names = ("n1", "n2")
     if protocol == "chain":
@@ -170,7 +170,7 @@ def test_leaders_agree_after_a_partition_of_a_lossy_network() -> None:
     assert simulation.run_until(agree, within=60)
 
 
-def test_a_clock_from_before_its_origin_stops_no_leader() -> None:
+def test_a_negative_clock_does_not_stop_a_leader() -> None:
     """With `hybrid`, timestamps follow the clock while it advances, and otherwise count up."""
     leaders = [multi_leader.MultiLeaderNode(name, hybrid=True) for name in ("a", "b")]
     client = Script("c", insists, ("a",), multi_leader.Put("k", 1), multi_leader.Put("k", 2))

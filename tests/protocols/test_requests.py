@@ -20,14 +20,14 @@ def asked(operation: Operation | None, command: str = "x") -> Forwarded:
     return Forwarded(operation, ClientRequest(command))
 
 
-def test_what_awaits_an_answer_is_kept_once_whoever_leads() -> None:
+def test_a_request_that_expects_a_response_is_held_once_under_any_leader() -> None:
     kept: list[Forwarded] = []
     for leader in (None, "n1", None):
         keep(kept, asked(Operation("c1", 1)), leader)
     assert kept == [asked(Operation("c1", 1))]
 
 
-def test_what_awaits_no_answer_is_kept_while_nobody_leads() -> None:
+def test_a_post_is_held_only_while_no_leader_is_known() -> None:
     kept: list[Forwarded] = []
     keep(kept, asked(None), "n1")
     assert kept == []
@@ -35,20 +35,20 @@ def test_what_awaits_no_answer_is_kept_while_nobody_leads() -> None:
     assert kept == [asked(None)]
 
 
-def test_an_operation_that_is_applied_settles_those_of_its_client_up_to_it() -> None:
+def test_an_applied_operation_settles_its_clients_earlier_ones() -> None:
     others = [asked(Operation("c1", 3)), asked(Operation("c2", 1)), asked(None)]
     settled = [asked(Operation("c1", 1)), asked(Operation("c1", 2))]
     assert still_open([*settled, *others], Operation("c1", 2)) == others
 
 
 @pytest.mark.parametrize("serial", [0, -1, "1"])
-def test_a_command_that_its_number_would_keep_from_being_applied_is_refused(serial: Any) -> None:
+def test_an_invalid_serial_is_rejected(serial: Any) -> None:
     for make in (lambda: ClientRequest("x", serial), lambda: ChangeMembership(("n1",), (), serial)):
         with pytest.raises(ProtocolError, match=f"serial={serial!r}; number commands 1, 2, 3"):
             make()
 
 
-def test_what_a_script_posts_has_no_number() -> None:
+def test_a_post_with_a_serial_is_rejected() -> None:
     def posts() -> Any:
         yield post("n1", ClientRequest("x", serial=1))
 
@@ -77,7 +77,7 @@ class Asker(Node):
     ],
     ids=["raft read", "paxos", "chain update", "chain query", "primary"],
 )
-def test_a_node_may_not_ask_what_is_answered_to_scripts_alone(server: Node, request_: Any) -> None:
+def test_a_node_may_not_send_a_request_meant_for_scripts(server: Node, request_: Any) -> None:
     world = World.of(server, Asker("m1", request_))
     kind = type(request_).__name__
     with pytest.raises(ProtocolError, match=f"n1: m1 sent {kind}; only a client script may"):

@@ -27,7 +27,7 @@ def test_a_script_pauses_after_a_refusal_and_not_after_a_timeout() -> None:
     ]
 
 
-def test_a_node_goes_where_it_is_sent_for_three_rounds_of_each_command() -> None:
+def test_a_node_follows_redirects_for_three_rounds_of_each_command() -> None:
     node, host = ClientNode("c", NAMES, commands=["x", "y"]), host_of()
     for serial in (1, 2):
         obeyed = []
@@ -64,12 +64,12 @@ def test_a_request_of_a_node_needs_a_serial() -> None:
         sessions.numbered_operation(host_of(), "c", ClientRequest("x"))
 
 
-def test_a_script_is_not_told_that_a_late_copy_of_its_call_is_old() -> None:
+def test_a_script_gets_no_old_serial_for_a_late_duplicate() -> None:
     sessions.reject_old_serial(host := host_of(), Operation("c", 1), last=2)
     assert not host.mock_calls
 
 
-def test_the_session_of_a_client_without_serials_is_as_saved_traces_have_it() -> None:
+def test_a_session_without_serials_keeps_the_format_of_saved_traces() -> None:
     assert sessions.session_of(Operation("c", 2), 7, "done") == sessions.Session(2, 7, "done")
 
 
@@ -79,7 +79,7 @@ def test_a_node_that_has_lost_count_has_the_new_serial_on_disk() -> None:
     assert (node.serial, host.sync.called) == (6, True)
 
 
-def test_only_a_repetition_of_the_same_call_keeps_its_place_in_a_queue() -> None:
+def test_only_a_retry_of_the_same_call_keeps_its_place_in_a_queue() -> None:
     waits = Locks(waiting=(Waiting("L", 2, Operation("c", 2)),))
     for again, is_kept in ((0, False), (1, True), (2, False)):
         asked = Addressed(AcquireLock("L", again), Operation("c", 3))

@@ -59,7 +59,7 @@ def test_late_duplicates_never_count_twice_and_replicas_agree(seed: int) -> None
     assert state == other_state
 
 
-def test_named_and_active_clients_stay_and_a_fast_clock_expires_nobody() -> None:
+def test_named_and_active_clients_stay_and_a_fast_clock_expires_no_others() -> None:
     table: dict[str, int] = {}
     for client in ("named", name(0, 0), name(1, 10**15)):
         remember(table, client, 1)

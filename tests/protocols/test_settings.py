@@ -33,7 +33,7 @@ ROUND_TRIPS = {"n1": 0.0, "near": 0.0, "far": 99.0}
     "kind", [RaftNode, MultiPaxosNode, PaxosNode, LeaderElection, MembershipProtocol]
 )
 @pytest.mark.parametrize("peer", ["near", "far"])
-def test_only_the_way_to_its_own_peers_counts(kind: Any, peer: str) -> None:
+def test_only_round_trips_to_its_own_peers_count(kind: Any, peer: str) -> None:
     why = kind("n1", peers=(peer,)).happysim_too_slow(("near", "far"), ROUND_TRIPS.get)
     assert bool(why) is (peer == "far")
 
@@ -47,7 +47,7 @@ def test_only_the_way_to_its_own_peers_counts(kind: Any, peer: str) -> None:
     ],
     ids=["master", "views", "a strategy of one's own"],
 )
-def test_no_way_is_too_long_without_a_timeout(node: Node) -> None:
+def test_no_round_trip_is_too_long_without_a_timeout(node: Node) -> None:
     assert not node.happysim_too_slow(("far",), ROUND_TRIPS.__getitem__)
 
 
@@ -64,18 +64,18 @@ def test_a_quorum_may_be_of_any_size(size: int, farthest: list[int]) -> None:
 
 @pytest.mark.parametrize("kind", [RaftNode, MultiPaxosNode])
 @pytest.mark.parametrize("setting", ["machine", "roll_call", "peers", "election_seconds"])
-def test_a_server_of_a_log_names_the_setting_that_is_wrong(kind: Any, setting: str) -> None:
+def test_a_log_server_names_the_invalid_setting(kind: Any, setting: str) -> None:
     with pytest.raises(ProtocolError, match=f"n1: {setting}='wrong'"):
         kind("n1", **{setting: "wrong"})
 
 
 @pytest.mark.parametrize("kind", [RaftNode, MultiPaxosNode])
-def test_the_roll_is_called_from_the_start(kind: Any) -> None:
+def test_the_roll_call_starts_with_the_server(kind: Any) -> None:
     kind("n1", roll_call=RollCall()).on_start(host := host_of())
     assert sent(host, HostPing) == [(name, HostPing(1, "n1")) for name in NAMES[1:]]
 
 
-def test_who_calls_no_roll_ignores_an_answer_to_one() -> None:
+def test_a_server_without_a_roll_call_ignores_a_pong() -> None:
     server = RaftNode("n1")
     server.note_present(host_of(), "n2", HostPong(1, "n1"))
     assert server.status().alive is None

@@ -86,7 +86,7 @@ CALLING = [RaftNode, MultiPaxosNode, LeaderElection, PaxosNode, CRDTStore, Multi
 
 
 @pytest.mark.parametrize("kind", CALLING)
-def test_a_roll_call_misses_who_is_down_and_finds_who_is_back(kind: type[Any]) -> None:
+def test_a_roll_call_notices_a_crash_and_a_restart(kind: type[Any]) -> None:
     def scenario() -> World:
         nodes = [kind(name, roll_call=RollCall()) for name in NAMES]
         return World.of(*nodes, Script("c", asks, NAMES[:2]))
@@ -106,12 +106,12 @@ def test_an_answer_counts_for_its_own_round() -> None:
 
 
 @pytest.mark.parametrize("kind", CALLING)
-def test_what_is_no_roll_call_is_refused(kind: type[Any]) -> None:
+def test_an_invalid_roll_call_is_rejected(kind: type[Any]) -> None:
     with pytest.raises(ProtocolError, match=r"n1: roll_call=True; use RollCall\("):
         kind("n1", roll_call=True)
 
 
 @pytest.mark.parametrize("settings", [{"seconds": 0}, {"rounds": 0}, {"seconds": "1"}])
-def test_a_roll_call_takes_time(settings: Any) -> None:
+def test_a_roll_call_needs_positive_settings(settings: Any) -> None:
     with pytest.raises(ProtocolError, match="both must be positive"):
         RollCall(**settings)

@@ -83,17 +83,17 @@ def claim(member: NodeView, name: str) -> Claim:
         (Claim(1, LEFT), Claim(2, ALIVE)),
     ],
 )
-def test_which_claim_stands(weaker: Claim, stronger: Claim) -> None:
+def test_the_stronger_claim_overrides_the_weaker(weaker: Claim, stronger: Claim) -> None:
     assert standing(weaker, stronger) == standing(stronger, weaker) == stronger
     assert weaker != stronger
 
 
-def test_the_dead_are_gone_and_so_is_who_left() -> None:
+def test_dead_and_left_count_as_gone() -> None:
     assert [each for each in Status if Claim(1, each).is_gone] == [DEAD, LEFT]
 
 
 @given(CLAIMS, CLAIMS, CLAIMS)
-def test_it_makes_no_difference_in_which_order_claims_are_heard(
+def test_merging_claims_is_commutative_associative_and_idempotent(
     one: Claim, two: Claim, three: Claim
 ) -> None:
     assert standing(one, two) == standing(two, one)
@@ -102,7 +102,7 @@ def test_it_makes_no_difference_in_which_order_claims_are_heard(
 
 
 @given(CLAIMS, CLAIMS)
-def test_the_claim_that_stands_is_as_strong_as_both(one: Claim, other: Claim) -> None:
+def test_the_merged_claim_is_the_greater_of_the_two(one: Claim, other: Claim) -> None:
     assert standing(one, other) >= one
     assert standing(one, other) in (one, other)
     assert standing(None, one) == one
@@ -121,7 +121,7 @@ def test_an_ack_ends_the_probe() -> None:
     assert (world["m1"].probe, world["m1"].timers) == (None, ("period",))
 
 
-def test_a_delegate_pings_the_target_and_passes_the_ack_on() -> None:
+def test_a_delegate_pings_the_target_and_relays_the_ack() -> None:
     world = along(probing(), "fire m1 probe", "deliver m1 -> m3 PingRequest")
     world = along(world, "deliver m3 -> m2 Ping(sequence=1, origin='m1'", "deliver m2 -> m3 Ack")
     assert world["m1"].probe is not None
@@ -144,14 +144,14 @@ def test_delegates_are_asked_when_the_direct_wait_is_over() -> None:
     assert all(sent.message.target == "m2" for sent in asked)
 
 
-def test_nobody_is_judged_before_the_delegates_had_a_period() -> None:
+def test_no_member_is_suspected_before_the_delegates_had_a_period() -> None:
     world = along(probing(), "fire m1 period")
     assert claim(world["m1"], "m2") == Claim(0, ALIVE)
     assert world["m1"].probe.is_indirect
     assert claim(along(world, "fire m1 period")["m1"], "m2") == Claim(0, SUSPECT)
 
 
-def test_a_round_is_of_everyone_in_a_random_order() -> None:
+def test_a_round_probes_every_member_in_a_random_order() -> None:
     world = group(4)
     starts = [choice for choice in world.choices() if str(choice).startswith("fire m1 period")]
     orders = {(later["m1"].probe.target, *later["m1"].round) for later in map(world.step, starts)}
@@ -171,7 +171,7 @@ def test_a_suspicion_spreads_and_is_refuted_by_the_next_incarnation() -> None:
     ] * 3
 
 
-def test_a_suspect_that_says_nothing_is_declared_dead_when_its_time_is_up() -> None:
+def test_a_silent_suspect_is_declared_dead_after_the_timeout() -> None:
     world = rounds(group(3), 12, both_ways(("m2",), ("m1", "m3")))
     assert world["m1"].dead_members == world["m3"].dead_members == ("m2",)
     assert world["m1"].suspicions == {}
@@ -185,7 +185,7 @@ def member() -> tuple[MembershipProtocol, Host]:
     return made, host
 
 
-def test_a_member_that_feels_well_takes_the_usual_time_for_a_period() -> None:
+def test_a_healthy_member_uses_the_normal_period() -> None:
     well, host = MembershipProtocol("m1"), Noting("m2")
     well.on_start(cast(Host, host))
     assert host.timers == {"period": (0.0, 1.0)}
@@ -205,7 +205,7 @@ def test_a_suspicion_lasts_its_periods() -> None:
 
 
 @pytest.mark.parametrize("gone", [DEAD, LEFT])
-def test_who_is_gone_is_probed_no_more(gone: Status) -> None:
+def test_a_dead_or_departed_member_is_no_longer_probed(gone: Status) -> None:
     judging, host = member()
     judging.learn(host, Update("m2", 0, gone))
     assert (judging.round, judging.probe) == (["m3"], None)
@@ -214,7 +214,7 @@ def test_who_is_gone_is_probed_no_more(gone: Status) -> None:
     assert (judging.round, judging.probe) == (["m2"], Probe("m2", 1))
 
 
-def test_a_suspect_is_no_delegate_where_there_are_enough_others() -> None:
+def test_a_suspect_is_not_a_delegate_if_there_are_enough_others() -> None:
     judging, host = member()
     judging.claims["m4"], judging.delegates = Claim(0, SUSPECT), 1
     assert judging.choose_delegates(host, "m2") == ("m3",)
@@ -222,7 +222,7 @@ def test_a_suspect_is_no_delegate_where_there_are_enough_others() -> None:
     assert judging.choose_delegates(host, "m2") == ("m3", "m4")
 
 
-def test_a_message_to_a_suspect_tells_it_first_of_all() -> None:
+def test_a_message_to_a_suspect_carries_its_own_status_first() -> None:
     world = group(3)
     while not world["m1"].dead_members:
         world = rounds(world, 1, both_ways(("m2",), ("m1", "m3")))
@@ -256,7 +256,7 @@ def test_updates_sent_least_often_go_first_and_stop_after_enough_messages() -> N
 # -- joining and leaving --------------------------------------------------------------------------
 
 
-def test_a_newcomer_joins_through_a_seed_and_is_heard_of() -> None:
+def test_a_newcomer_joins_through_a_seed_and_becomes_known() -> None:
     known: dict[str, tuple[str, ...]] = {"m1": (), "m2": ("m1",), "m3": ("m2",)}
     world = World.of(*(MembershipProtocol(name, seeds) for name, seeds in known.items()))
     assert [member.alive_members for member in world.nodes()] == [("m1",), ("m2",), ("m3",)]
@@ -271,7 +271,7 @@ def test_a_newcomer_asks_until_it_is_answered() -> None:
     assert [sent.message for sent in world.in_flight] == [Join(0)]
 
 
-def test_who_has_come_back_does_not_leave_again_for_a_copy_of_the_request() -> None:
+def test_a_restarted_member_ignores_a_duplicate_leave() -> None:
     faults = Faults(crashes=1, crashable=("m2",), unsynced_loss=True)
     scripts = Script("c", leaver, "m2")
     world = group(3, MembershipProtocol, scripts, faults=faults, network=duplicating())
@@ -279,7 +279,7 @@ def test_who_has_come_back_does_not_leave_again_for_a_copy_of_the_request() -> N
     assert not world["m2"].has_left
 
 
-def test_who_leaves_tells_everyone_and_is_silent() -> None:
+def test_a_leaving_member_announces_it_and_stops() -> None:
     world = along(group(3, MembershipProtocol, Script("c", leaver, "m2")), "invoke c", "deliver c")
     world = along(world, "deliver m2 -> m1 News", "deliver m2 -> m3 News", "deliver m2 -> c")
     assert [claim(member, "m2") for member in world.nodes(MembershipProtocol)] == [
@@ -340,6 +340,6 @@ def test_a_host_is_probed_by_delegates_and_never_gossiped_about() -> None:
         ({"nodes": ["m2"], "seeds": ("m3",)}, r"seeds=\('m3',\): give only one of the two"),
     ],
 )
-def test_what_cannot_be_meant_is_refused(wrong: dict[str, Any], said: str) -> None:
+def test_invalid_options_are_rejected(wrong: dict[str, Any], said: str) -> None:
     with pytest.raises(ProtocolError, match=said):
         MembershipProtocol("m1", **wrong)  # type: ignore[arg-type]

@@ -43,7 +43,7 @@ def refutations(simulation: Simulation) -> int:
 @pytest.mark.parametrize(
     "size", [2, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
 )
-def test_nobody_is_suspected_where_nothing_fails(size: int) -> None:
+def test_no_member_is_suspected_without_faults(size: int) -> None:
     """A suspicion would end in a refutation or a death, and neither occurs."""
     simulation = group(size).run(sized(60, 300))
     assert wrong_views(simulation.world) == ""
@@ -83,7 +83,7 @@ def test_a_crash_is_usually_found_within_a_few_periods() -> None:
     assert sum(waits) / len(waits) < 3
 
 
-def test_a_cut_link_condemns_nobody() -> None:
+def test_a_cut_link_causes_no_suspicion() -> None:
     simulation = group(5)
     simulation.cut(sorted(both_ways(("m1",), ("m2",))), "m1 | m2")
     simulation.run(120)
@@ -92,7 +92,7 @@ def test_a_cut_link_condemns_nobody() -> None:
 
 
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
-def test_after_a_minute_apart_everyone_comes_back(seed: int) -> None:
+def test_all_members_return_after_a_one_minute_partition(seed: int) -> None:
     across = sorted(both_ways(("m1", "m2"), ("m3", "m4", "m5")))
     simulation = group(5, seed)
     simulation.cut(across, "apart")
@@ -105,7 +105,7 @@ def test_after_a_minute_apart_everyone_comes_back(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", sized([1], [1, 2, 3]))
-def test_losses_are_made_up_for(seed: int) -> None:
+def test_message_loss_causes_no_false_deaths(seed: int) -> None:
     """With 10% loss there are suspicions, and each is refuted before its timeout."""
     lossy = Link(constant(0.01), loss=0.1)
     simulation = group(10, seed, lossy)
@@ -133,14 +133,16 @@ def test_members_that_miss_their_acks_suspect_each_other() -> None:
     assert refutations(group(5, kind=MissesItsAcks).run(60)) > 0
 
 
-def test_with_plain_pings_of_delegates_a_cut_link_condemns() -> None:
+def test_pinging_the_delegate_instead_causes_suspicion_on_a_cut_link() -> None:
     simulation = group(5, kind=PingsTheDelegate)
     simulation.cut(sorted(both_ways(("m1",), ("m2",))), "m1 | m2")
     assert refutations(simulation.run(60)) > 0
 
 
 @pytest.mark.parametrize("kind", [NeverRaises, LeavesTheDeadAlone])
-def test_after_a_minute_apart_the_wrong_ones_stay_apart(kind: type[MembershipProtocol]) -> None:
+def test_buggy_members_stay_apart_after_a_one_minute_partition(
+    kind: type[MembershipProtocol],
+) -> None:
     across = sorted(both_ways(("m1", "m2"), ("m3", "m4", "m5")))
     simulation = group(5, kind=kind)
     simulation.cut(across, "apart")
@@ -168,7 +170,7 @@ def test_with_local_health_a_slow_member_suspects_fewer_others() -> None:
     assert slow_member(health_max=8) * 2 < slow_member(health_max=0)
 
 
-def test_the_rules_hold_in_time_too() -> None:
+def test_the_invariants_hold_in_a_simulation_too() -> None:
     """The run has a crash, a restart and a partition."""
     network = Network(default=datacenter_network())
     for number in range(1, 5):
@@ -188,7 +190,7 @@ def test_the_rules_hold_in_time_too() -> None:
 
 
 @pytest.mark.parametrize("seed", thinned(range(10), 3))
-def test_who_takes_all_others_for_dead_knocks_at_each_of_them(seed: int) -> None:
+def test_a_member_that_believes_all_others_dead_pings_each_of_them(seed: int) -> None:
     """One has crashed permanently. The other two were partitioned until each had no peers left."""
     simulation = group(3, seed)
     gone = ("m1", "m3")[seed % 2]

@@ -14,13 +14,13 @@ def test_an_ack_of_an_earlier_period_answers_no_probe() -> None:
     assert [member.is_answered(Ack(number, "m1", "m2")) for number in (1, 2)] == [False, True]
 
 
-def test_of_a_node_that_is_no_member_the_host_is_pinged() -> None:
+def test_a_non_member_gets_a_host_ping() -> None:
     host = Mock(spec=Host)
     MembershipProtocol("m1", nodes=[RaftNode("n1")]).ping(host, "n1")
     host.send.assert_called_once_with("n1", HostPing(0, "m1"))
 
 
-def test_who_has_joined_asks_only_seeds_that_it_has_not_heard_of() -> None:
+def test_a_joined_member_contacts_only_unknown_seeds() -> None:
     host = Mock(spec=Host)
     member = MembershipProtocol("m1", ("m2", "m3"), claims={"m2": Claim(0, Status.ALIVE)})
     member.ask_to_join(host)

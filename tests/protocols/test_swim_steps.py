@@ -18,16 +18,16 @@ def started(**settings: Any) -> Any:
     return member
 
 
-def test_a_second_life_is_news_and_the_first_is_none() -> None:
+def test_a_restart_is_gossiped_but_the_first_start_is_not() -> None:
     assert [list(started(incarnation=last).gossip) for last in (-1, 0)] == [[], ["n1"]]
 
 
-def test_who_knows_nobody_asks_all_seeds_but_itself() -> None:
+def test_a_new_member_contacts_all_seeds_except_itself() -> None:
     MembershipProtocol("n1", ("n1", "n2", "n3")).on_start(host := host_of())
     assert sent(host) == [("n2", Join(0)), ("n3", Join(0))]
 
 
-def test_who_has_left_is_silent() -> None:
+def test_a_member_that_has_left_is_silent() -> None:
     member, host = started(), host_of()
     member.leave(host, "n2", Leave())
     host.cancel_timer.assert_any_call("probe")
@@ -41,7 +41,7 @@ def test_who_has_left_is_silent() -> None:
     assert not sent(host)
 
 
-def test_everyone_is_probed_once_in_a_round_also_who_is_new() -> None:
+def test_every_member_is_probed_once_per_round_including_new_ones() -> None:
     member, host = started(peers=tuple("abcdef")), host_of()
     first = member.next_target(host)
     member.take(host, "g", ())
@@ -50,7 +50,7 @@ def test_everyone_is_probed_once_in_a_round_also_who_is_new() -> None:
     assert not host.sync.called, "without seeds there is nothing to remember"
 
 
-def test_so_many_delegates_are_drawn_each_once() -> None:
+def test_delegates_are_drawn_without_repetition() -> None:
     member, host = started(peers=tuple("abcdef")), host_of()
     drawn = {member.choose_delegates(host, "a") for _ in range(9)}
     assert {len(set(each)) for each in drawn} == {3}
@@ -90,21 +90,23 @@ def test_a_probe_ends_with_its_target_and_not_with_an_ack_for_another() -> None:
         (Status.DEAD, Status.SUSPECT, False),
     ],
 )
-def test_others_speak_for_who_has_left(known: Status, heard: Status, is_told: bool) -> None:
+def test_others_repeat_that_a_suspected_member_has_left(
+    known: Status, heard: Status, is_told: bool
+) -> None:
     member = started()
     member.claims["n2"] = Claim(0, known)
     member.learn(host_of(), Update("n2", 0, heard))
     assert ("n2" in member.gossip) is is_told
 
 
-def test_a_suspicion_goes_round_so_often_and_to_the_suspect_always() -> None:
+def test_a_suspicion_is_gossiped_a_limited_number_of_times_but_always_to_the_suspect() -> None:
     member, suspicion = started(gossip_factor=1), Update("n2", 0, Status.SUSPECT)
     member.learn(host_of(), suspicion)
     told = [member.updates_for(to) for to in ("n2", "n3", "n3", "n2")]
     assert told == [(suspicion,), (suspicion,), (), (suspicion,)]
 
 
-def test_a_watched_node_is_never_asked_to_let_a_member_in() -> None:
+def test_a_monitored_node_is_never_a_contact_for_joining() -> None:
     member = started(nodes=["n2", RaftNode("r")])
     member.learn(host_of(), Update("r", 0, Status.SUSPECT))
     assert member.contacts() == ["n2"]

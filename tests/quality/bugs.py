@@ -17,7 +17,7 @@ from happysim.trace.file.record import home_of
 
 # The failure message for a bug that is missing from a test's table.
 ADD_LENGTH = (
-    "list every mistake here, in the order of its file, with the number of deliveries and timers "
+    "list every bug here, in the order of its file, with the number of deliveries and timers "
     "that `happysim check FILE::NAME --show` draws"
 )
 # The limit for a bug that is no longer caught. Each takes a few seconds, but the machine may be

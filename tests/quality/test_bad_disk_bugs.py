@@ -18,7 +18,7 @@ from tests.models.broken import bad_disks as broken
 from tests.models.broken import faults as broken_too
 from tests.quality.bugs import variants
 
-THEOREMS: dict[Any, Property] = {
+INVARIANTS: dict[Any, Property] = {
     electing: bad_disks.one_is_elected_at_the_most,
     copying: bad_disks.a_trusted_copy_holds_what_it_acknowledged,
     rejoining: bad_disks.a_copy_that_rejoined_holds_what_it_acknowledged,
@@ -29,7 +29,7 @@ OUTSIDE = {copying: {"lying sync", "wiped disk", "stale disk"}}
 # For each bug: its scenario, the buggy arguments, and the faults that expose it. The faults in one
 # row look the same to a protocol: a lost sync looks like a stale disk, and a write to a full disk
 # is unsynced. A bug that a crash exposes is exposed by every fault that comes with crashes.
-MISTAKES: dict[str, tuple[Any, dict[str, Any], set[str]]] = {
+BUGS: dict[str, tuple[Any, dict[str, Any], set[str]]] = {
     "VotesInMemory": (electing, {"voter": broken.VotesInMemory}, set(MENU)),
     "VotesBeforeSync": (
         electing,
@@ -74,7 +74,7 @@ MISTAKES: dict[str, tuple[Any, dict[str, Any], set[str]]] = {
 
 def shown(scenario: Any, faults: Iterable[str], **wrong: Any) -> set[str]:
     """Return those of `faults` under which some run violates the property of `scenario`."""
-    theorem, found = THEOREMS[scenario], set()
+    theorem, found = INVARIANTS[scenario], set()
     for fault in faults:
         verdict = check(theorem.over(scenario, theorem.name, fault=fault, **wrong))
         assert not verdict.unknown, verdict
@@ -83,29 +83,29 @@ def shown(scenario: Any, faults: Iterable[str], **wrong: Any) -> set[str]:
     return found
 
 
-def test_every_mistake_and_every_fault_is_in_the_table() -> None:
-    assert set(variants(broken, broken_too)) == {name for name in MISTAKES if "=" not in name}
-    assert set.union(*(faults for *_, faults in MISTAKES.values())) == set(MENU)
+def test_every_bug_and_every_fault_is_in_the_table() -> None:
+    assert set(variants(broken, broken_too)) == {name for name in BUGS if "=" not in name}
+    assert set.union(*(faults for *_, faults in BUGS.values())) == set(MENU)
 
 
 @pytest.mark.parametrize(
-    "scenario", sized([copying, rejoining], [*THEOREMS]), ids=lambda each: each.__name__
+    "scenario", sized([copying, rejoining], [*INVARIANTS]), ids=lambda each: each.__name__
 )
-def test_what_is_right_survives_every_fault_but_what_it_says(scenario: Any) -> None:
+def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: Any) -> None:
     assert shown(scenario, ("", *MENU)) == OUTSIDE.get(scenario, set())
 
 
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_a_fault_of_its_row_shows_a_mistake_and_a_run_without_faults_does_not(
-    mistake: str,
+@pytest.mark.parametrize("bug", BUGS)
+def test_a_bug_is_exposed_by_its_fault_but_not_without_faults(
+    bug: str,
 ) -> None:
-    scenario, wrong, faults = MISTAKES[mistake]
+    scenario, wrong, faults = BUGS[bug]
     first = next(fault for fault in MENU if fault in faults)
     assert shown(scenario, ("", first), **wrong) == {first}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_a_mistake_is_shown_by_its_faults_alone(mistake: str) -> None:
-    scenario, wrong, faults = MISTAKES[mistake]
+@pytest.mark.parametrize("bug", BUGS)
+def test_a_bug_is_exposed_only_by_its_faults(bug: str) -> None:
+    scenario, wrong, faults = BUGS[bug]
     assert shown(scenario, ("", *MENU), **wrong) - OUTSIDE.get(scenario, set()) == faults

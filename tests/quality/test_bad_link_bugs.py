@@ -19,7 +19,7 @@ SEEDS = range(1, 6)
 # For each bug: its scenario, the buggy argument, the violated property, and the faults that expose
 # it. The faults in one row look the same to a protocol: a corrupted message is dropped, jitter
 # reorders messages, and an echo duplicates them.
-MISTAKES: dict[str, tuple[Any, str, Property, set[str]]] = {
+BUGS: dict[str, tuple[Any, str, Property, set[str]]] = {
     "CountsWhoIsLeft": (group, "kind", bad_links.no_two_lead_for_long, {"partition"}),
     "TrustsItsOwnSends": (
         group,
@@ -58,55 +58,53 @@ MISTAKES: dict[str, tuple[Any, str, Property, set[str]]] = {
     ),
     "ResendsAtOnce": (copying, "source", bad_links.all_is_stored_in_the_end, {"bandwidth"}),
 }
-THEOREMS = [each for each in vars(bad_links).values() if isinstance(each, Property)]
+INVARIANTS = [each for each in vars(bad_links).values() if isinstance(each, Property)]
 
 
 def said(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
     """Return the name of the property that a run under `fault` violates, or ""."""
-    return broken_by(THEOREMS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
+    return broken_by(INVARIANTS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
 
-def seeds_of(mistake: str, fault: str) -> list[int]:
+def seeds_of(bug: str, fault: str) -> list[int]:
     """Return the seeds with which `fault` exposes `bug`."""
-    scenario, argument, theorem, _ = MISTAKES[mistake]
-    wrong = {argument: getattr(broken, mistake)}
+    scenario, argument, theorem, _ = BUGS[bug]
+    wrong = {argument: getattr(broken, bug)}
     names = {seed: said(scenario, fault, seed, **wrong) for seed in SEEDS}
     assert {*names.values()} <= {"", theorem.name}
     return [seed for seed, name in names.items() if name]
 
 
-def test_every_mistake_and_every_fault_is_in_the_table() -> None:
-    assert set(variants(broken)) == set(MISTAKES)
-    shown = [fault for *_, faults in MISTAKES.values() for fault in sorted(faults)]
+def test_every_bug_and_every_fault_is_in_the_table() -> None:
+    assert set(variants(broken)) == set(BUGS)
+    shown = [fault for *_, faults in BUGS.values() for fault in sorted(faults)]
     assert sorted(shown) == sorted(MENU)
 
 
 @pytest.mark.parametrize(
     "scenario", sized([lending], [group, copying, lending]), ids=lambda each: each.__name__
 )
-def test_what_is_right_survives_every_fault(scenario: Any) -> None:
+def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
     assert [fault for fault in ("", *MENU) if said(scenario, fault, seed=1)] == []
 
 
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_each_of_its_faults_shows_a_mistake_within_a_few_seeds(mistake: str) -> None:
-    scenario, argument, theorem, faults = MISTAKES[mistake]
+@pytest.mark.parametrize("bug", BUGS)
+def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
+    scenario, argument, theorem, faults = BUGS[bug]
     for fault in faults:
-        runs = (
-            said(scenario, fault, seed, **{argument: getattr(broken, mistake)}) for seed in SEEDS
-        )
+        runs = (said(scenario, fault, seed, **{argument: getattr(broken, bug)}) for seed in SEEDS)
         assert next(filter(None, runs), "") == theorem.name, fault
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_no_other_fault_shows_a_mistake_with_any_seed(mistake: str) -> None:
-    shown = {fault for fault in ("", *MENU) if seeds_of(mistake, fault)}
-    assert shown == MISTAKES[mistake][-1]
+@pytest.mark.parametrize("bug", BUGS)
+def test_no_other_fault_exposes_a_bug_with_any_seed(bug: str) -> None:
+    shown = {fault for fault in ("", *MENU) if seeds_of(bug, fault)}
+    assert shown == BUGS[bug][-1]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", [group, copying, lending], ids=lambda each: each.__name__)
-def test_what_is_right_survives_every_fault_with_any_seed(scenario: Any) -> None:
+def test_correct_protocols_survive_every_fault_with_any_seed(scenario: Any) -> None:
     runs = [(fault, seed) for fault in ("", *MENU) for seed in SEEDS]
     assert [run for run in runs if said(scenario, *run)] == []

@@ -18,7 +18,7 @@ SEEDS = range(1, sized(2, 4))
 
 # For each bug: its scenario, the buggy argument, the violated property, and the fault that exposes
 # it.
-MISTAKES: dict[str, tuple[Any, str, Property, str]] = {
+BUGS: dict[str, tuple[Any, str, Property, str]] = {
     "TrustsItsTimer": (reading, "holder", bad_clocks.no_read_is_stale, "pause"),
     "ReadsTheLendersClock": (reading, "holder", bad_clocks.no_read_is_stale, "clock offset"),
     "KeepsAFixedMargin": (reading, "holder", bad_clocks.no_read_is_stale, "clock drift"),
@@ -42,7 +42,7 @@ MISTAKES: dict[str, tuple[Any, str, Property, str]] = {
 SCENARIOS = [reading, stamping, buffering, watching, asking, logging]
 # The faults that a correct protocol is documented not to survive, nor do its variants.
 OUTSIDE = {reading: ["clock stops"]}
-THEOREMS = [
+INVARIANTS = [
     each
     for module in (bad_nodes, bad_clocks)
     for each in vars(module).values()
@@ -52,26 +52,26 @@ THEOREMS = [
 
 def said(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
     """Return the name of the property that a run under `fault` violates, or ""."""
-    return broken_by(THEOREMS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
+    return broken_by(INVARIANTS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
 
-def test_every_mistake_and_every_fault_is_in_the_table() -> None:
-    assert set(variants(broken)) == set(MISTAKES)
-    assert sorted(fault for *_, fault in MISTAKES.values()) == sorted(MENU)
+def test_every_bug_and_every_fault_is_in_the_table() -> None:
+    assert set(variants(broken)) == set(BUGS)
+    assert sorted(fault for *_, fault in BUGS.values()) == sorted(MENU)
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.__name__)
-def test_what_is_right_survives_every_fault_but_what_it_says(scenario: Any) -> None:
+def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: Any) -> None:
     shown = {fault for fault in ("", *MENU) for seed in SEEDS if said(scenario, fault, seed)}
     assert shown == {*OUTSIDE.get(scenario, [])}
 
 
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_one_fault_shows_a_mistake_with_every_seed_and_no_other_fault_with_any(
-    mistake: str,
+@pytest.mark.parametrize("bug", BUGS)
+def test_one_fault_exposes_a_bug_with_every_seed_and_no_other_with_any(
+    bug: str,
 ) -> None:
-    scenario, argument, theorem, shows = MISTAKES[mistake]
-    wrong = {argument: getattr(broken, mistake)}
+    scenario, argument, theorem, shows = BUGS[bug]
+    wrong = {argument: getattr(broken, bug)}
     for fault in ("", *MENU):
         if fault not in OUTSIDE.get(scenario, []):
             names = [said(scenario, fault, seed, **wrong) for seed in SEEDS]

@@ -33,14 +33,14 @@ class WatcherThatGoesBack(phi_accrual_simulation.Watcher):
 RUNS = 1000
 
 
-def is_caught(load: str, mistake: Any) -> bool:
+def is_caught(load: str, bug: Any) -> bool:
     """Return whether a swarm scenario of the module `load` catches the variant `bug`."""
     properties = list(properties_in(import_module(f"properties.{load}")))
     for scenario, group in group_by_scenario(properties):
         policy = scenario.bounds.by
         if scenario.arguments or not isinstance(policy, Swarm):
             continue
-        wrong = replace(scenario, arguments=(("kind", mistake),))
+        wrong = replace(scenario, arguments=(("kind", bug),))
         try:
             wrong.check_arguments()
         except ScenarioError:

@@ -45,7 +45,7 @@ TOLD = right.whoever_was_told_delivers
 ONE_THING = ("", "replay", "silence")
 COUNTED = right.no_deposit_counts_twice
 
-MISTAKES: dict[str, tuple[Any, dict[str, Any], Property, set[str]]] = {
+BUGS: dict[str, tuple[Any, dict[str, Any], Property, set[str]]] = {
     "BelievesTheSource": (
         broadcasting,
         {"member": broken.BelievesTheSource},
@@ -65,9 +65,9 @@ def shown(scenario: Any, prop: Property, lies: Iterable[str], **wrong: Any) -> s
     return {lie for lie, each in judged.items() if check(each, max_worlds=WORLDS_MAX).broken}
 
 
-def test_every_mistake_and_every_lie_is_in_the_table() -> None:
-    assert set(variants(broken)) == set(MISTAKES)
-    assert set.union(*(lies for *_, lies in MISTAKES.values())) == set(LIES)
+def test_every_bug_and_every_lie_is_in_the_table() -> None:
+    assert set(variants(broken)) == set(BUGS)
+    assert set.union(*(lies for *_, lies in BUGS.values())) == set(LIES)
 
 
 WITH_FORGED_NAMES = [QUICK, pytest.param(("forge",), marks=pytest.mark.slow)]
@@ -83,14 +83,14 @@ WITH_FORGED_NAMES = [QUICK, pytest.param(("forge",), marks=pytest.mark.slow)]
     ],
     ids=lambda each: getattr(each, "__name__", ""),
 )
-def test_what_is_right_survives_every_lie(
+def test_correct_protocols_survive_every_lie(
     scenario: Any, prop: Property, told: tuple[str, ...]
 ) -> None:
     assert shown(scenario, prop, told) == set()
 
 
 @pytest.mark.parametrize("told", WITH_FORGED_NAMES)
-@pytest.mark.parametrize("mistake", MISTAKES)
-def test_a_mistake_is_shown_by_its_lies_alone(mistake: str, told: tuple[str, ...]) -> None:
-    scenario, wrong, prop, lies = MISTAKES[mistake]
+@pytest.mark.parametrize("bug", BUGS)
+def test_a_bug_is_exposed_only_by_its_lies(bug: str, told: tuple[str, ...]) -> None:
+    scenario, wrong, prop, lies = BUGS[bug]
     assert shown(scenario, prop, told, **wrong) == lies & {*told}

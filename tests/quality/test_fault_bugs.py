@@ -34,7 +34,7 @@ STEPS = {
 }
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(faults, bad_disks, byzantine) == list(STEPS), ADD_LENGTH
 
 
@@ -47,6 +47,6 @@ LONG = byzantine.two_values_are_delivered_by_forged_echoes
     [pytest.param(each, marks=[pytest.mark.slow] * (each is LONG)) for each in STEPS],
     ids=name_of,
 )
-def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) == STEPS[bug], found

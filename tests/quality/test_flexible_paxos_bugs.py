@@ -28,11 +28,11 @@ STEPS = {
 }
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(flexible_paxos) == list(STEPS), ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
-def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

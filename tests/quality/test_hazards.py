@@ -38,7 +38,7 @@ def test_the_catalogue_is_complete_and_every_trace_replays_as_recorded() -> None
     assert " - " not in out.getvalue()
 
 
-def test_a_hazard_without_a_saved_trace_is_told_as_missing(tmp_path: Path) -> None:
+def test_a_hazard_without_a_saved_trace_is_reported_as_missing(tmp_path: Path) -> None:
     out = io.StringIO()
     assert not show_hazards(Console(file=out, width=240), hazards.HAZARDS[:1], [], tmp_path)
     assert "missing" in out.getvalue()
@@ -47,4 +47,4 @@ def test_a_hazard_without_a_saved_trace_is_told_as_missing(tmp_path: Path) -> No
 @pytest.mark.parametrize("caught_by", [(), (single_leader_per_term,)])
 def test_a_hazard_names_properties_that_must_break(caught_by: tuple[Property, ...]) -> None:
     with pytest.raises(PropertyError, match="hazard 7"):
-        Hazard(7, "Raft", "a mistake", *caught_by)
+        Hazard(7, "Raft", "a bug", *caught_by)

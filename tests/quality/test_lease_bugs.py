@@ -15,10 +15,10 @@ CHOICES = {
 }
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(lease) == list(CHOICES), ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", CHOICES, ids=name_of)
-def test_the_mistake_is_caught(bug: Property) -> None:
+def test_the_bug_is_caught(bug: Property) -> None:
     assert len(counterexample(bug)) == CHOICES[bug]

@@ -61,16 +61,16 @@ KEPT = {
 }
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(multi_paxos) == list(STEPS), ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
-def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found
 
 
 @pytest.mark.parametrize("bug", KEPT, ids=name_of)
-def test_the_variant_makes_no_other_mistake(bug: Property) -> None:
+def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

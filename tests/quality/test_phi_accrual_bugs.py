@@ -20,12 +20,12 @@ STEPS = {
 }
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(phi_accrual) == list(STEPS), ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
-def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     schedule = counterexample(bug)
     found = [choice for choice in schedule if choice.kind in (Kind.DELIVER, Kind.ACT)]
     assert len(found) <= STEPS[bug], found

@@ -16,12 +16,12 @@ from tests.support.syncobj import c_leads, cluster, one_leader_a_term
 ROOT = Path(__file__).parents[2]
 
 
-def test_of_two_candidates_one_leads_at_most():
+def test_at_most_one_of_two_candidates_leads():
     assert isinstance(check(one_leader_a_term), Holds)
     assert len(check(c_leads).schedule) == 3  # a timeout, a request, a vote
 
 
-def test_in_time_all_apply_the_same_commands():
+def test_in_a_simulation_all_apply_the_same_commands():
     run = simulate(lambda: cluster((20, 20, 20), seconds=0.15, writes=1), seed=1, until=4)
     a, b, c = (run.world[name].raft for name in "abc")
     assert a.lines == b.lines == c.lines

@@ -122,17 +122,17 @@ def is_between_servers(step: Choice) -> bool:
     return step.kind is Kind.FIRE or (step.source.startswith("n") and step.node.startswith("n"))
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(*MODULES) == list(STEPS), ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", STEPS, ids=name_of)
-def test_the_mistake_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [*begun_with(bug, monkeypatch), *counterexample(bug)]
     found = [choice for choice in steps(schedule) if is_between_servers(choice)]
     assert len(found) <= STEPS[bug], found
 
 
 @pytest.mark.parametrize("bug", KEPT, ids=name_of)
-def test_the_variant_makes_no_other_mistake(bug: Property) -> None:
+def test_the_variant_has_no_other_bug(bug: Property) -> None:
     assert_keeps(bug, KEPT[bug])

@@ -32,11 +32,11 @@ STEPS = {
 ENDLESS = [broken.a_dead_holder_keeps_its_lock]
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert set(listed(broken)) == {*STEPS, *ENDLESS}, ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", cases(STEPS), ids=name_of)
-def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -19,6 +19,6 @@ STEPS = {
 
 
 @pytest.mark.parametrize("bug", cases(STEPS), ids=name_of)
-def test_the_mistake_is_caught_and_shrinks(bug: Property) -> None:
+def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -37,7 +37,7 @@ from properties.support.sizes import sized, thinned
 
 # -- bugs found by random search -----------------------------------------------------------------
 
-MISTAKES = [
+BUGS = [
     lock.a_stale_write_is_accepted,
     lock.an_old_release_frees_the_next_holders_lock,
     lock.two_clients_hold_under_one_token,
@@ -48,8 +48,8 @@ MISTAKES = [
 ]
 
 
-@pytest.mark.parametrize("prop", thinned(MISTAKES, 2), ids=lambda prop: prop.name)
-def test_a_mistake_found_at_random_shrinks_to_what_a_full_search_finds(prop: Property) -> None:
+@pytest.mark.parametrize("prop", thinned(BUGS, 2), ids=lambda prop: prop.name)
+def test_a_bug_found_at_random_shrinks_to_what_a_full_search_finds(prop: Property) -> None:
     best = check(prop, by=bfs())
     assert isinstance(best, Broken)
     found = [check(prop, by=uniform(seed, runs=300, steps=60)) for seed in range(sized(3, 6))]

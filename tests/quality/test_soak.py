@@ -139,7 +139,7 @@ def test_the_thorough_suite_finds_nothing(name: str) -> None:
 
 
 @pytest.mark.parametrize("protocol", thinned(LOADS, 3))
-def test_a_few_runs_break_nothing_and_judge_everything(protocol: str) -> None:
+def test_a_few_runs_break_nothing_and_check_everything(protocol: str) -> None:
     reports = soak(protocol, sized(1, 2))
     assert reports
     assert broken(reports) == []

@@ -75,7 +75,7 @@ def test_the_verdicts_are_those_recorded_from_spin(name: str) -> None:
 )
 @pytest.mark.parametrize("variant", [False, True])
 @pytest.mark.parametrize("model", sorted(path.name for path in PROMELA.glob("*.pml")))
-def test_spin_itself_says_the_same(model: str, variant: bool, tmp_path: Path) -> None:
+def test_spin_itself_agrees(model: str, variant: bool, tmp_path: Path) -> None:
     def run(*command: str) -> str:
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr

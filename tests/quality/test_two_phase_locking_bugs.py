@@ -17,12 +17,12 @@ BUGS = {
 }
 
 
-def test_every_mistake_has_a_length() -> None:
+def test_every_bug_has_a_length() -> None:
     assert listed(two_phase_locking) == list(BUGS), ADD_LENGTH
 
 
 @pytest.mark.parametrize("bug", BUGS, ids=name_of)
-def test_the_mistake_is_caught_shrinks_and_has_its_name(bug: Property) -> None:
+def test_the_bug_is_caught_shrinks_and_has_its_name(bug: Property) -> None:
     length, name = BUGS[bug]
     assert len(steps(counterexample(bug))) == length
     assert f"not strict serializable: {name}" in str(check(bug).reason)

@@ -29,7 +29,7 @@ def test_a_decrement_survives_a_merge_with_a_state_that_is_older() -> None:
 
 
 @pytest.mark.parametrize("kind", [GCounter, PNCounter])
-def test_a_count_is_of_one_where_nothing_else_is_said(kind: Any) -> None:
+def test_the_default_amount_is_one(kind: Any) -> None:
     a, b = kind("a"), kind("b")
     a.increment()
     b.merge_delta(a.increment_delta())
@@ -59,7 +59,7 @@ def test_incrementing_by_zero_leaves_the_state_as_it_was() -> None:
         ("1", TypeError, "takes an int, not '1'"),
     ],
 )
-def test_an_amount_that_is_no_natural_number_is_refused(
+def test_a_negative_or_non_int_amount_is_rejected(
     method: Any, amount: Any, error: type[Exception], says: str
 ) -> None:
     with pytest.raises(error, match=says):
@@ -79,7 +79,7 @@ def test_a_counter_learnt_by_gossip_counts_under_the_id_of_its_receiver() -> Non
     assert (at_a.value, at_b.value) == (3, 3)
 
 
-def test_known_limit_two_writers_under_one_id_lose_an_increment_and_nothing_shows_it() -> None:
+def test_known_limit_two_writers_with_one_id_silently_lose_an_increment() -> None:
     """A count does not identify its increments, so both writers reach a = 2."""
     at_a = GCounter("a")
     at_a.increment()

@@ -15,7 +15,7 @@ X = ("str", "x")
 
 @pytest.mark.parametrize("kind", KINDS)
 class TestEveryType:
-    def test_merging_anything_else_names_what_to_pass(self, kind: Any) -> None:
+    def test_merging_another_type_names_the_expected_one(self, kind: Any) -> None:
         other = next(k for k in KINDS if k is not kind)("b")
         wrongs: list[Any] = [other, other.state(), None, 3, [], ()]
         for wrong in wrongs:
@@ -32,7 +32,7 @@ class TestEveryType:
             with pytest.raises(TypeError, match=f"expected a state of a {kind.__name__}"):
                 kind.from_state("a", wrong)
 
-    def test_a_state_of_the_wrong_length_is_refused(self, kind: Any) -> None:
+    def test_a_state_of_the_wrong_length_is_rejected(self, kind: Any) -> None:
         for wrong in (kind("a").state()[:-1], (*kind("a").state(), ())):
             with pytest.raises(ValueError, match=f"a {kind.__name__} state must be "):
                 kind("a").merge(wrong)
@@ -134,7 +134,7 @@ def leaf_types(plain: Any) -> set[type]:
         (ORSet, ((("a", 2),), ((X, (("a", 2),)), (("int", 1), (("a", 1),)))), "canonical"),
     ],
 )
-def test_a_malformed_state_is_refused_and_the_replica_unchanged(
+def test_a_malformed_state_is_rejected_and_the_replica_unchanged(
     kind: Any, parts: tuple[Any, ...], says: str
 ) -> None:
     replica = kind("a")
@@ -162,7 +162,7 @@ def test_a_delta_is_of_one_type(kind: Any) -> None:
         (((("a", 1),), (("a", 1),)), "values of a delta"),
     ],
 )
-def test_a_malformed_delta_is_refused_and_the_replica_unchanged(parts: Any, says: str) -> None:
+def test_a_malformed_delta_is_rejected_and_the_replica_unchanged(parts: Any, says: str) -> None:
     for kind in (ORSet, MVRegister):
         replica = kind("a")
         with pytest.raises(ValueError, match=says):
@@ -191,7 +191,7 @@ def test_a_malformed_delta_is_refused_and_the_replica_unchanged(parts: Any, says
         ("frozenset", ("int", 1), ("bool", True)),
     ],
 )
-def test_what_is_not_exactly_a_tagged_value_is_refused(tagged: Any) -> None:
+def test_a_malformed_tagged_value_is_rejected(tagged: Any) -> None:
     with pytest.raises(ValueError, match=r"is not a tagged value|is not the encoding"):
         decode(tagged)
 

@@ -15,7 +15,7 @@ def change(replica: Any, value: str) -> Any:
 
 
 @pytest.mark.parametrize("kind", [ORSet, MVRegister])
-def test_a_delta_waits_for_those_of_its_writer_before_it(kind: Any) -> None:
+def test_a_delta_needs_its_writers_earlier_deltas(kind: Any) -> None:
     writer, reader = kind("a"), kind("b")
     deltas = [change(writer, value) for value in ("x", "y", "z")]
     # A register's second delta also covers the first dot, so it needs no earlier delta.
@@ -27,7 +27,7 @@ def test_a_delta_waits_for_those_of_its_writer_before_it(kind: Any) -> None:
 
 
 @pytest.mark.parametrize("kind", [ORSet, MVRegister])
-def test_a_delta_that_comes_again_changes_nothing(kind: Any) -> None:
+def test_a_duplicate_delta_changes_nothing(kind: Any) -> None:
     writer, reader = kind("a"), kind("b")
     deltas = [change(writer, value) for value in ("x", "y")]
     assert all(reader.merge_delta(delta) for delta in (*deltas, *deltas))
@@ -65,6 +65,6 @@ def test_a_delta_of_a_counter_holds_the_counts_that_grew() -> None:
         ((("a", True),), "count >= 1"),
     ],
 )
-def test_counts_in_no_state_are_refused(counts: Any, says: str) -> None:
+def test_malformed_counts_are_rejected(counts: Any, says: str) -> None:
     with pytest.raises(ValueError, match=says):
         GCounter("c").merge(("GCounter", counts))

@@ -8,14 +8,14 @@ from happysim.protocols.crdt import HybridClock, LWWRegister
 from happysim.protocols.crdt.hybrid_clock import nanoseconds
 
 
-def test_timestamps_grow_though_the_clock_stands_or_goes_back() -> None:
+def test_timestamps_increase_if_the_clock_stops_or_goes_back() -> None:
     clock = HybridClock()
     stamps = [clock.tick(now) for now in (-9, 7, 7, 3, 8)]
     assert stamps == sorted(set(stamps))
     assert [nanoseconds(stamp) for stamp in stamps] == [0, 7, 7, 7, 8]
 
 
-def test_a_timestamp_is_nanoseconds_above_sixteen_bits_that_count() -> None:
+def test_a_timestamp_is_nanoseconds_and_sixteen_logical_bits() -> None:
     clock = HybridClock()
     assert [clock.tick(now) for now in (0, 0, 1, 1)] == [1, 2, 65_536, 65_537]
 
@@ -27,7 +27,7 @@ def test_an_effect_is_after_its_cause_on_a_slower_clock() -> None:
     assert slow.tick(11) > cause
 
 
-def test_of_two_writers_who_know_nothing_of_each_other_the_later_wins() -> None:
+def test_the_later_of_two_concurrent_writes_wins() -> None:
     """A Lamport clock would favour the replica that wrote twice."""
     early, late = LWWRegister("b"), LWWRegister("a")
     early.set("first", now=100)
@@ -52,7 +52,7 @@ def test_a_write_is_above_all_that_were_seen_though_the_clock_is_behind() -> Non
         ({"now": 1, "timestamp": 1}, TypeError, "not both"),
     ],
 )
-def test_a_wrong_time_is_refused(
+def test_a_wrong_time_is_rejected(
     arguments: dict[str, int], error: type[Exception], says: str
 ) -> None:
     register = LWWRegister("a")

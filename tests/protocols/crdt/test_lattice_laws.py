@@ -185,9 +185,7 @@ def law(test: Callable[[Run, Any], None]) -> Any:
 
 
 @law
-def test_every_state_reads_as_the_operations_it_has_heard_of_and_only_grows(
-    run: Run, pick: Any
-) -> None:
+def test_every_state_agrees_with_the_model_and_is_monotonic(run: Run, pick: Any) -> None:
     """Both are asserted at every step of the run."""
 
 
@@ -204,14 +202,14 @@ def test_merging_is_associative(run: Run, pick: Any) -> None:
 
 
 @law
-def test_merging_again_changes_nothing(run: Run, pick: Any) -> None:
+def test_merging_is_idempotent(run: Run, pick: Any) -> None:
     x, y = pick(), pick()
     assert run.join(x, x) == x
     assert run.join(x, y, y, x) == run.join(x, y)
 
 
 @law
-def test_the_order_is_that_of_the_merge(run: Run, pick: Any) -> None:
+def test_leq_agrees_with_merge(run: Run, pick: Any) -> None:
     """`leq` is computed without merging, so it could disagree."""
     x, y = pick(), pick()
     assert run.of(x).leq(y) == (run.join(x, y) == y)
@@ -261,7 +259,7 @@ def test_equal_replicas_have_equal_frozen_values_and_unequal_ones_do_not(
 
 
 @law
-def test_a_delta_brings_what_the_state_would(run: Run, pick: Any) -> None:
+def test_merging_a_delta_equals_merging_the_state(run: Run, pick: Any) -> None:
     """This holds from the delta's base state, even another replica's, and from any later one."""
     for replica in run.replicas:
         since = pick()

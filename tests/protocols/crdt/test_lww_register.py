@@ -35,7 +35,7 @@ def test_a_write_is_newer_than_everything_seen() -> None:
     assert (a.value, a.timestamp, a.writer) == ("third", 41, "a")
 
 
-def test_a_write_with_an_old_timestamp_is_lost_and_says_so() -> None:
+def test_a_write_with_an_old_timestamp_is_lost_and_returns_false() -> None:
     a = written("a", "new", timestamp=10)
     assert not a.set("old", timestamp=9)
     assert (a.value, a.timestamp) == ("new", 10)
@@ -49,7 +49,7 @@ def test_one_replica_cannot_write_two_values_at_one_timestamp() -> None:
     assert repr(a.value) == "1"
 
 
-def test_a_merge_that_shows_two_writers_under_one_id_is_refused_and_changes_nothing() -> None:
+def test_a_merge_that_reveals_two_writers_with_one_id_raises_and_changes_nothing() -> None:
     """A register that restarts empty under its old id writes a second value at timestamp 1."""
     before, after = written("a", "before"), written("a", "after")
     reader = LWWRegister.from_state("b", before.state())
@@ -77,7 +77,7 @@ def test_a_register_never_written_yields_to_every_write() -> None:
         (((1, {2}),), TypeError, r"\{2\} is of type set"),
     ],
 )
-def test_a_bad_write_is_refused(
+def test_a_bad_write_is_rejected(
     arguments: tuple[Any, ...], error: type[Exception], says: str
 ) -> None:
     register = LWWRegister("a")

@@ -24,7 +24,7 @@ def typed(elements: ORSet) -> set[tuple[str, Any]]:
     return {(type(element).__name__, element) for element in elements}
 
 
-def test_a_remove_wins_over_what_it_saw_whatever_is_merged_later() -> None:
+def test_a_remove_cancels_observed_adds_in_any_later_merge() -> None:
     a = holding("a", "x")
     b = ORSet.from_state("b", a.state())
     before = a.state()
@@ -36,7 +36,7 @@ def test_a_remove_wins_over_what_it_saw_whatever_is_merged_later() -> None:
     assert "x" not in a
 
 
-def test_a_set_that_was_told_to_remove_is_not_part_of_one_that_was_not() -> None:
+def test_a_remove_makes_the_state_greater() -> None:
     a = holding("a", "x")
     b = ORSet.from_state("b", a.state())
     a.remove("x")
@@ -90,7 +90,7 @@ def test_elements_of_different_types_are_different_and_stay_so_through_json() ->
     assert typed(twin) == {(type(e).__name__, e) for e in LOOKALIKES if e is not LOOKALIKES[0]}
 
 
-def test_a_float_is_the_element_that_it_was() -> None:
+def test_special_floats_survive_json() -> None:
     a = holding("a", 0.0, -0.0, float("nan"), float("nan"), float("inf"), 0.1)
     twin = ORSet.from_dict(json.loads(json.dumps(a.to_dict())))
     assert twin == a
@@ -99,13 +99,13 @@ def test_a_float_is_the_element_that_it_was() -> None:
     assert len(twin) == 4
 
 
-def test_known_limit_value_is_a_frozenset_and_so_takes_lookalikes_for_one() -> None:
+def test_known_limit_value_is_a_frozenset_and_merges_equal_elements() -> None:
     a = holding("a", 1, True, 1.0, "1")
     assert len(a) == 4
     assert a.value == {1, "1"}
 
 
-def test_removing_what_is_not_in_is_an_error_unless_discarded() -> None:
+def test_removing_an_absent_element_raises_but_discarding_does_not() -> None:
     a = holding("a", 1)
     with pytest.raises(KeyError, match="True"):
         a.remove(True)
@@ -114,14 +114,14 @@ def test_removing_what_is_not_in_is_an_error_unless_discarded() -> None:
 
 
 @pytest.mark.parametrize("method", ["add", "remove", "discard", "__contains__"])
-def test_a_mutable_element_is_refused(method: str) -> None:
+def test_a_mutable_element_is_rejected(method: str) -> None:
     a = ORSet("a")
     with pytest.raises(TypeError, match=r"\[\] is of type list"):
         getattr(a, method)([])
     assert a == ORSet("a")
 
 
-def test_a_merge_that_shows_two_writers_under_one_id_is_refused_and_changes_nothing() -> None:
+def test_a_merge_that_reveals_two_writers_with_one_id_raises_and_changes_nothing() -> None:
     reader = ORSet.from_state("b", holding("a", "before", "same").state())
     unchanged = reader.copy()
     with pytest.raises(ValueError, match=r"\('a', 1\) names .*'after' and .*'before'"):

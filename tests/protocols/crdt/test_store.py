@@ -97,7 +97,7 @@ def test_a_client_reads_what_it_wrote_and_so_does_another_after_gossip(
     assert answers(ask(world, "b"), "b") == [value]
 
 
-def test_a_name_may_be_a_counter_here_and_a_set_there() -> None:
+def test_one_name_can_be_a_counter_and_a_set() -> None:
     """Two stores that have not gossiped yet cannot prevent this."""
     world = take(ask(world_of(a=(Increment("k"),), b=(Add("k", 1),)), "a", "b"), *TELL_B)
     assert (world["b"].value("counter", "k"), world["b"].value("set", "k")) == (1, (1,))
@@ -124,7 +124,7 @@ def test_an_acknowledgement_of_an_older_state_does_not_end_the_gossip() -> None:
     assert world["a"].timers == ()
 
 
-def test_what_is_new_is_told_to_the_others_and_what_is_known_is_not() -> None:
+def test_only_new_updates_are_gossiped_on() -> None:
     counter, key = PNCounter("a"), ("counter", "n")
     store, (host, _) = CRDTStore("b"), noting("a", "c")
     for lacking in ({("c", key)}, set()):
@@ -134,7 +134,7 @@ def test_what_is_new_is_told_to_the_others_and_what_is_known_is_not() -> None:
         store.lacking.clear()
 
 
-def test_only_who_may_lack_something_is_told() -> None:
+def test_gossip_goes_only_to_peers_that_may_be_behind() -> None:
     counter, key = PNCounter("a"), ("counter", "n")
     counter.increment()
     store, (host, sent) = CRDTStore("b"), noting("a", "c")
@@ -157,20 +157,20 @@ def test_a_key_first_heard_of_by_gossip_is_counted_under_the_id_of_the_receiver(
     assert world["b"].entries["counter", "n"].replica == "b"
 
 
-def test_a_store_writes_under_its_node_id_where_one_is_given() -> None:
+def test_a_store_writes_under_its_node_id_if_one_is_given() -> None:
     world = World.of(CRDTStore("a", node_id="a.2"), Script("c", client, "a", Increment("n")))
     world = take(world, "invoke c", "deliver c ->")
     assert world["a"].entries["counter", "n"].replica == "a.2"
 
 
-def test_a_restarted_store_has_every_update_that_it_answered_and_tells_them_again() -> None:
+def test_a_restarted_store_keeps_and_gossips_every_acknowledged_update() -> None:
     faults = Faults(crashes=1, crashable=("a",), unsynced_loss=True)
     world = ask(world_of(faults, a=(Increment("n"), Increment("n"))), "a", "a")
     world = take(world, "crash a", "restart a", *TELL_B)
     assert world["b"].value("counter", "n") == 2
 
 
-def test_a_copy_of_a_request_that_was_served_changes_nothing() -> None:
+def test_a_duplicate_request_changes_nothing() -> None:
     world = take(world_of(Faults(duplicates=1), a=(Increment("n"),)), "invoke at_a", "duplicate")
     world = take(world, "deliver at_a -> a")
     assert not any(str(each).startswith("deliver at_a -> a") for each in world.choices())
@@ -198,7 +198,7 @@ def test_a_node_is_answered_with_messages_and_to_reads_only() -> None:
     assert world["r"].read == (Value("counter", "n", 1),)
 
 
-def test_a_read_of_an_unknown_kind_says_which_there_are() -> None:
+def test_a_read_of_an_unknown_kind_lists_the_kinds() -> None:
     world = take(world_of(a=(Get("bag", "k"),)), "invoke at_a")
     (answered,) = take(world, "deliver at_a -> a", "deliver a -> at_a").history.completed
     assert "kinds are 'counter', 'register', 'values', 'set'" in answered.result.message
@@ -225,7 +225,7 @@ def test_with_digests_only_states_that_differ_travel() -> None:
     assert world["a"].timers == ()
 
 
-def test_two_stores_of_a_network_that_write_under_one_id_are_refused() -> None:
+def test_two_stores_of_a_network_that_write_under_one_id_are_rejected() -> None:
     network = Network()
     CRDTStore("a", node_id="b", network=network)
     with pytest.raises(ProtocolError, match="a has the same replica id 'b'"):

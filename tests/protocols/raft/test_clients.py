@@ -62,7 +62,7 @@ def test_a_patient_server_keeps_a_request_until_it_has_applied_it() -> None:
     assert (world["n2"].commit_index, world["n2"].kept) == (1, [])
 
 
-def test_a_patient_server_without_a_leader_waits_for_one_and_tells_each_that_it_hears_of() -> None:
+def test_a_patient_server_forwards_a_held_request_to_each_new_leader() -> None:
     world = ask(led(client("c1", ("n2", "x"))), "c1")
     assert (world["n2"].kept, forwarded(world, "n2", "n1")) == ([ASKED], 0)
     world = hears(world, "n1", "n2")
@@ -71,13 +71,13 @@ def test_a_patient_server_without_a_leader_waits_for_one_and_tells_each_that_it_
     assert (world["n2"].kept, forwarded(world, "n2", "n3")) == ([ASKED], 1)
 
 
-def test_a_patient_server_that_comes_to_lead_serves_what_it_kept() -> None:
+def test_a_patient_server_serves_its_held_requests_once_elected() -> None:
     world = ask(patient(client("c1", ("n2", "x"))), "c1")
     world = elect(world, "n2", "n3")
     assert (world["n2"].log.entries, world["n2"].kept) == ([Entry(1, "x", MINE, 1)], [])
 
 
-def test_what_a_leader_keeps_during_a_transfer_is_served_when_that_is_given_up() -> None:
+def test_requests_held_during_a_transfer_are_served_after_its_abort() -> None:
     world = led(client("c1", ("n1", "x")), Script("a1", hands_over, "n1", "n3"), heartbeats=True)
     world = ask(ask(world, "a1"), "c1")
     assert (world["n1"].kept, world["n1"].log.entries) == ([ASKED], [])
@@ -85,7 +85,7 @@ def test_what_a_leader_keeps_during_a_transfer_is_served_when_that_is_given_up()
     assert world["n1"].log.entries == [Entry(1, "x", MINE, 1)]
 
 
-def test_a_patient_server_whose_entry_gives_way_passes_the_command_on() -> None:
+def test_a_patient_server_forwards_the_command_of_an_overwritten_entry() -> None:
     world = ask(led(client("c1", ("n1", "x")), no_op=True), "c1")
     world = hears(elect(world, "n2", "n3"), "n2", "n1")
     assert [each.term for each in world["n1"].log.entries] == [2]
@@ -115,7 +115,7 @@ def test_a_post_to_a_server_that_does_not_lead_is_dropped() -> None:
     assert len(world.in_flight) == before + 1
 
 
-def test_a_post_is_passed_on_once_and_kept_only_while_nobody_leads() -> None:
+def test_a_post_is_forwarded_once_and_held_only_without_a_leader() -> None:
     world = led(Script("c1", posts, "n2", "n2")).follow("invoke c1", "deliver c1 -> n2")
     assert world["n2"].kept == [UNANSWERED]
     world = hears(world, "n1", "n2")
@@ -134,7 +134,7 @@ class Poster(Node):
         host.send("n1", ClientRequest("x"))
 
 
-def test_what_a_node_asks_without_a_number_is_dropped_where_it_is_not_served() -> None:
+def test_a_nodes_request_without_a_serial_is_dropped_by_a_follower() -> None:
     servers = [RaftNode(name, machine=Journal(), no_op=False, **PLAIN) for name in ("n1", "n2")]
     world = World.of(*servers, Poster("c1"))
     assert not any("deliver c1" in str(choice) for choice in world.choices())

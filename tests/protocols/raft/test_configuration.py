@@ -35,7 +35,7 @@ def test_a_quorum_has_a_majority_of_each_electorate(
     ("electorates", "index"),
     [(["a"], 9), (["ab"], 7), (["abc"], 7), (["abcd"], 5), (["bcde"], 3), (["abc", "cde"], 3)],
 )
-def test_what_a_quorum_holds_is_the_least_of_its_best(electorates: list[str], index: int) -> None:
+def test_quorum_index_is_the_highest_index_on_a_quorum(electorates: list[str], index: int) -> None:
     held = {"a": 9, "b": 7, "c": 5, "d": 3}  # and e holds nothing
     found = quorum_index([frozenset(each) for each in electorates], held)
     assert found == index
@@ -56,11 +56,11 @@ def test_what_a_quorum_holds_is_the_least_of_its_best(electorates: list[str], in
         (voters("a", "b", "d"), "it changes the votes of c, d; change one at a time"),
     ],
 )
-def test_one_vote_may_change_at_a_time(target: Configuration, reason: str | None) -> None:
+def test_one_voter_may_change_at_a_time(target: Configuration, reason: str | None) -> None:
     assert voters("a", "b", "c").objection_to(target, joint=False) == reason
 
 
-def test_many_votes_change_by_way_of_both_sets_of_voters() -> None:
+def test_several_voters_change_through_a_joint_configuration() -> None:
     old, new = voters("a", "b", "c"), voters("c", "d", learners="a")
     assert old.objection_to(new, joint=True) is None
     joint = old.step_to(new)

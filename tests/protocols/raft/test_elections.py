@@ -18,7 +18,7 @@ def steady() -> World:
     return world.follow(*(f"deliver n1 -> n{number} AppendEntries" for number in (2, 3)))
 
 
-def test_who_asks_around_begins_no_term_and_casts_no_vote() -> None:
+def test_a_pre_candidate_starts_no_term_and_casts_no_vote() -> None:
     world = cluster(3, pre_vote=True).follow("fire n1")
     asking = world["n1"]
     assert (asking.role, asking.current_term, asking.voted_for) == (Role.PRE_CANDIDATE, 0, None)
@@ -64,7 +64,7 @@ def test_a_shorter_log_gets_no_pre_vote() -> None:
     assert not any("n3 -> n1 PreVote" in str(choice) for choice in world.choices())
 
 
-def test_a_leader_that_a_majority_answers_stays_and_one_that_nobody_answers_steps_down() -> None:
+def test_a_leader_steps_down_only_if_no_majority_responds() -> None:
     world = steady().follow("deliver n2 -> n1 AppendEntriesReply", "fire n1 quorum")
     assert (world["n1"].role, world["n1"].heard) == (Role.LEADER, set())
     assert world["n1"].timers == ("heartbeat", "quorum")
@@ -73,7 +73,7 @@ def test_a_leader_that_a_majority_answers_stays_and_one_that_nobody_answers_step
     assert world["n1"].timers == ("election",)
 
 
-def test_a_cluster_of_one_needs_nobody_to_answer() -> None:
+def test_a_cluster_of_one_passes_the_quorum_check_alone() -> None:
     world = cluster(1, **CAREFUL).follow("fire n1 election", "fire n1 quorum")
     assert (world["n1"].role, world["n1"].timers) == (Role.LEADER, ("quorum",))
 
@@ -106,7 +106,7 @@ def test_a_longer_log_is_not_locked_out_by_a_vote_in_the_term_it_asks_for() -> N
     assert (world["n2"].role, world["n2"].current_term) == (Role.LEADER, 3)
 
 
-def test_a_leader_of_an_older_term_is_told_by_whom_it_cannot_lead() -> None:
+def test_a_leader_of_an_older_term_is_deposed_by_newer_term() -> None:
     """Without pre-vote, n3 advanced its term alone. n1 must step down, or n3 could never follow."""
     world = elect(cluster(3, heartbeats=True, check_quorum=True), "n1", "n2")
     world = world.follow("fire n3", "fire n3", "deliver n1 -> n3 AppendEntries(term=1")

@@ -35,9 +35,7 @@ def servers(size: int = 3, **options: Any) -> list[RaftNode]:
     [{}, {"lease_reads": True}, {"pre_vote": False, "check_quorum": False}],
     ids=["plain", "leases", "no pre-vote"],
 )
-def test_where_nothing_fails_one_leader_is_elected_and_stays(
-    size: int, options: dict[str, Any]
-) -> None:
+def test_without_faults_one_leader_is_elected_and_stays(size: int, options: dict[str, Any]) -> None:
     run = simulate(in_datacenter(servers(size, **options)), seed=3, until=20)
     found = run.world.nodes(RaftNode)
     assert [each.role for each in found].count(Role.LEADER) == 1
@@ -68,13 +66,13 @@ def test_reads_by_lease_need_no_round_of_their_own() -> None:
     assert rounds_of(True, 10) == (rounds_of(True, 0)[0], [7] * 10)
 
 
-def test_a_cluster_of_one_prolongs_its_lease_alone() -> None:
+def test_a_cluster_of_one_extends_its_lease_alone() -> None:
     leader = simulate(in_datacenter(servers(1, lease_reads=True)), seed=3, until=20).world["n1"]
     assert leader.lease_until > 20 * 10**9
     assert leader.asked_at == {}
 
 
-def test_a_leader_that_hands_over_has_no_lease_any_more_and_its_successor_has() -> None:
+def test_a_transfer_moves_the_lease_to_the_successor() -> None:
     clients = [Script("a1", makes_lead, 1.0, "n2", "n1", "n2", "n3")]
     run = simulate(in_datacenter(servers(lease_reads=True), *clients), seed=3, until=2)
     held = {each.name: (each.role, each.leases) for each in run.world.nodes(RaftNode)}
@@ -82,7 +80,7 @@ def test_a_leader_that_hands_over_has_no_lease_any_more_and_its_successor_has() 
     assert set(held.values()) == {(Role.FOLLOWER, False)}
 
 
-def test_a_leader_that_told_another_to_stand_has_no_lease_any_more_in_its_term() -> None:
+def test_a_leader_has_no_lease_in_a_term_after_sending_timeout_now() -> None:
     """This holds even if the transfer fails, because `TimeoutNow` may arrive late."""
     clients = [
         Script("a1", makes_lead, 0.8, "n1", "n1", "n2", "n3"),
@@ -114,6 +112,6 @@ def test_a_restarted_server_waits_before_it_votes_for_another() -> None:
 @pytest.mark.parametrize(
     "options", [{"check_quorum": False}, {"heartbeat_seconds": None}, {"clock_drift": 1.0}]
 )
-def test_leases_need_what_they_rest_on(options: dict[str, Any]) -> None:
+def test_lease_reads_require_check_quorum_and_heartbeats(options: dict[str, Any]) -> None:
     with pytest.raises(ProtocolError, match="lease_reads needs check_quorum and heartbeats"):
         RaftNode("n1", lease_reads=True, **options)

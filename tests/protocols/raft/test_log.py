@@ -18,7 +18,7 @@ def log(discarded: int = 0) -> Log:
 
 
 @pytest.mark.parametrize("discarded", range(len(TERMS) + 1))
-def test_indices_and_terms_stay_what_they_are(discarded: int) -> None:
+def test_indices_and_terms_survive_compaction(discarded: int) -> None:
     made = log(discarded)
     assert (made.last_index, made.last_term) == (6, 5)
     for index in range(max(discarded, 1), 7):
@@ -27,7 +27,9 @@ def test_indices_and_terms_stay_what_they_are(discarded: int) -> None:
 
 
 @pytest.mark.parametrize(("discarded", "firsts"), [(0, [1, 1, 3, 3, 3, 6]), (3, [4, 4, 6])])
-def test_the_first_of_a_term_is_the_first_that_is_kept(discarded: int, firsts: list[int]) -> None:
+def test_the_first_index_of_a_term_is_the_first_retained_one(
+    discarded: int, firsts: list[int]
+) -> None:
     made = log(discarded)
     assert [made.first_of_same_term(index) for index in range(discarded + 1, 7)] == firsts
 
@@ -40,14 +42,14 @@ def test_the_last_of_a_term(discarded: int) -> None:
     assert made.last_of_term(2) == (0 if discarded == 6 else 5)
 
 
-def test_an_entry_agrees_by_its_term_and_one_that_was_discarded_always() -> None:
+def test_an_entry_agrees_if_its_term_matches_or_it_was_discarded() -> None:
     made = log(3)
     agreed = [(index, term) for index in range(8) for term in (1, 2, 5) if made.agrees(index, term)]
     assert [at for at in agreed if at[0] > 2] == [(3, 2), (4, 2), (5, 2), (6, 5)]
     assert len(agreed) == 3 * 3 + 4
 
 
-def test_a_truncated_log_ends_before_the_index_and_gives_back_what_it_lost() -> None:
+def test_truncate_removes_and_returns_the_entries_from_an_index() -> None:
     made = log(2)
     assert [entry.command for entry in made.truncate(5)] == [4, 5]
     assert (made.last_index, made.last_term) == (4, 2)
@@ -65,7 +67,7 @@ def test_an_entry_that_is_not_kept_is_an_error(index: int) -> None:
 
 
 @pytest.mark.parametrize("index", range(4))
-def test_what_is_discarded_already_stays_so(index: int) -> None:
+def test_discarding_discarded_entries_changes_nothing(index: int) -> None:
     made = log(3)
     made.discard(index)
     assert made == log(3)

@@ -48,7 +48,7 @@ def test_a_map_answers_as_a_dict_does() -> None:
     assert results(*commands) == expected
 
 
-def test_none_is_no_value() -> None:
+def test_putting_none_removes_a_key() -> None:
     assert results(Set("k", 1), Cas("k", 1, None), Get("k"), Delete("k")) == [
         None,
         True,
@@ -68,14 +68,14 @@ def test_the_state_does_not_depend_on_the_order_of_the_keys() -> None:
     assert one == other == (("a", 1), ("b", 1), ("c", 1))
 
 
-def test_a_read_leaves_the_very_state_it_found() -> None:
+def test_a_read_returns_the_same_state_object() -> None:
     machine = KeyValue()
     state, _ = machine.apply(machine.initial, Set("k", 1))
     for command in (Get("k"), Cas("k", 2, 3)):
         assert machine.apply(state, command)[0] is state
 
 
-def test_other_commands_are_refused() -> None:
+def test_other_commands_are_rejected() -> None:
     with pytest.raises(ProtocolError, match=r"KeyValue does not take 'x'; it takes Get, Put"):
         results("x")
 
@@ -84,7 +84,7 @@ def test_a_journal_keeps_everything() -> None:
     assert Journal().apply(("a",), "b") == (("a", "b"), 2)
 
 
-def test_rounds_go_by_at_the_leader_of_a_machine_in_which_time_passes() -> None:
+def test_the_leader_runs_the_round_timer_of_a_service() -> None:
     table = LockTable(("n1", "n2", "n3"), 1.0)
     world = elect(cluster(3, machine=table), "n1", "n2")
     assert [world[name].timers for name in ("n1", "n2")] == [("round",), ("election",)]

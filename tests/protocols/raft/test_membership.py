@@ -94,7 +94,7 @@ def test_a_leader_that_removes_itself_leads_until_that_is_committed_without_it()
     assert world.follow("fire n1")["n1"].role is Role.FOLLOWER
 
 
-def test_a_server_that_was_not_told_so_still_stands() -> None:
+def test_a_removed_server_campaigns_until_it_knows_of_the_commit() -> None:
     """Section 4.2.2: it may be the only server with an up-to-date log."""
     world = ask(ready(admin("a1", "n1", "n2 n3")), "a1")
     world = world.follow("fire n2", "fire n2", "deliver n2 -> n1 RequestVote(term=3")
@@ -103,7 +103,7 @@ def test_a_server_that_was_not_told_so_still_stands() -> None:
     assert world["n1"].role is Role.CANDIDATE
 
 
-def test_who_was_added_and_removed_at_once_stands_until_that_is_committed() -> None:
+def test_a_server_added_and_removed_campaigns_until_the_removal_commits() -> None:
     node, (host, _) = RaftNode("n4", joins=True), noting("n1", "n2", "n3")
     node.log.entries += [Entry(1, voters("n1", "n2", "n3", "n4")), Entry(1, voters("n1", "n2"))]
     node.configure(host)
@@ -113,7 +113,7 @@ def test_who_was_added_and_removed_at_once_stands_until_that_is_committed() -> N
     assert stands == [True, True, False]
 
 
-def test_a_server_that_joins_waits_until_it_is_told_who_belongs_to_the_cluster() -> None:
+def test_a_joining_server_does_not_campaign_before_it_has_a_configuration() -> None:
     world = changing(2, 1)
     assert world["n3"].configuration == Configuration()
     assert world["n3"].timers == ("election",)
@@ -133,7 +133,7 @@ def test_a_learner_gets_the_log_and_does_not_count() -> None:
     assert entries_arrive(world, "n1", "n2", 1)["n1"].commit_index == 2
 
 
-def test_a_learner_gets_its_vote_once_it_holds_what_is_committed() -> None:
+def test_a_learner_is_promoted_once_it_has_all_committed_entries() -> None:
     def joins() -> Any:
         for target in ((("n1", "n2", "n3"), ()), (("n1", "n2"), ("n3",))):
             yield call("n1", ChangeMembership(*target))
@@ -162,7 +162,7 @@ def test_a_learner_gets_its_vote_once_it_holds_what_is_committed() -> None:
         ([""], "a cluster needs a voter"),
     ],
 )
-def test_a_change_that_is_not_made_is_refused_with_the_reason(
+def test_an_invalid_change_is_rejected_with_the_reason(
     targets: list[str], reason: str | None
 ) -> None:
     world = ask(ready(admin("a1", "n1", *targets)), "a1")
@@ -183,7 +183,7 @@ def test_one_change_at_a_time_and_none_before_the_leaders_term_has_a_commit() ->
     ]
 
 
-def test_what_is_so_already_is_answered_once_a_majority_has_confirmed_it() -> None:
+def test_a_change_to_the_current_configuration_still_needs_a_commit() -> None:
     """Another leader may have changed the configuration in the meantime."""
     world = ask(ready(admin("a1", "n1", "n1 n2 n3")), "a1")
     assert not any(each.target == "a1" for each in world.in_flight)
@@ -191,7 +191,7 @@ def test_what_is_so_already_is_answered_once_a_majority_has_confirmed_it() -> No
     assert answers(world, "a1") == [voters("n1", "n2", "n3")]
 
 
-def test_who_does_not_lead_says_who_does() -> None:
+def test_a_follower_redirects_a_change_to_the_leader() -> None:
     world = ask(ready(admin("a2", "n2", "n1 n2")), "a2")
     assert answers(world.follow("deliver n2 -> a2"), "a2") == [NotLeader("n1")]
 
@@ -222,7 +222,7 @@ def test_a_joint_change_stays_in_the_log_until_it_is_finished_and_answered() -> 
     assert answers(world.follow("deliver n3 -> a1"), "a1") == [voters("n2", learners=("n3",))]
 
 
-def test_a_snapshot_tells_who_belongs_to_the_cluster() -> None:
+def test_a_snapshot_carries_the_configuration() -> None:
     options = {"snapshot_entries": 1, "joining": 1}
     world = ready(admin("a1", "n1", "n1 n2 n3 n4"), **options)
     assert world["n1"].snapshot.configuration == voters("n1", "n2", "n3")
@@ -260,7 +260,7 @@ def test_the_next_leader_finishes_a_joint_change_and_answers() -> None:
     assert answers(world.follow("deliver n2 -> a1"), "a1") == [voters("n2")]
 
 
-def test_who_leaves_may_be_the_one_whose_answer_commits_that() -> None:
+def test_the_reply_of_a_leaving_server_can_commit_its_removal() -> None:
     options = {"joining": 1, "joint_consensus": True, "pipeline": True}
     world = ask(ready(admin("a1", "n1", "n1 n4"), **options), "a1")
     world = world.follow("deliver n1 -> n4 AppendEntries", "deliver n4 -> n1 AppendEntriesRefusal")
@@ -270,7 +270,7 @@ def test_who_leaves_may_be_the_one_whose_answer_commits_that() -> None:
     assert sorted(world["n1"].next_index) == ["n4"]
 
 
-def test_a_transfer_ends_where_a_change_under_way_takes_the_successors_vote() -> None:
+def test_a_transfer_aborts_if_a_pending_change_removes_its_target() -> None:
     clients = admin("a1", "n1", "n1 n2 n3"), Script("a2", hands_over, "n1", "n5")
     world = changing(5, 0, *clients, no_op=True, joint_consensus=True)
     world = elect(world, "n1", "n2", "n3")
@@ -286,6 +286,6 @@ def test_a_transfer_ends_where_a_change_under_way_takes_the_successors_vote() ->
 
 
 @pytest.mark.parametrize("wrong", [{"voters": "n1"}, {"voters": ("n1",), "learners": "n2"}])
-def test_a_name_without_a_tuple_is_not_taken_for_many(wrong: dict[str, Any]) -> None:
+def test_a_bare_name_instead_of_a_tuple_is_rejected(wrong: dict[str, Any]) -> None:
     with pytest.raises(ProtocolError, match=r"takes names in a tuple: \('n[12]',\)"):
         ChangeMembership(**wrong)

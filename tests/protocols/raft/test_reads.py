@@ -49,14 +49,14 @@ def test_a_read_waits_until_something_of_the_leaders_term_is_committed() -> None
     assert answers(world.follow("deliver n1 -> c1"), "c1") == [None]
 
 
-def test_who_steps_down_refuses_the_reads_it_has() -> None:
+def test_a_leader_that_steps_down_rejects_its_pending_reads() -> None:
     world = ask(steady(Script("c1", reads, "n1")), "c1").follow("fire n3", "fire n3")
     world = world.follow("deliver n1 -> n3 Probe", "deliver n3 -> n1 NewerTerm", "deliver n1 -> c1")
     assert answers(world, "c1") == [NotLeader(None)]
     assert (world["n1"].reads, world["n1"].rounds, world["n1"].round) == ([], {}, 0)
 
 
-def test_a_round_that_is_lost_is_made_up_for_by_the_next_heartbeat() -> None:
+def test_the_next_heartbeat_repeats_a_lost_probe() -> None:
     world = ask(steady(Script("c1", reads, "n1"), heartbeats=True), "c1")
     world = world.follow("fire n1 heartbeat")
     probes = [each for each in world.in_flight if each.message == Probe(1, 1)]
@@ -70,7 +70,7 @@ def test_a_probe_is_a_heartbeat() -> None:
     assert "n3" in world["n1"].heard
 
 
-def test_a_follower_refuses_a_read_and_names_the_leader() -> None:
+def test_a_follower_rejects_a_read_and_names_the_leader() -> None:
     world = ask(steady(Script("c1", reads, "n2")), "c1").follow("deliver n2 -> c1")
     assert answers(world, "c1") == [NotLeader("n1")]
 
@@ -80,7 +80,7 @@ def test_a_cluster_of_one_answers_at_once() -> None:
     assert answers(world.follow("deliver n1 -> c1"), "c1") == [None]
 
 
-def test_a_copy_of_a_request_is_answered_once() -> None:
+def test_a_duplicate_read_is_answered_once() -> None:
     world = steady(Script("c1", reads, "n1"), faults=Faults(duplicates=1)).follow("invoke c1")
     world = world.follow("duplicate c1 -> n1 Read", "deliver c1 -> n1")
     # The duplicate has no effect, so its delivery is not a choice.
@@ -97,20 +97,20 @@ class Counted:
         return (*state,), len(state)
 
 
-def test_a_read_may_make_the_state_anew() -> None:
+def test_a_read_may_return_an_equal_copy_of_the_state() -> None:
     node = RaftNode("n1", machine=Counted(), **PLAIN)
     node.state = Counted.initial
     assert result_of(node, Operation("c1", 1), "any") == 2
 
 
-def test_a_service_is_told_who_reads_and_says_what() -> None:
+def test_a_service_gets_the_readers_operation_and_responds() -> None:
     node = RaftNode("n1", machine=LockTable(), **PLAIN)
     node.state = Locks()
     assert result_of(node, Operation("c1", 1), RenewLock("mutex", 1, 1)) == LockLost("mutex", 1)
     assert "changes the state" in result_of(node, Operation("c1", 1), AcquireLock("mutex")).message
 
 
-def test_a_lease_counts_from_the_question_and_is_never_shortened() -> None:
+def test_a_lease_counts_from_the_probe_and_is_never_shortened() -> None:
     voters = Configuration(frozenset({"n1", "n2", "n3"}))
     node = RaftNode("n1", configuration=voters, lease_reads=True)
     node.round, node.asked_at = 3, {1: 1_000, 2: 5_000, 3: 9_000}
@@ -123,7 +123,7 @@ def test_a_lease_counts_from_the_question_and_is_never_shortened() -> None:
 
 
 @pytest.mark.parametrize("now", [-1, 0, 1])
-def test_there_is_no_lease_before_a_round_is_confirmed_whatever_the_clock_shows(now: int) -> None:
+def test_no_lease_exists_before_a_confirmed_round_on_any_clock(now: int) -> None:
     node, host = RaftNode("n1", lease_reads=True), Noting("n2", "n3")
     node.leases, host.now = True, now
     assert not has_lease(node, cast(Host, host))

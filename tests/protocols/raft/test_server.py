@@ -72,7 +72,7 @@ def test_votes_of_a_majority_make_a_leader() -> None:
     assert (world["n2"].voted_for, world["n2"].timers) == ("n1", ("election",))
 
 
-def test_half_of_the_servers_is_no_majority() -> None:
+def test_half_of_the_servers_is_not_a_majority() -> None:
     assert elect(cluster(4), "n1", "n2")["n1"].role is Role.CANDIDATE
     assert elect(cluster(4), "n1", "n2", "n3")["n1"].role is Role.LEADER
 
@@ -94,7 +94,7 @@ def test_a_candidate_with_a_shorter_log_gets_no_vote() -> None:
     assert world["n2"].timers == ("election",)
 
 
-def test_who_hears_of_a_newer_term_steps_down() -> None:
+def test_a_leader_steps_down_on_a_newer_term() -> None:
     world = elect(cluster(3, heartbeats=True), "n1", "n2")
     world = world.follow("fire n3", "fire n3", "deliver n1 -> n3 AppendEntries(term=1")
     world = world.follow("deliver n3 -> n1 NewerTerm(term=2)")
@@ -127,7 +127,7 @@ def test_followers_learn_what_is_committed_from_the_next_heartbeat() -> None:
     assert world["n2"].commit_index == 1
 
 
-def test_a_log_that_contradicts_the_leaders_is_repaired_and_its_client_told() -> None:
+def test_a_conflicting_log_is_repaired_and_its_client_notified() -> None:
     world = ask(elect(first_leader(), "n2", "n3"), "c2")
     world = replicate(world, "n2", "n1", FIRST_ENTRY)
     assert world["n1"].log == world["n2"].log
@@ -145,7 +145,7 @@ def test_a_leader_steps_back_to_where_the_logs_agree() -> None:
     assert (world["n2"].next_index["n3"], terms_in(world["n3"])) == (3, [1, 2])
 
 
-def test_a_late_request_does_not_shorten_a_log_and_vouches_for_its_own_part_only() -> None:
+def test_a_late_request_neither_truncates_nor_acknowledges_later_entries() -> None:
     world = ask(elect(cluster(3, client("c1", ("n1", Write(1))), no_op=True), "n1", "n2"), "c1")
     world = world.follow(f"deliver n1 -> n2 {BOTH}", f"deliver n1 -> n2 {NO_OP}")
     assert terms_in(world["n2"]) == [1, 1]
@@ -153,7 +153,7 @@ def test_a_late_request_does_not_shorten_a_log_and_vouches_for_its_own_part_only
     assert replies == [AppendEntriesReply(1, 1), AppendEntriesReply(1, 2)]
 
 
-def test_a_refusal_for_an_old_term_says_nothing_of_the_log() -> None:
+def test_newer_term_for_an_old_request_does_not_affect_the_log() -> None:
     """n1 leads term 3 when it gets the response to a request that it sent in term 1."""
     world = elect(cluster(3), "n1", "n2")
     world = world.follow("fire n3", "fire n3", "deliver n3 -> n1 RequestVote(term=2")
@@ -190,7 +190,7 @@ def sent_to(world: World, follower: str) -> list[tuple[int, int]]:
     return sorted((each.prev_index, len(each.entries)) for each in requests)
 
 
-def test_a_request_carries_no_more_entries_than_it_may() -> None:
+def test_a_request_carries_at_most_max_entries() -> None:
     world = five_entries(max_entries=2)
     assert {count for _, count in sent_to(world, "n2")} == {1, 2}
     for previous in (0, 2, 4):
@@ -225,7 +225,7 @@ def test_a_pipeline_sends_each_entry_once() -> None:
     assert sent_to(five_entries(), "n2") == [(0, count) for count in range(1, 6)]
 
 
-def test_what_a_pipeline_lost_is_refused_behind_the_gap_and_sent_again() -> None:
+def test_entries_after_a_gap_in_the_pipeline_are_rejected_and_resent() -> None:
     world = five_entries(pipeline=True)
     world = replicate(world, "n1", "n2", ", prev_index=3", "Refusal")
     assert (world["n1"].probing, world["n1"].next_index["n2"]) == ({"n2"}, 1)
@@ -240,7 +240,7 @@ def test_what_a_pipeline_lost_is_refused_behind_the_gap_and_sent_again() -> None
     assert world["n2"].log == world["n1"].log
 
 
-def test_a_refusal_passes_over_a_whole_term() -> None:
+def test_a_rejection_skips_a_whole_term() -> None:
     """End of section 5.3: n1 led terms 1 and 3, and n2 term 2. Their logs share one entry."""
     theirs = Log([Entry(1), *[Entry(2)] * 9])
     said = rejection_for(theirs, 3, 8)
@@ -255,7 +255,7 @@ def test_a_refusal_passes_over_a_whole_term() -> None:
     assert common_index(Log([Entry(1), Entry(2)]), AppendEntriesRefusal(3, 1, 2, 1)) == 0
 
 
-def test_a_late_reply_takes_nothing_back() -> None:
+def test_a_late_reply_does_not_lower_match_index() -> None:
     world = five_entries(pipeline=True)
     for place in ("prev_index=0, prev_term=0", "prev_index=1, prev_term=1"):
         world = world.follow(f"deliver n1 -> n2 AppendEntries(term=1, {place}, entries=(E")
@@ -290,7 +290,7 @@ def test_a_heartbeat_writes_nothing_to_disk() -> None:
 # -- clients --------------------------------------------------------------------------------------
 
 
-def test_who_does_not_lead_refuses_and_names_the_leader() -> None:
+def test_a_follower_rejects_a_request_and_names_the_leader() -> None:
     world = ask(cluster(3, client("c1", ("n2", Read()), ("n2", Read()))), "c1")
     world = elect(world.follow("deliver n2 -> c1"), "n1", "n3")
     world = ask(world.follow("deliver n1 -> n2 AppendEntries"), "c1")
@@ -299,7 +299,7 @@ def test_who_does_not_lead_refuses_and_names_the_leader() -> None:
     assert world["n2"].log == Log()
 
 
-def test_a_copy_of_a_request_is_not_appended_again_and_gets_the_same_answer() -> None:
+def test_a_duplicate_request_is_not_appended_again_and_gets_the_same_answer() -> None:
     world = cluster(3, client("c1", ("n1", Cas(None, 1))), faults=Faults(duplicates=2))
     world = elect(world, "n1", "n2").follow("invoke c1")
     world = world.follow("duplicate c1 -> n1", "duplicate c1 -> n1", "deliver c1 -> n1")
@@ -310,7 +310,7 @@ def test_a_copy_of_a_request_is_not_appended_again_and_gets_the_same_answer() ->
     assert coming == [True, True]
 
 
-def test_a_command_that_is_repeated_is_applied_once() -> None:
+def test_a_retried_command_is_applied_once() -> None:
     """Dissertation, section 6.3: a retry has the same serial, and gets the same result."""
 
     def repeats() -> Iterator[Any]:
@@ -357,7 +357,7 @@ def test_a_restarted_server_has_its_log_and_its_vote_and_waits_for_a_leader() ->
     assert server.timers == ("election",)
 
 
-def test_nothing_that_was_answered_can_be_lost() -> None:
+def test_everything_acknowledged_is_synced() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
     world = replicate(elect(cluster(3, no_op=True, faults=faults), "n1", "n2"), "n1", "n2")
     crashes = [str(choice) for choice in world.choices() if choice.kind == "crash"]
@@ -420,6 +420,6 @@ def test_the_settings_of_a_server_are_those_that_its_page_lists() -> None:
         ({"machine": CasRegister}, r"CasRegister'> is not a state machine; give an instance"),
     ],
 )
-def test_what_cannot_be_meant_is_refused(wrong: dict[str, Any], said: str) -> None:
+def test_invalid_options_are_rejected(wrong: dict[str, Any], said: str) -> None:
     with pytest.raises(ProtocolError, match=said):
         RaftNode("n1", **wrong)

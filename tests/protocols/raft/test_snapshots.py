@@ -30,24 +30,24 @@ def a_command_applied(*commands: str, **options: int) -> World:
     )
 
 
-def test_what_is_applied_is_replaced_by_a_snapshot() -> None:
+def test_applied_entries_are_replaced_by_a_snapshot() -> None:
     server = a_command_applied("a")["n1"]
     first = Configuration(frozenset({"n1", "n2", "n3"}))
     assert server.snapshot == Snapshot(1, 1, ("a",), (("c1", 1, 1),), first)
     assert server.log == Log([], 1, 1)
 
 
-def test_entries_that_are_behind_the_snapshot_by_less_than_the_trail_are_kept() -> None:
+def test_trailing_entries_are_kept_after_a_snapshot() -> None:
     server = a_command_applied("a", trailing_entries=1)["n1"]
     assert (server.snapshot.index, server.log.offset, server.log.last_index) == (1, 0, 1)
 
 
-def test_no_snapshot_is_taken_before_its_time() -> None:
+def test_no_snapshot_is_taken_before_snapshot_entries() -> None:
     server = a_command_applied("a", snapshot_entries=2)["n1"]
     assert (server.commit_index, server.snapshot) == (1, Snapshot())
 
 
-def test_a_follower_that_needs_what_is_discarded_gets_the_snapshot_then_the_rest() -> None:
+def test_a_follower_that_needs_discarded_entries_gets_the_snapshot_then_the_rest() -> None:
     world = ask(a_command_applied("a", "b"), "c2")
     assert world["n1"].next_index["n3"] == 2
     world = world.follow("deliver n1 -> n3 InstallSnapshot")
@@ -75,7 +75,7 @@ def a_late_snapshot() -> World:
     return ask(world, "c3")
 
 
-def test_what_follows_a_snapshot_in_the_log_is_kept_and_nothing_before_it() -> None:
+def test_installing_a_snapshot_keeps_only_the_entries_after_it() -> None:
     world = a_late_snapshot()
     log = world["n3"].log
     assert (log.offset, log.last_index) == (0, 2)
@@ -91,7 +91,7 @@ def test_a_snapshot_that_was_confirmed_cannot_be_lost() -> None:
     assert crashes == ["crash n1", "crash n2", "crash n3"]
 
 
-def test_a_snapshot_holds_the_configuration_of_its_place() -> None:
+def test_a_snapshot_holds_the_configuration_at_its_index() -> None:
     """n1 has appended the removal of n3 at index 3, and has applied the entries before it."""
     clients = client("c1", ("n1", Write(1))), admin("a1", "n1", "n1 n2")
     world = elect(changing(3, 0, *clients, no_op=True, snapshot_entries=1), "n1", "n2")
@@ -113,7 +113,7 @@ def test_a_snapshot_that_is_lost_is_sent_again() -> None:
     assert sum(isinstance(each, InstallSnapshot) for each in kept) == 2
 
 
-def test_a_restarted_server_has_what_its_snapshot_says() -> None:
+def test_a_restarted_server_restores_its_snapshot() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
     world = ask(snapshots(1, *asking("a"), faults=faults).follow("fire n1"), "c1")
     world = world.follow("crash n1", "restart n1")
@@ -122,7 +122,7 @@ def test_a_restarted_server_has_what_its_snapshot_says() -> None:
     assert server.role is Role.FOLLOWER
 
 
-def test_a_log_that_contradicts_a_snapshot_goes_as_a_whole_and_its_clients_are_told() -> None:
+def test_a_log_that_conflicts_with_a_snapshot_is_discarded_and_its_clients_notified() -> None:
     mine, theirs = Operation("c1", 1), Operation("c2", 1)
     waiting = client("c1", ("n2", "x")), client("c2", ("n2", "b"))
     kept = Snapshot(2, 2, ("a", "b"), (("c2", 1, 2),))
@@ -145,7 +145,7 @@ def test_a_log_that_contradicts_a_snapshot_goes_as_a_whole_and_its_clients_are_t
     assert world.follow("deliver n2 -> c1").history.of("c1")[0].result == Overwritten()
 
 
-def test_the_next_snapshot_is_due_so_many_entries_after_the_last() -> None:
+def test_the_next_snapshot_is_due_snapshot_entries_after_the_last() -> None:
     members = Configuration(frozenset({"n1"}))
     node, (host, _) = RaftNode("n1", snapshot_entries=3, configuration=members), noting("n2", "n3")
     node.snapshot = Snapshot(index=4)

@@ -66,13 +66,13 @@ def test_any_answer_counts_in_its_term_and_deposes_in_a_newer(
     ("handler", "message"),
     [("vote", RequestVote(0, 0, 0)), ("take_snapshot", InstallSnapshot(0, Snapshot(1)))],
 )
-def test_a_request_of_an_older_term_is_only_told_so(handler: str, message: Any) -> None:
+def test_a_request_of_an_older_term_only_gets_newer_term(handler: str, message: Any) -> None:
     getattr(follower(), handler)(host := host_of(), "n2", message)
     assert sent(host) == [("n2", NewerTerm(1))]
 
 
 @pytest.mark.parametrize("hears_leader", [False, True])
-def test_who_hears_no_leader_votes_and_waits_anew(hears_leader: bool) -> None:
+def test_a_server_votes_and_resets_its_timer_only_without_a_live_leader(hears_leader: bool) -> None:
     server, host = follower(), host_of()
     server.hears_leader = hears_leader
     server.vote(host, "n2", RequestVote(1, 0, 0))
@@ -86,13 +86,13 @@ def test_a_new_server_has_no_lease_to_respect() -> None:
 
 
 @pytest.mark.parametrize("make", [leader, follower])
-def test_a_repetition_in_the_log_is_answered_by_the_leader_and_not_applied(make: Any) -> None:
+def test_a_retry_in_the_log_is_answered_by_the_leader_and_not_applied(make: Any) -> None:
     server = make(Entry(1, "x", ASKED, 1), Entry(1, "x", Operation("c", 2), 1))
     server.commit(host := host_of(), 2)
     assert (server.state, host.respond.call_count) == (("x",), 2 * server.is_leader)
 
 
-def test_a_copy_of_a_request_is_not_appended_again() -> None:
+def test_a_duplicate_request_is_not_appended_again() -> None:
     server, host = leader(), host_of(operation=ASKED)
     for _ in range(2):
         server.serve(host, "c", ClientRequest("x"))
@@ -105,7 +105,7 @@ def test_an_entry_of_an_earlier_term_is_not_committed_by_counting() -> None:
     assert server.commit_index == 0
 
 
-def test_what_is_kept_during_a_transfer_goes_to_the_next_leader_once() -> None:
+def test_a_request_held_during_a_transfer_goes_to_the_next_leader_once() -> None:
     server, host = leader(patient=True), host_of(operation=ASKED)
     server.transfer = Transfer("n2", Operation("admin", 1), told=True)
     server.serve(host, "c", ClientRequest("x"))
@@ -124,7 +124,7 @@ def test_a_read_is_answered_at_once_while_the_lease_lasts(now: int, has_lease: b
     assert (host.respond.called, not sent(host)) == (has_lease, has_lease)
 
 
-def test_an_answer_brings_the_last_entry_that_is_not_sent_yet() -> None:
+def test_a_reply_triggers_sending_the_last_unsent_entry() -> None:
     server, host = leader(Entry(1), max_entries=1), host_of()
     server.next_index["n2"] = 2
     server.take_reply(host, "n2", AppendEntriesReply(2, 1))
@@ -145,7 +145,7 @@ def test_a_learner_keeps_up_if_one_message_brings_it_the_rest(
     assert server.has_caught_up("n4") is is_near
 
 
-def test_without_pipeline_a_refusal_keeps_no_learner_from_its_vote() -> None:
+def test_without_pipelining_a_rejection_does_not_start_probing() -> None:
     server = leader(Entry(1), pipeline=False)
     server.take_refusal(host_of(), "n2", AppendEntriesRefusal(2, 1, 0, 1))
     assert (server.next_index["n2"], server.probing) == (1, set())

@@ -70,7 +70,7 @@ def test_only_a_server_that_lags_behind_is_sent_what_it_lacks(to: str, entries: 
     assert sent(world, TimeoutNow, to) == 1 - entries
 
 
-def test_a_server_is_told_once_and_its_client_is_answered_once() -> None:
+def test_timeout_now_is_sent_once_and_the_client_is_answered_once() -> None:
     world = ask(up_to_date(Script("a1", hands_over, "n1", "n3")), "a1")
     replies = [each for each in world.choices() if str(each).startswith("deliver n3 -> n1 Append")]
     world = world.follow(str(replies[0]), "deliver n1 -> a1")
@@ -80,7 +80,7 @@ def test_a_server_is_told_once_and_its_client_is_answered_once() -> None:
     assert not any(each.target == "a1" for each in world.in_flight)
 
 
-def test_a_transfer_is_given_the_longest_election_timeout_and_one_order() -> None:
+def test_a_transfer_has_the_longest_election_timeout_and_one_timeout_now() -> None:
     voters = Configuration(frozenset({"n1", "n2", "n3"}))
     node, host = RaftNode("n1", configuration=voters), Noting("n2", "n3")
     node.match_index = {"n2": 0, "n3": 0}
@@ -93,34 +93,34 @@ def test_a_transfer_is_given_the_longest_election_timeout_and_one_order() -> Non
     assert host.timers["quorum"] == node.election_seconds[1]
 
 
-def test_no_request_is_taken_meanwhile_and_the_successor_is_named() -> None:
+def test_requests_during_a_transfer_are_redirected_to_its_target() -> None:
     world = up_to_date(Script("a1", hands_over, "n1", "n2"), client("c1", ("n1", Write(1))))
     world = ask(ask(world, "a1"), "c1").follow("deliver n1 -> c1")
     assert answers(world, "c1") == [NotLeader("n2")]
     assert world["n1"].log.last_index == 1
 
 
-def test_a_transfer_that_does_not_succeed_in_time_is_given_up() -> None:
+def test_a_transfer_that_times_out_is_aborted() -> None:
     world = up_to_date(Script("a1", hands_over, "n1", "n3"), client("c1", ("n1", Write(1))))
     world = ask(world, "a1").follow("fire n1 transfer", "deliver n1 -> a1")
     assert answers(world, "a1") == [TransferRefused("it did not catch up in time")]
     assert ask(world, "c1")["n1"].log.last_index == 2
 
 
-def test_who_does_not_vote_does_not_lead_and_who_leads_already_does() -> None:
+def test_a_transfer_to_a_non_voter_fails_and_to_the_leader_succeeds() -> None:
     world = up_to_date(Script("a1", hands_over, "n1", "n9", "n1"))
     for _ in range(2):
         world = ask(world, "a1").follow("deliver n1 -> a1")
     assert answers(world, "a1") == [TransferRefused("n9 has no vote"), True]
 
 
-def test_an_order_of_an_older_term_is_not_obeyed() -> None:
+def test_timeout_now_of_an_older_term_is_ignored() -> None:
     world = ask(up_to_date(Script("a1", hands_over, "n1", "n2"), check_quorum=False), "a1")
     world = world.follow("fire n3", "deliver n3 -> n2 RequestVote(term=2")
     assert not any("TimeoutNow" in str(choice) for choice in world.choices())
 
 
-def test_a_follower_passes_a_request_on_and_the_leader_answers() -> None:
+def test_a_follower_forwards_a_request_and_the_leader_answers() -> None:
     world = ask(up_to_date(client("c1", ("n2", Write(1))), forward=True), "c1")
     world = world.follow("deliver n2 -> n1 Forwarded")
     assert world["n1"].log.last_index == 2
@@ -129,7 +129,7 @@ def test_a_follower_passes_a_request_on_and_the_leader_answers() -> None:
     assert answers(world, "c1") == [None]
 
 
-def test_a_read_and_a_change_are_passed_on_as_well() -> None:
+def test_reads_and_changes_are_forwarded_too() -> None:
     def asks() -> Any:
         yield call("n2", ReadRequest(Read()))
         yield call("n2", TransferLeadership("n1"))
@@ -144,7 +144,7 @@ def test_a_read_and_a_change_are_passed_on_as_well() -> None:
     assert world["n1"].log.entry(2).command == Configuration(frozenset({"n1", "n2", "n3"}))
 
 
-def test_a_request_is_passed_on_once_and_refused_where_it_ends_up() -> None:
+def test_a_request_is_forwarded_once_and_then_rejected() -> None:
     """n2 believes that n1 leads, and n1 believes that n3 does."""
     world = ask(up_to_date(client("c1", ("n2", Read())), forward=True, check_quorum=False), "c1")
     world = elect(world, "n3", "n2")
