@@ -26,7 +26,7 @@ from happysim.model.script import Operation
 from happysim.protocols import session_table
 from happysim.protocols.machine import Journal, execute, recall
 from happysim.protocols.session_table import in_order, is_expired, remember
-from tests.protocols.test_rejected_commands import KINDS, servers
+from tests.protocols.clients.test_rejected_commands import KINDS, servers
 
 
 def name(slot: int, started: int) -> str:
