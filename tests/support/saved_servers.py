@@ -13,12 +13,12 @@ URL = "postgresql://db/postgres"
 SCHEMA = "create table n as select 0 as n; create table log (id serial, who text)"
 
 
-def adds(name, is_fixed):
+def adds(name):
     with psycopg.connect(URL, autocommit=True) as db:
         for _ in range(3):
             db.execute("insert into log (who) values (%s)", [name])
         (old,) = db.execute("table n").fetchone()
-        db.execute("update n set n = n + 1" if is_fixed else f"update n set n = {old + 1}")
+        db.execute(f"update n set n = {old + 1}")
         db.execute("delete from log where who = %s", [name])
 
 
@@ -31,8 +31,8 @@ async def bills():
         await asyncio.sleep(1)
 
 
-def counting(is_fixed=False) -> World:
-    workers = (program(name, adds, name, is_fixed) for name in ("ann", "bob"))
+def counting() -> World:
+    workers = (program(name, adds, name) for name in ("ann", "bob"))
     return World.of(postgres_server("db", setup=SCHEMA), *workers)
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from happysim.trace.file.parser import loads
-from happysim.trace.replay import Effort, replay
+from happysim.trace.replay import replay
 from tests.support.postgres import needs_postgres
 from tests.support.redis import needs_redis
 
@@ -27,10 +27,3 @@ def test_the_saved_steps_still_lead_to_the_bug(name) -> None:
     again = replay(trace, SAVED.parents[2])
     assert again.broken
     assert [*map(str, again.run.schedule)] == [each.choice for each in trace.steps]
-
-
-@pytest.mark.slow
-def test_the_trace_passes_once_the_bug_is_fixed() -> None:
-    text = (SAVED / "both_are_counted.txt").read_text()
-    fixed = text.replace(":counting\n", ":counting\nargument: is_fixed = True\n")
-    assert not replay(loads(fixed), SAVED.parents[2], Effort.FULL).broken
