@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from benchmarks.peers.paxos_commit import (
+from benchmarks.tlc_models.paxos_commit import (
     ACCEPTOR_STATES,
     ACCEPTORS,
     FIRST,
