@@ -1,7 +1,7 @@
-"""What the native library asks of a class, to freeze, thaw and describe values as `freeze` does.
+"""The bridge to the native codec, which freezes, thaws and describes values as `freeze` does.
 
-The native codec knows the common kinds of values and leaves the rest to Python. It is there for
-speed alone: with it or without it the same values come out.
+The native codec handles the common types and leaves the rest to Python. It is only an optimization:
+the results are the same without it.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ _WORDS: dict[type, str] = {
     frozenset: "frozenset",
     StableFrozenSet: "frozenset",
 }
-# Of a class: a word for it, the names of its fields, how many of those lie in a __dict__, and
-# whether its instances can change.
+# How to encode a class: its category, its field names, how many fields are stored in `__dict__`,
+# and whether its instances are mutable.
 Plan = tuple[str, tuple[str, ...], int, bool]
 
 _FIELD_NAMES: dict[type, tuple[str, ...]] = {}
 
 
 def field_names(kind: type) -> tuple[str, ...]:
-    """The names of a dataclass's fields, in order of declaration."""
+    """Return the field names of the dataclass `kind`, in order of declaration."""
     known = _FIELD_NAMES.get(kind)
     if known is None:
         known = _FIELD_NAMES[kind] = tuple(field.name for field in dataclasses.fields(kind))
@@ -51,7 +51,7 @@ def field_names(kind: type) -> tuple[str, ...]:
 
 
 def held_fields(kind: type) -> frozenset[str]:
-    """The fields of a dataclass that lie in its instances' __dict__, not in slots."""
+    """Return the fields of the dataclass `kind` that are stored in `__dict__`, not in slots."""
     found: dict[str, object] = {}
     for base in reversed(kind.__mro__):
         found.update(vars(base))
@@ -61,16 +61,16 @@ def held_fields(kind: type) -> frozenset[str]:
 
 
 def native_part(name: str) -> Any:
-    """A class of the native library; None where there is none, or it is not to be used."""
+    """Return the native library's class `name`, or None if the library is missing or disabled."""
     built, _ = native() if os.environ.get(VARIABLE) != "reference" else (None, "")
     return getattr(built, name, None)
 
 
 def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -> Any:
-    """The codec; None where there is no native library, or it is not to be used.
+    """Return the native codec, or None if the native library is missing or disabled.
 
-    `shape(kind)` says "dataclass", "enum", "named tuple" or "hooked" of a class that is nothing
-    more, and something else of all others.
+    `shape(kind)` returns "dataclass", "enum", "named tuple" or "hooked" for a plain class of that
+    category, and another string for any other class.
     """
     codec = native_part("Codec")
     if codec is None:
@@ -79,12 +79,12 @@ def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -
     def plan(kind: type) -> Plan:
         word = _WORDS.get(kind) or shape(kind)
         if word in ("enum", "named tuple") and kind.__hash__ is None:
-            # What holds one cannot be sent, and Python says why.
+            # A message cannot hold an unhashable value. The Python path reports that error.
             word = "unknown"
         if word != "dataclass":
             return word, (), 0, False
         names, held = field_names(kind), held_fields(kind)
-        # With all fields in one place.
+        # The native codec needs all fields in one place: `__dict__` or slots.
         mutable = not kind.__dataclass_params__.frozen  # type: ignore[attr-defined]
         scattered = len(held) not in (0, len(names))
         is_unhashable = kind.__hash__ is None and not mutable

@@ -1,6 +1,6 @@
-"""Fewer runs of the garbage collector, for loops that make no cycles of objects.
+"""Makes the garbage collector run less often, for loops that create no reference cycles.
 
-It would go over all tables again and again: 5 to 25 % of a search by the reference kernel.
+Otherwise it rescans all tables repeatedly, which costs 5 to 25 % of a reference kernel search.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def rare_collection(objects: int) -> Iterator[None]:
-    """Look for cycles only when there are so many new objects. Off stays off."""
+    """Collect garbage only after `objects` new allocations. A disabled collector stays disabled."""
     before = gc.get_threshold()
     if before[0]:
         gc.set_threshold(max(before[0], objects), *before[1:])

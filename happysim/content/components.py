@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 
 def components(after: Sequence[Sequence[int]]) -> list[int]:
-    """For each vertex the number of its component (Tarjan 1972), given its successors."""
+    """Return each vertex's component number (Tarjan 1972). `after[v]` lists the successors of v."""
     order: dict[int, int] = {}
     low: list[int] = [0] * len(after)
     component = [-1] * len(after)

@@ -1,4 +1,4 @@
-"""Another content for a value: what a rotten record reads as, and what a liar says."""
+"""Deterministic corruption of values, for damaged disk records and Byzantine messages."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ _MAPS = (dict, OrderedDict, Counter)
 
 
 def corrupted(value: Frozen) -> Frozen:
-    """The value with a bit of its content changed, and always the same one; None where it has none.
+    """Return `value` with a small, deterministic change, or None if nothing in it can be changed.
 
-    Of a value made of others, the last of them that can be changed is.
+    In a container, the last element that can be changed is the one that changes.
     """
     made = _corrupted(value)
     return None if made == value else made
@@ -47,7 +47,7 @@ def _corrupted_parts(value: tuple[Any, ...]) -> Frozen:
     if made in (set, frozenset, bytearray) or hasattr(made, "__thaw__"):
         return None
     if made in (tuple, list, deque, defaultdict, *_MAPS) or _has_fields(made):
-        # What comes first of a deque or a defaultdict is not an element.
+        # A frozen deque starts with its `maxlen`, and a defaultdict with its factory.
         first = 2 if made in (deque, defaultdict) else 1
         return _last_corrupted(value, first)
     return None
@@ -58,7 +58,7 @@ def _has_fields(kind: type) -> bool:
 
 
 def _last_corrupted(value: tuple[Any, ...], first: int) -> Frozen:
-    # Of pairs, the last is a value and not a key.
+    # A dict is frozen as key, value, key, value, so a value is tried before its key.
     for at in range(len(value) - 1, first - 1, -1):
         other = corrupted(value[at])
         if other is not None:

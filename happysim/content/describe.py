@@ -1,4 +1,4 @@
-"""Frozen values as text, and digests of text. What a frozen value is: `freeze.py`."""
+"""Frozen values as text, and digests of text. `freeze.py` defines frozen values."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ from typing import Any
 from happysim.content.codec import field_names
 from happysim.content.names import Name
 
-# The native library's way to do it, where there is one.
+# The native implementation of `describe`, if there is one.
 _describers: list[Callable[[Hashable], str]] = []
 
 
 def describe(frozen: Hashable) -> str:
-    """A frozen value as text: unambiguous, and the same on every machine and Python version."""
+    """Return `frozen` as unambiguous text that is the same on every machine and Python version."""
     return _describers[0](frozen) if _describers and type(frozen) is tuple else in_python(frozen)
 
 
 def described_by(describer: Callable[[Hashable], str]) -> None:
-    """Have `describe` call another function from now on, which does the same."""
+    """Make `describe` delegate to `describer`, which must return the same text."""
     _describers[:] = [describer]
 
 
 def in_python(frozen: Hashable) -> str:
-    """As `describe`, without the native library."""
+    """Do what `describe` does, without the native library."""
     if type(frozen) is not tuple:
         # ascii, because which characters repr escapes depends on Python's Unicode tables.
         return ascii(frozen)
@@ -77,5 +77,5 @@ def _describe_named(kind: type, rest: list[Any]) -> str:
 
 
 def digest(text: str) -> str:
-    """A digest of text: 32 hexadecimal digits (BLAKE2b, 128 bits)."""
+    """Return a hash of `text` as 32 hexadecimal digits (BLAKE2b, 128 bits)."""
     return hashlib.blake2b(text.encode(), digest_size=16).hexdigest()

@@ -1,11 +1,11 @@
-"""Values as content: freeze to a hashable key, thaw to a fresh copy. Texts are in `describe.py`.
+"""Canonical forms: `freeze` turns a value into a hashable key, and `thaw` into a fresh copy.
 
 A frozen value is an atom (`None`, `str`, `bytes`, `int`) or a tuple that starts with the type it
 came from. So `1`, `True` and `1.0` are three keys, and two message classes with equal fields are
 two keys. A dict keeps its insertion order, which code can see; a set has none, so its elements are
-put in order of content.
+sorted by value. `describe.py` turns frozen values into text.
 
-A class takes part by being a dataclass, a named tuple or an enum, or by the two methods
+A class can be frozen if it is a dataclass, a named tuple or an enum, or if it has the method
 `__freeze__(self)`, which returns a plain value, and the classmethod `__thaw__(cls, value)`.
 `standard_values.py` adds `Decimal`, `datetime`, `UUID`, `Path` and their relatives.
 """
@@ -32,10 +32,11 @@ _DICTS: tuple[type, ...] = (dict, OrderedDict, Counter)
 
 
 def freeze(value: Any, where: str = "value") -> Frozen:
-    """The content of `value` as a hashable key.
+    """Return the canonical form of `value`, which is hashable.
 
-    Raises `FreezeError`, naming the path of the culprit below `where`, for a value without content
-    (a file, a lambda, a generator) and for a mutable value that is reached twice.
+    Raises `FreezeError` if a part cannot be compared by value (a file, a lambda, a generator), or
+    if a mutable part is reached twice. The message gives the path of that part, starting at
+    `where`.
     """
     if type(value) in EXACT_ATOMS:
         return value  # type: ignore[no-any-return]
@@ -50,9 +51,9 @@ def freeze(value: Any, where: str = "value") -> Frozen:
 
 
 def freeze_plain(value: Any) -> Frozen:
-    """The content of an instance of a frozen dataclass that holds nothing mutable.
+    """Freeze `value` by a fast path, if it is a frozen dataclass that holds nothing mutable.
 
-    NotImplemented for any other value, and where `freeze` has to say.
+    Returns NotImplemented if the fast path does not apply. The caller must then use `freeze`.
     """
     return NotImplemented if _CODEC is None else _CODEC.freeze_plain(value)
 
@@ -60,9 +61,10 @@ def freeze_plain(value: Any) -> Frozen:
 def freeze_attributes(
     values: dict[str, Any], names: tuple[str, ...], before: tuple[Frozen, ...] = ()
 ) -> tuple[Frozen, ...] | None:
-    """The contents of those values, in order; None where one has none, or two share a part.
+    """Freeze `values[name]` for each of `names`, in order.
 
-    `before`, what they were thawed from, only saves time and memory.
+    Returns None if a value cannot be frozen, or if two share a mutable part. `before` holds the
+    frozen values that they were thawed from, and only saves time and memory.
     """
     if _CODEC is not None:
         made = _CODEC.freeze_fields(values, names, before)
@@ -76,7 +78,7 @@ def freeze_attributes(
 
 
 def have_content(values: dict[str, Any], names: tuple[str, ...]) -> bool:
-    """True where `freeze_attributes` makes contents of those values."""
+    """Return whether `freeze_attributes` would succeed for `values` and `names`."""
     if _CODEC is not None and _CODEC.can_freeze_fields(values, names):
         return True
     return freeze_attributes(values, names) is not None
@@ -85,7 +87,7 @@ def have_content(values: dict[str, Any], names: tuple[str, ...]) -> bool:
 def thaw_attributes(
     values: dict[str, Any], names: tuple[str, ...], fields: tuple[Frozen, ...]
 ) -> None:
-    """Set values by name to fresh ones with those contents, one for each name."""
+    """Thaw each of `fields`, and store it in `values` under the matching one of `names`."""
     if _CODEC is not None and _CODEC.thaw_fields(values, names, fields):
         return
     for name, frozen in zip(names, fields, strict=True):
@@ -147,7 +149,7 @@ def _freeze_dict(value: dict[Any, Any], entered: set[int]) -> tuple[Frozen, ...]
 
 
 def pairs_in_order(flat: list[Frozen]) -> list[Frozen]:
-    """The keys and items of a frozen dict, by turns, in order of content."""
+    """Sort the pairs in `flat`, the alternating keys and values of a frozen dict, by their text."""
     pairs = zip(flat[::2], flat[1::2], strict=True)
     ordered = sorted(pairs, key=lambda pair: (describe(pair[0]), describe(pair[1])))
     return [each for pair in ordered for each in pair]
@@ -215,7 +217,7 @@ def _dataclass_freezer(kind: type) -> Callable[[Any, set[int]], Frozen]:
 
 
 def _values_of(names: tuple[str, ...]) -> Callable[[Any], Any]:
-    """What gets the values of some attributes at once."""
+    """Return a function that reads the attributes `names` of an object in one call."""
     if len(names) > 1:
         return attrgetter(*names)
     return lambda value: [getattr(value, name) for name in names]
@@ -225,12 +227,12 @@ def _refuse(value: Any, entered: set[int]) -> Frozen:
     raise _NoContent
 
 
-# Kinds that are refused, each with what to keep instead.
+# The classes that are rejected, each with advice on what to store instead.
 _ADVICE: dict[type, str] = {}
 
 
 def refuse_kind(kind: type, advice: str) -> None:
-    """Never freeze values of this class; the error says `advice`."""
+    """Make `freeze` reject instances of `kind`, with `advice` in the error message."""
     _FREEZERS[kind] = _refuse
     _ADVICE[kind] = advice
     if _CODEC is not None:
@@ -238,7 +240,7 @@ def refuse_kind(kind: type, advice: str) -> None:
 
 
 def keep_whole(kind: type) -> None:
-    """Values of this class are content as they are: immutable, hashable, and shown by `repr`."""
+    """Make `freeze` return instances of `kind` unchanged: immutable, hashable, with a `repr`."""
     _FREEZERS[kind] = _whole
 
 
@@ -289,7 +291,7 @@ def _make_freezer(kind: type) -> Callable[[Any, set[int]], Frozen]:
 
 
 def _explain(value: Any, path: str) -> FreezeError:
-    """The error for the first value at or below `path` that cannot be frozen."""
+    """Return the error for the first value at or below `path` that cannot be frozen."""
     try:
         found = _search(value, path, {})
     except RecursionError:
@@ -366,7 +368,7 @@ def _children(value: Any, path: str, kind: type) -> list[tuple[Any, str]]:
 
 
 def thaw(frozen: Frozen) -> Any:
-    """A fresh value with the content of `frozen`; shares no mutable part with any other."""
+    """Return a fresh value made from `frozen`. It shares no mutable part with any other value."""
     if type(frozen) is not tuple:
         return frozen
     if _CODEC is not None:
@@ -449,7 +451,7 @@ def _thawer(kind: type) -> Callable[[tuple[Any, ...]], Any]:
 
 
 def element_text(element: Any) -> str:
-    """The content of an element of a set as text: what the set is ordered by."""
+    """Return the text by which `element` is sorted in a set."""
     if _CODEC is not None:
         text = _CODEC.value_text(element)
         if text is not NotImplemented:
@@ -461,7 +463,7 @@ set_ordering(element_text)
 
 
 def _shape(kind: type) -> str:
-    """What `codec.native_codec` asks of a class."""
+    """Return the category of the class `kind`, for `codec.native_codec`."""
     freezer = _freezer(kind)
     if freezer is _freeze_enum:
         return "unknown" if issubclass(kind, enum.Flag) else "enum"

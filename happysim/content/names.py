@@ -1,8 +1,8 @@
-"""Names that may be exchanged for one another: a type of their own, so that no other text is.
+"""A string type for the names of symmetric nodes, so that symmetry reduction can find them.
 
-Where a world declares nodes interchangeable, what hands out their names (`self.name`, `host.peers`,
-the sender of a message) hands out `Name`s, and freezing keeps these apart from ordinary text. So
-exchanging two nodes renames what names them, and leaves alone a string that only reads the same.
+If a world declares symmetric nodes, then `self.name`, `host.peers` and the sender of a message are
+`Name`s, and freezing distinguishes them from ordinary strings. Swapping two nodes therefore renames
+the references to them, and leaves alone a string that only happens to be equal.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ class Name(str):
 
 
 def holds_name(frozen: Hashable) -> bool:
-    """True where frozen content holds a `Name` anywhere."""
+    """Return whether `frozen` holds a `Name` at any depth."""
     if type(frozen) is not tuple:
         return False
     return bool(frozen) and (frozen[0] is Name or any(map(holds_name, frozen)))
 
 
 def keep_names(frozen: Any, names: Collection[str]) -> Any:
-    """Frozen content in which only these names are `Name`s; any other is the text alone."""
+    """Return `frozen` with each `Name` that is not in `names` turned into a plain string."""
     if not holds_name(frozen):
         return frozen
     if frozen[0] is Name:

@@ -1,4 +1,4 @@
-"""Rows of text with styles: colours where a terminal has them, and no wider than it is."""
+"""Styled rows of text for a terminal: ANSI colours, clipping and wrapping."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ import unicodedata
 from collections.abc import Sequence
 from itertools import accumulate
 
-# The one place that knows of colours: ANSI "select graphic rendition" parameters.
+# All colours are defined here, as ANSI "select graphic rendition" parameters.
 _STYLES = {"title": "1", "dim": "2", "fault": "33", "late": "35", "note": "36", "wrong": "1;31"}
-# Where a line is broken, by preference.
+# The separators at which a line is wrapped, best first.
 _BREAKS = ("; ", ", ", " ")
 
 Span = tuple[str, str]  # a text and its style ("": none)
 
 
 def painted(rows: Sequence[Sequence[Span]], width: int, *, color: bool, ascii: bool) -> str:
-    """Rows as lines of at most `width` characters."""
+    """Render `rows` as lines of at most `width` characters."""
     if ascii:
         rows = [[(in_ascii(text), style) for text, style in row] for row in rows]
     return "\n".join(_render(row, width, color, "..." if ascii else "…") for row in rows)
@@ -29,7 +29,7 @@ def cells(text: str) -> int:
 
 
 def clip(text: str, room: int, dots: str) -> str:
-    """At most `room` characters of a text; an ellipsis stands for what was cut off."""
+    """Shorten `text` to at most `room` cells, ending it with `dots` if anything was cut off."""
     if cells(text) <= room:
         return text
     return text[: _fitting(text, room - len(dots))] + dots[: max(room, 0)]
@@ -60,7 +60,7 @@ def _fitting(text: str, room: int) -> int:
 
 
 def _render(row: Sequence[Span], width: int, color: bool, dots: str) -> str:
-    """A row as a line of at most `width` characters, none of which moves the cursor."""
+    """Render `row` as a line of at most `width` characters, without control characters."""
     if sum(cells(text) for text, _ in row) > width:
         row = _cut(row, width, dots)
     return "".join(_paint(text, style if color else "") for text, style in row).rstrip()

@@ -1,10 +1,10 @@
-"""Text that stays text wherever it is shown, whoever wrote it."""
+"""Escapes control characters, so that untrusted text is safe to print."""
 
 from __future__ import annotations
 
 import unicodedata
 
-# They control a terminal, end a line, or turn round the text that follows them.
+# Unicode categories that control a terminal, end a line, or reverse the direction of text.
 _ACTS = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
 _ENDS = {ord("\n"): None, ord("\t"): None}
 # Some scripts, and emoji, join letters with the last two.
@@ -12,7 +12,7 @@ _KEPT = frozenset("\n\t\u200c\u200d")
 
 
 def plain(text: str) -> str:
-    """A text in which each character that would act on a terminal is shown by its number."""
+    """Return `text` with an escape sequence for each character that would control a terminal."""
     if text.translate(_ENDS).isprintable():
         return text
     return "".join(

@@ -2,7 +2,7 @@
 
 Both are by David Blackman and Sebastiano Vigna ("Scrambled Linear Pseudorandom Number Generators",
 2021). The standard library's generator is not used because its derived draws (`choice`, `shuffle`)
-may change between Python versions, and a seed must give the same run for ever.
+may change between Python versions, and a seed must give the same run forever.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _T = TypeVar("_T")
 
 
 def splitmix64(state: int) -> tuple[int, int]:
-    """One step of splitmix64: the next state and the 64-bit output."""
+    """Run one step of splitmix64, and return the next state and the 64-bit output."""
     state = (state + 0x9E3779B97F4A7C15) & _MASK
     mixed = ((state ^ (state >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     mixed = ((mixed ^ (mixed >> 27)) * 0x94D049BB133111EB) & _MASK

@@ -1,8 +1,8 @@
-"""Sets whose iteration order is a function of what they hold.
+"""Sets whose iteration order depends only on their elements.
 
 A built-in set iterates in an order that depends on the hash seed of the process. A handler that
-sends one message per element would send them in another order in the next process. The sets that
-a handler finds in its fields and messages iterate in order of content instead.
+sends one message per element would send them in another order in the next process. The sets that a
+handler finds in its fields and messages iterate in a canonical order instead.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 
 
 def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
-    """The elements in an order that depends on their content only."""
+    """Return `elements` in canonical order: sorted naturally if possible, otherwise by `text`."""
     found = list(elements)
     if len(found) < 2:
         return found
@@ -25,7 +25,7 @@ def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
     return found
 
 
-# Elements of one of these classes have an order of their own.
+# Elements that all have one of these classes are sorted naturally.
 _COMPARABLE = frozenset({str, int, bytes})
 
 
@@ -35,7 +35,7 @@ def elements_in_order(elements: Iterable[Any]) -> list[Any]:
 
 
 class _Ordering:
-    """How the two classes below put their elements in order. `text` is set once, by `freeze`."""
+    """The sort key of the two classes below. The module `freeze` sets `text` once."""
 
     text: Callable[[Any], str] = staticmethod(repr)
     # The functions given to `sorting_with`. Any of them will do.
@@ -58,7 +58,7 @@ def set_ordering(text: Callable[[Any], str]) -> None:
 
 
 class StableSet(set[Any]):
-    """A set that iterates, prints and pops in order of content."""
+    """A set that iterates, prints and pops in canonical order."""
 
     __slots__ = ()
     __hash__ = None
@@ -72,7 +72,7 @@ class StableSet(set[Any]):
         return f"{{{', '.join(map(repr, self))}}}" if self else "set()"
 
     def pop(self) -> Any:
-        """Remove and return the first element in order of content."""
+        """Remove and return the first element in canonical order."""
         for element in self:
             self.remove(element)
             return element
@@ -111,9 +111,9 @@ class StableSet(set[Any]):
 
 
 class StableFrozenSet(frozenset[Any]):
-    """A frozenset that iterates and prints in order of content."""
+    """A frozenset that iterates and prints in canonical order."""
 
-    # Its elements in order, once they were asked for.
+    # The sorted elements, cached at the first iteration.
     __slots__ = ("_order",)
     __hash__ = frozenset.__hash__
     _order: list[Any]

@@ -1,4 +1,4 @@
-"""A numbering of live values by content, for a search that stores a state as numbers of fields.
+"""Interns values, for a search that stores a state as one number for each field.
 
 `ValueTable` specifies the native table, which stores the items of a container as numbers too
 (hash consing), and so needs neither `freeze` nor `thaw` for the built-in containers.
@@ -18,7 +18,7 @@ from happysim.content.standard_values import standard_name
 
 
 def is_constant(frozen: Frozen) -> bool:
-    """Return whether one thawed copy of `frozen` can stand for all: nothing can tell them apart.
+    """Return whether one thawed copy of `frozen` can be shared, because copies behave alike.
 
     A value that holds a `Name` is not a constant, because a dict is ordered by such keys.
     """
@@ -41,7 +41,7 @@ def _is_constant_class(kind: Any) -> bool:
 
 
 class ValueTable:
-    """Numbers for values: equal numbers for equal content. Methods raise what `freeze` raises."""
+    """Gives equal values equal numbers. Its methods raise the errors of `freeze`."""
 
     def __init__(self) -> None:
         self._numbers: dict[Frozen, int] = {}
@@ -83,14 +83,14 @@ class ValueTable:
         return found
 
     def distinct(self, options: Iterable[Any]) -> list[int]:
-        """Return the index of the first option with each content, in descending order."""
+        """Return the index of the first occurrence of each distinct option, in descending order."""
         first: dict[Frozen, int] = {}
         for at, option in enumerate(options):
             first.setdefault(freeze(option), at)
         return [*reversed(first.values())]
 
     def are_constants(self, values: Iterable[Any]) -> bool:
-        """Return whether `is_constant` holds for the content of each of `values`."""
+        """Return whether `is_constant` holds for the frozen form of each of `values`."""
         return all(is_constant(freeze(each)) for each in values)
 
     def in_order(self, elements: Iterable[Any]) -> list[Any]:

@@ -24,7 +24,7 @@ _READINGS_MAX, _DEPTH_MAX = 16, 6
 
 
 class Reading(NamedTuple):
-    """The `value` that `function` returned, and what its statement has `assigned`, or None."""
+    """The `value` that `function` returned, and the object its statement `assigned`, if any."""
 
     function: str
     value: Any

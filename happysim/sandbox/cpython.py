@@ -30,14 +30,14 @@ ATOMS = FIELD_ATOMS | {complex, types.EllipsisType}
 # Py_TPFLAGS_HEAPTYPE and Py_TPFLAGS_BASETYPE, which every `class` statement sets.
 _CLASS_STATEMENT = 1 << 9 | 1 << 10
 _IMMUTABLE_TYPE = 1 << 8
-# Of `tp_flags` in a class, in bytes.
+# The byte offset of `tp_flags` in a type object.
 _FLAGS_OFFSET = 21 * ctypes.sizeof(ctypes.c_void_p)
 _METHODS_IN_C = (types.WrapperDescriptorType, types.MethodDescriptorType)
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
 
 def is_in_c(kind: type) -> bool:
-    """Return whether the class `kind` is implemented in C, judging by its flags and methods."""
+    """Return whether the class `kind` is implemented in C, going by its flags and methods."""
     return kind.__flags__ & (_CLASS_STATEMENT | _IMMUTABLE_TYPE) != _CLASS_STATEMENT or any(
         (type(each) in _METHODS_IN_C and each.__objclass__ is kind)
         or (type(each) is types.BuiltinFunctionType and each.__self__ is kind)
@@ -152,7 +152,7 @@ def locals_of(frame: types.FrameType) -> dict[str, Any]:
 
 
 def _release(frame: types.FrameType, cached: dict[str, Any]) -> None:
-    """Before 3.13 a function's frame keeps its `f_locals`, and so keeps dropped objects alive."""
+    """Clear the `f_locals` that a frame caches before 3.13, which keeps dropped objects alive."""
     if sys.version_info < (3, 13) and frame.f_code.co_flags & inspect.CO_OPTIMIZED:
         cached.clear()
 
@@ -191,7 +191,7 @@ def local_values(objects: Iterable[threading.local]) -> list[dict[str, Any]]:
 
 @contextmanager
 def _without_init(kind: type) -> Iterator[None]:
-    """A subclass runs `__init__` at each thread's first access. If that raises, nothing stays."""
+    """Block the `__init__` that runs at a thread's first access, so that it has no effect."""
 
     def refuse(*args: object, **how: object) -> None:
         raise _Unused

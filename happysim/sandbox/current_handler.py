@@ -9,23 +9,23 @@ from typing import NamedTuple
 
 from happysim.sandbox.ownership import Owner, owner_of_file
 
-# Below these a program runs, or frames hold its objects to tell its state.
+# Frames called from these modules run a program, or hold its objects to hash its state.
 _OF_PROGRAMS = ("happysim.programs.states.instance", "happysim.programs.states.transition_cache")
 
 
 class Running(NamedTuple):
-    """A call of somebody's code. `frame` is that call and no other, for as long as it is held."""
+    """One call of user code. `frame` identifies that call for as long as it is held."""
 
     frame: FrameType
     text: str
 
 
 def running_in(frame: FrameType | None, home: FrameType | None) -> Running | None:
-    """The call of a handler or property that `frame` is part of, and its line.
+    """Return the call of a handler, property or program that `frame` is part of, with its line.
 
-    Frames from `home` outwards belong to whoever asked for the search.
+    Frames from `home` outwards belong to the caller of the search, and are ignored.
     """
-    # To hold a frame of a program, or its locals, would keep alive what the program lets go.
+    # Holding a program's frame, or its locals, would keep alive objects that the program drops.
     stack = [each for each, _ in traceback.walk_stack(frame)] if frame else []
     for at, each in reversed(list(enumerate(stack))):
         if each.f_globals.get("__name__") in _OF_PROGRAMS:
@@ -35,7 +35,7 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> Running | Non
     call: tuple[FrameType, str] | None = None
     while frame is not None and frame is not home:
         code = frame.f_code
-        # To hold a frame of the solver would keep its terms alive, and change what it finds.
+        # Holding a frame of the solver would keep its terms alive, and change its results.
         if _is_theirs(code.co_filename) and not _is_of_solver(frame):
             inner = inner or frame
             call = frame, _name_of(frame)

@@ -30,9 +30,9 @@ def _others(
     real_stat: Callable[..., Any],
     thread: int,
 ) -> dict[str, Any]:
-    """What stands for these functions in the second run.
+    """Return the replacements of `id`, `hash` and `stat` for the second run.
 
-    To other threads, such as those of Dask, they stay what they are.
+    They change results only in `thread`. Other threads, such as Dask's, get the real ones.
     """
 
     def salt() -> int:
@@ -44,7 +44,7 @@ def _others(
     hashed = 0
 
     def shifted(number: int) -> int:
-        """Not in a `__hash__`, as that of an enum: a dict that is there must find its keys."""
+        """Salt `number`, except inside a `__hash__`, so that dicts still find their keys."""
         nonlocal hashed
         if salt() and sys._getframe(2).f_code.co_name == "__hash__":
             hashed += 1
@@ -59,7 +59,7 @@ def _others(
 
 
 def _other_stat(real: Callable[..., Any], *where: Any, **how: Any) -> os.stat_result:
-    """As `os.stat`, of a file that was written and read a second later."""
+    """Call `os.stat`, and report all times of the file as one second later."""
     made: Any = real(*where, **how).__reduce__()
     kind, (shown, rest) = made
     later = {
@@ -67,16 +67,16 @@ def _other_stat(real: Callable[..., Any], *where: Any, **how: Any) -> os.stat_re
         for name, each in rest.items()
         if "time" in name
     }
-    # The last three that are shown are the times, in whole seconds.
+    # The last three tuple items are the times, in whole seconds.
     return kind((*shown[:-3], *(each + 1 for each in shown[-3:])), {**rest, **later})  # type: ignore[no-any-return]
 
 
 def run_shifted(run: Callable[[], _T]) -> _T:
-    """What `run` returns where `id`, the hash of text and the times of files are others.
+    """Call `run` with different results from `id`, the hash of strings, and file times.
 
-    Whatever ends it, all are put back.
+    The real functions are restored however the call ends.
     """
-    # To another thread the stand-ins would be what is real.
+    # Without the lock, another thread could save our replacements as the real functions.
     with _ONE_AT_A_TIME:
         real = {"id": _BUILTINS["id"], "hash": _BUILTINS["hash"], "stat": os.stat}
         try:
@@ -86,7 +86,7 @@ def run_shifted(run: Callable[[], _T]) -> _T:
             finally:
                 _put(real)
         finally:
-            # Ctrl-C may have come just before the same line above.
+            # Again, because Ctrl-C may have interrupted the first attempt.
             _put(real)
 
 

@@ -45,7 +45,7 @@ _rebind_once = lru_cache(maxsize=1024)(_rebind_all)
 
 
 def _rebind_in(value: Any) -> Iterable[Any]:
-    """Replace the early bindings that `value` holds directly, and return what it leads to."""
+    """Replace the early bindings that `value` holds directly, and return the objects to visit."""
     kind = type(value)
     if kind is FunctionType:
         return _rebind_in_function(value)

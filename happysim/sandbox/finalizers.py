@@ -1,7 +1,7 @@
 """Keeps the finalizers of a run's objects off the real network when they run outside its steps.
 
-Python does not say who made an object, so a thread is cut off from the network whenever such a
-finalizer may be running on it:
+Python does not record which code created an object, so a thread is cut off from the network
+whenever such a finalizer may be running on it:
 
 - while it discards a run;
 - while it runs the collector, until a full collection has removed the garbage of all runs;

@@ -32,23 +32,23 @@ from typing import Any
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
-# Of what is larger, only the first part is looked at: a search should not wait for it.
+# Only the first part of a larger value is inspected, so that the check stays fast.
 _PARTS_MAX = 2000
 _DEPTH_MAX = 6
-# So many answers of a cached function are compared with new ones.
+# How many results of a cached function are compared with fresh ones.
 _ASKED_AGAIN = 8
 _CACHED = type(lru_cache(lambda: None))
 _CONTAINERS = (list, dict, set, deque, bytearray)
 _CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
-# Attributes of a class that are not the author's.
+# Prefixes of class attributes that the user did not define.
 _RESERVED = ("__", "_abc_", "happysim_", "_happysim")
-# What decorators leave on a function, for good.
+# Attributes that decorators set on a function once.
 _OUR_ATTRIBUTES = {"_happysim_handles", "__wrapped__"}
-# A dataclass has its `__repr__` wrapped, with a set of those that run.
+# A dataclass's `__repr__` is wrapped by a recursion guard, which has a set of running calls.
 _WRAPPERS_OF_REPR = dataclasses.__file__, reprlib.__file__
 _OURS = "happysim."
-# What looks up a place, by its name.
+# For each variable, by its description: a function that reads its current value.
 _Places = dict[str, Callable[[], Any]]
 
 
@@ -64,7 +64,7 @@ class HiddenState:
         self._before = {kind: _marks(places, ownership) for kind, places in self._places.items()}
 
     def changed(self) -> str:
-        """Whose code has changed what since then; empty where all is as it was."""
+        """Describe the first change since this record was made, or return "" if there is none."""
         for kind, before in self._before.items():
             after = _marks(self._places[kind], self._ownership)
             if after != before:
@@ -77,7 +77,7 @@ class HiddenState:
 def _marks(places: _Places, ownership: Ownership) -> dict[str, Any]:
     left = [_PARTS_MAX]
     values = [(place, look()) for place, look in places.items()]
-    # Code counts as nothing: a module may be imported when it is first needed.
+    # Functions, classes and modules are ignored, because a module may be imported lazily.
     return {
         place: None if type(each) in _CODE else _mark(each, left, ownership)
         for place, each in values
@@ -86,7 +86,7 @@ def _marks(places: _Places, ownership: Ownership) -> dict[str, Any]:
 
 @lru_cache(maxsize=256)
 def places_of(kind: type, ownership: Ownership) -> _Places:
-    """Each place outside its fields that the code of a class names, and what looks there."""
+    """Return a reader for each variable outside its fields that the code of `kind` names."""
     found: _Places = {}
     seen: set[Any] = set()
     pending: list[Any] = [kind]
@@ -100,7 +100,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
         elif isinstance(value, property):
             pending += [value.fget, value.fset]
         elif type(value) is _CACHED:
-            # That it remembers is free; that somebody changes what it gave is not.
+            # Caching is allowed, but mutating a cached result is not.
             if _is_followed(value.__module__, ownership):
                 look = partial(_spoilt, value, ownership)
                 found[f"the cache of `{value.__qualname__}`"] = look
@@ -120,7 +120,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
 
 
 def _keeps_nothing(function: type | FunctionType) -> bool:
-    """True for functions of our protocols, of which a test says so, and of dataclasses."""
+    """Return whether `function` is stateless: our own (a test checks that), or a dataclass's."""
     if isinstance(function, type):
         return False
     file = function.__code__.co_filename
@@ -134,11 +134,11 @@ def _is_followed(module: object, ownership: Ownership) -> bool:
 
 
 def _in_class(kind: type, found: _Places) -> list[Any]:
-    """Note the attributes of a class; returns what its code is, with the guards of its actions."""
+    """Add the attributes of `kind` to `found`. Return its bases, members and action guards."""
     attributes = _attributes(kind)
     for name in attributes:
         found[f"{kind.__name__}.{name}"] = partial(getattr, kind, name, None)
-    # Also those that are not there yet.
+    # This also detects attributes that are added later.
     found[f"the attributes of {kind.__name__}"] = lambda: list(_attributes(kind))
     values = [each for each in vars(kind).values() if type(each) in _CODE]
     values += attributes.values()
@@ -156,7 +156,7 @@ def _attributes(kind: type) -> dict[str, Any]:
 
 
 def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
-    """Note what a function's code names outside itself; returns what is there now."""
+    """Add the non-local variables that `function` names to `found`, and return their values."""
     known, where = function.__globals__, function.__qualname__
     names = names_in(function.__code__)
     values = []
@@ -193,9 +193,9 @@ def _decimal_context() -> list[Any]:
 
 
 def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
-    """The arguments for which a function under `functools.cache` has another answer than its own.
+    """Return the arguments for which the `functools.cache` function `cached` has a mutated result.
 
-    Only answers that can be changed are looked at, and only a few: the function runs again.
+    Only a few mutable results are checked, because each check calls the function again.
     """
     caches = [each for each in gc.get_referents(cached) if type(each) is dict]
     keys = next((list(each) for each in caches if each is not vars(cached)), [])
@@ -204,7 +204,7 @@ def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
         given = key if type(key) is tuple else (key,)
         if cached.cache_parameters()["typed"] or any(type(each) is object for each in given):
             continue  # it was called with keywords
-        with suppress(Exception):  # one that will not run again says nothing
+        with suppress(Exception):  # A call that fails now proves nothing.
             kept = cached(*given)
             if isinstance(kept, _CONTAINERS) or _is_followed(type(kept).__module__, ownership):
                 own = cached.__wrapped__(*given)
@@ -214,14 +214,14 @@ def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
 
 
 def _fields(value: Any, kind: type) -> list[Any]:
-    """The names and values of an object's own attributes, without those computed when needed."""
+    """Return the names and values of the attributes of `value`, without cached properties."""
     fields = attributes_of(value)
     lazy = {name for name in fields if type(getattr(kind, name, None)) is cached_property}
     return [part for pair in fields.items() if pair[0] not in lazy for part in pair]
 
 
 def _mark(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> Any:
-    """A value as something to compare with itself later, whatever `==` its class has."""
+    """Return a summary of `value` to compare with a later one, without using its `==`."""
     kind = type(value)
     if kind in ATOMS:
         return value
@@ -242,7 +242,7 @@ def _mark(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> 
 
 
 def _parts(value: Any, ownership: Ownership) -> list[Any] | None:
-    """What a value holds; None for one of a library, which is not looked into."""
+    """Return the objects that `value` holds, or None for a library's object, which is opaque."""
     kind = type(value)
     if isinstance(value, dict):
         return [part for pair in value.items() for part in pair]

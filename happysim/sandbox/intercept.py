@@ -1,9 +1,9 @@
 """Interception of clocks, randomness, files, the network, processes and threads.
 
 `watch` permanently replaces each function in `GATES` and `METHODS` with an interceptor, in every
-module that holds it. The interceptor consults its thread's `Surroundings`. If there are none, the
-call is real. While `surrounded` runs they answer it: a handler's reject it (`refusal.py`), and
-others emulate it (`virtual.py`).
+module that holds it. The interceptor consults its thread's `Surroundings`. If there is none, the
+call is real. Inside `surrounded`, that sandbox handles the call: a handler's sandbox rejects it
+(`refusal.py`), and others emulate it (`virtual.py`).
 
 Files, sockets and processes can be opened under many names, so an audit hook covers these. It can
 reject a call but not answer it.
@@ -27,25 +27,25 @@ _T = TypeVar("_T")
 
 
 class Reach(NamedTuple):
-    """A call that reaches outside: for what (a word of `KINDS`), and how people know it."""
+    """An intercepted call: its `kind` (one of `KINDS`), and its `name` for messages."""
 
     kind: str
     name: str
 
 
 class Surroundings:
-    """What answers the calls that reach outside. These let each of them be real."""
+    """The base class of sandboxes, which handle intercepted calls. It lets every call through."""
 
-    # Whether clocks are read as if there were no surroundings.
+    # Whether clocks are read and logged as they are outside any sandbox.
     logs_clocks = False
 
     def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        """What a call returns, or raises. `real` does what it does elsewhere."""
+        """Handle the intercepted call `reach`, and return its result. `real` is the original."""
         self.permit(reach)
         return real(*args, **kwargs)
 
     def permit(self, reach: Reach) -> None:
-        """Raise where a call must not happen."""
+        """Raise if the call `reach` is not allowed."""
 
 
 class _Here(threading.local):
@@ -56,7 +56,7 @@ here = _Here()
 
 
 def surrounded(surroundings: Surroundings | None, function: Callable[..., _T], *args: Any) -> _T:
-    """What a function returns where these surroundings, or none, answer for what is outside."""
+    """Return `function(*args)`, run in the sandbox `surroundings`, or unsandboxed for None."""
     outer = here.surroundings
     try:
         here.surroundings = surroundings
@@ -67,7 +67,7 @@ def surrounded(surroundings: Surroundings | None, function: Callable[..., _T], *
 
 # -- the tables ----------------------------------------------------------------------------------
 
-# State outside the fields of a node is no call: `hidden_state.py` finds it.
+# "state", the state outside a node's fields, has no call to intercept: `hidden_state.py` finds it.
 KINDS = ("time", "chance", "files", "network", "processes", "threads", "state")
 # Functions by module.
 GATES: dict[str, dict[str, str]] = {
@@ -94,7 +94,7 @@ GATES: dict[str, dict[str, str]] = {
     "_thread": {"threads": "start_new_thread start_joinable_thread"},
     "uuid": {"chance": "uuid1 uuid4 uuid6 uuid7 getnode"},
 }
-# Those that reach nothing where they are given a time, or a seed, as their argument of this number.
+# These are deterministic if they get a time or a seed as the argument at this position (from 1).
 _GIVEN = {
     "time.gmtime": 1,
     "time.localtime": 1,
@@ -116,7 +116,7 @@ METHODS: dict[str, dict[str, dict[str, str]]] = {
     },
     "ssl": {"SSLSocket": {"network": "send read write do_handshake unwrap"}},
 }
-# What the interpreter itself tells of, https://docs.python.org/3/library/audit_events.html.
+# Audit events by kind: https://docs.python.org/3/library/audit_events.html.
 EVENTS: dict[str, str] = {
     event: kind
     for kind, events in {
@@ -129,7 +129,7 @@ EVENTS: dict[str, str] = {
     }.items()
     for event in events.split()
 }
-# By audit event: a function that is called first, with the surroundings and the event's arguments.
+# By audit event: a function that is called first, with the sandbox and the event's arguments.
 LISTENERS: dict[str, Callable[[Surroundings, tuple[Any, ...]], None]] = {}
 # Called before Python's sockets send anything or look a name up. They may raise.
 BEFORE_NETWORK: list[Callable[[], None]] = []
@@ -140,7 +140,7 @@ _WRITES = sys.modules["os"].O_WRONLY | sys.modules["os"].O_RDWR | sys.modules["o
 
 
 def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
-    """True for reading a file, and for a database that is in memory."""
+    """Return whether `event` only reads a file or opens an in-memory database."""
     if event == "open":
         path, mode, flags = args
         if path in ("/dev/urandom", "/dev/random"):
@@ -149,8 +149,8 @@ def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
     return event == "sqlite3.connect" and args[0] == ":memory:"
 
 
-# Modules that are not looked through for such functions: it would take longer than a small search,
-# and they call these by the names of their modules, or are called by no handler.
+# Modules that are not searched for early bindings, because that would take longer than a small
+# check. They call the patched functions through their modules, or no handler calls them.
 _APART = sys.stdlib_module_names | {
     "happysim",
     "_pytest",
@@ -168,11 +168,11 @@ def is_exempt(module: object) -> bool:
     return str(module).partition(".")[0] in _APART
 
 
-# -- gates ---------------------------------------------------------------------------------------
+# -- interceptors --------------------------------------------------------------------------------
 
 
 class _Gate:
-    """Stands for a function of a module. No function itself, it does not bind in a class."""
+    """Intercepts a module's function. Like a builtin, it does not bind as a method in a class."""
 
     def __init__(self, real: Callable[..., Any], module: str, kind: str) -> None:
         update_wrapper(self, real)
@@ -229,15 +229,15 @@ def _is_given(reach: Reach, args: tuple[Any, ...]) -> bool:
     return number is not None and len(args) >= number and args[number - 1] is not None
 
 
-# By the `id` of a function of a module: what stands for it, and keeps it alive.
+# The interceptor of each patched function, by the `id` of the original, which it keeps alive.
 REPLACED: dict[int, Any] = {}
-# The modules that were not loaded when last seen.
+# The modules that are not patched yet, because they were not loaded.
 _missing = {*GATES, *METHODS}
 _lock = threading.RLock()
 
 
 def watch() -> None:
-    """See to it that all gates stand. It takes a moment the first time, and no time after it."""
+    """Install any missing interceptors. Only the first call takes noticeable time."""
     if sys.modules.keys().isdisjoint(_missing):
         return
     with _lock:
@@ -264,7 +264,7 @@ def _put_gates(modules: list[ModuleType]) -> None:
     def gated(value: Any) -> Any:
         return gates.get(value, value) if type(value) in kinds else value
 
-    # Also where a module did `from time import time`.
+    # Also patch the modules that did `from time import time`.
     for name, each in list(sys.modules.items()) if gates else ():
         is_searched = name in GATES or name in _LEND_CLOCKS or not is_exempt(name)
         if is_searched and isinstance(each, ModuleType):
@@ -280,8 +280,9 @@ def _functions_of(module: ModuleType) -> list[FunctionType]:
 
 
 def _put_methods(owner: type, kind: str, names: list[str]) -> None:
-    # A class written in C takes no new attributes, though its namespace is an ordinary dict. The
-    # old methods live on in their gates, for caches of the interpreter may still lead to them.
+    # A class written in C rejects `setattr`, but its namespace is an ordinary dict. The
+    # interceptors keep the old methods alive, because the interpreter's caches may still point to
+    # them.
     (namespace,) = gc.get_referents(owner.__dict__)[:1]
     for name in names:
         method = next(vars(base)[name] for base in owner.__mro__ if name in vars(base))
@@ -300,7 +301,7 @@ def _hear(event: str, args: tuple[Any, ...]) -> None:
         LISTENERS[event](here.surroundings, args)
     if event == "import":
         if args[0] in _missing:
-            # Before whoever imports it takes functions out of it.
+            # Patch the module before the importer can bind its functions.
             importlib.import_module(args[0])
             watch()
     elif event == "pdb.Pdb":

@@ -29,7 +29,7 @@ _STDLIB, _PURELIB, _PLATLIB = (
 
 
 class Owner(enum.Enum):
-    """Who a piece of code belongs to."""
+    """The owner of a piece of code."""
 
     USER = enum.auto()
     LIBRARY = enum.auto()  # installed, and not under test

@@ -18,7 +18,7 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
-# What a property does beside judging is its own affair, as long as it draws nothing.
+# A property may have side effects, but may not use randomness.
 _JUDGES_MAY = frozenset(KINDS) - {"chance"}
 _INSTEAD = {
     "time": "use a timer, host.set_timer(name, seconds)",
@@ -28,8 +28,8 @@ _INSTEAD = {
     "processes": "processes differ between runs; pass the value to the node in a field",
     "threads": "a node is single-threaded; set a timer for background work",
 }
-# What these do is no part of a run: log lines have times, a module that is loaded may do anything
-# once, and a debugger or a measurement of coverage looks on.
+# Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
+# debuggers and coverage tools only observe.
 _FREE = {
     *("logging", "loguru", "structlog", "warnings", "weakref"),
     *("importlib", "_frozen_importlib", "_frozen_importlib_external"),
@@ -37,22 +37,22 @@ _FREE = {
 }
 
 
-# The functions that put surroundings in place: what they call is the code that is surrounded.
+# The functions that install a sandbox. The frames that they call are the sandboxed code.
 _ENTRIES: set[CodeType] = set()
 
 
 def surrounds(function: _F) -> _F:
-    """Mark a function that puts surroundings in place itself, to save a call at every step."""
+    """Mark `function` as installing a sandbox inline, which saves a call at every step."""
     _ENTRIES.add(cast(FunctionType, function).__code__)
     return function
 
 
 class Refusal(Surroundings):
-    """Refuses all but the kinds that a scenario allows, on behalf of the code named `where`.
+    """A sandbox that rejects every intercepted call whose kind is not in `allows`.
 
-    Where that is empty, the error names the function, and the node if it is a method of one.
-    `instead` says what to do, where that is not what a handler would do. `refused` is the error, as
-    long as nobody has seen it.
+    `where` names the sandboxed code in the error. If it is empty, the error names the function and
+    its node. `instead` replaces the default advice, which is meant for handlers. `refused` holds
+    the error until `run` raises it.
     """
 
     def __init__(self, where: str, allows: Collection[str] = (), instead: str = "") -> None:
@@ -61,11 +61,11 @@ class Refusal(Surroundings):
 
     @surrounds
     def run(self, function: Callable[..., _T], *args: Any) -> _T:
-        """What the function returns. Raises `DeterminismError` where something was refused.
+        """Return `function(*args)`, run in this sandbox.
 
-        Also where the function caught the error.
+        Raises `DeterminismError` if a call was rejected, even if `function` caught that error.
         """
-        # As `surrounded`, without a call of its own: this is done at every step.
+        # `surrounded`, inlined because this runs at every step.
         outer = here.surroundings
         here.surroundings = self
         try:
@@ -94,17 +94,17 @@ class Refusal(Surroundings):
 
 
 def refusal_of_judges() -> Refusal:
-    """The surroundings of properties and bounds: they may not draw chance."""
+    """Return the sandbox for properties and bounds, which rejects only randomness."""
     return Refusal("it", _JUDGES_MAY, "it may depend only on the states that it is given")
 
 
 def judging(function: Callable[..., _T]) -> Callable[..., _T]:
-    """A property, or a bound, that raises `DeterminismError` where it draws chance."""
+    """Wrap a property or bound so that it raises `DeterminismError` if it uses randomness."""
     return partial(refusal_of_judges().run, function)
 
 
 def _callers() -> list[FrameType] | None:
-    """The frames that led here, from the call to the handler; None where it is not its own."""
+    """Return the frames from the intercepted call to the handler, or None if the call is exempt."""
     found = []
     frame: FrameType | None = sys._getframe(2)
     while frame is not None and frame.f_code not in _ENTRIES:
@@ -119,14 +119,14 @@ def _callers() -> list[FrameType] | None:
 
 
 def _answers(frame: FrameType) -> bool:
-    """True for a frame of some surroundings, or of the gate before them."""
+    """Return whether `frame` belongs to a sandbox or an interceptor."""
     module = frame.f_globals.get("__name__")
     gates = Surroundings.__module__, "happysim.programs.shims.stand_in"
     return module in gates or isinstance(frame.f_locals.get("self"), Surroundings)
 
 
 def _lines(callers: list[FrameType]) -> str:
-    """Where a handler calls, and, if that is in another file, the line that its call comes to."""
+    """Describe the calling line, and also the handler's line if that is in another file."""
     own = [each for each in callers if _top(each) not in sys.stdlib_module_names] or callers
     if not own:
         return ""
@@ -151,11 +151,11 @@ def is_free_module(name: object) -> bool:
 
 
 def is_free(frame: FrameType) -> bool:
-    """True for code that may reach outside, since what it does is no part of a run."""
+    """Return whether `frame` is exempt from the sandbox, because it does not affect a run."""
     if is_free_module(frame.f_globals.get("__name__")):
         # A listener is a thread that its user starts and stops.
         return not frame.f_code.co_qualname.startswith("QueueListener.")
-    # The collector calls these wherever it happens to run; Hypothesis times it so.
+    # The collector calls these at arbitrary points. Hypothesis uses one to time collections.
     for each in gc.callbacks:  # A generator would cost more than all the rest.
         if each is not ON_COLLECTION and getattr(each, "__code__", None) is frame.f_code:
             return True

@@ -148,7 +148,7 @@ def is_supported() -> bool:
 
 
 def remembering(values: Generator[Any, None, None]) -> Generator[Any, None, None]:
-    """Yield `values`, and keep them on the stack. Then a `list` of them in the making is known."""
+    """Yield `values` and keep them on the stack, so that a half-built `list` of them is visible."""
     seen = []
     with closing(values):
         for each in values:
@@ -276,7 +276,7 @@ def _depths(
         after = depth + dis.stack_effect(step.opcode, step.arg, jump=False)
         after = 1 if step.opname == "RETURN_GENERATOR" else after
         yield place, depth, after
-        # That of Python 3.14 names the start of its loop, and does not jump there.
+        # In Python 3.14, END_ASYNC_FOR names the start of its loop, but does not jump there.
         if step.opcode in dis.hasjrel and step.opname != "END_ASYNC_FOR":
             effect = dis.stack_effect(step.opcode, step.arg, jump=True)
             waiting.append((places[step.argval], depth + effect))

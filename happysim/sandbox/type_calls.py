@@ -23,7 +23,7 @@ _LOAD_GLOBAL = dis.opmap["LOAD_GLOBAL"]
 
 
 class View:
-    """The base of objects that stand for another one, whose class is their `__class__`."""
+    """The base of proxies for another object, whose class they report as `__class__`."""
 
     __slots__ = ()
 

@@ -1,4 +1,4 @@
-"""Virtual time and randomness: what each intercepted call returns, given a clock and a draw.
+"""Virtual time and randomness: the emulation of each intercepted call.
 
 Programs and adopted objects both use this table. Each supplies the few primitives of
 `VirtualSystem`. Saved traces hold the values that come out, so these must not change.
@@ -196,7 +196,7 @@ def _entropy(system: VirtualSystem, caller: FrameType, size: int, flags: int = 0
 
 
 def _uuid4(system: VirtualSystem, caller: FrameType) -> Any:
-    """Whoever calls for a UUID has imported `uuid`."""
+    """Emulate `uuid.uuid4`. Its caller has already imported `uuid`."""
     return sys.modules["uuid"].UUID(bytes=system.entropy(16), version=4)
 
 

@@ -1,17 +1,17 @@
 """Watchdog: enforces time and memory limits on user code that does not return.
 
-A search looks at its budgets between steps. A watch looks at it from outside, a few times a second,
-and raises `OutOfBudget` where Python code is then, which ends a search as Ctrl-C does. It does so
-where one call of a handler or property goes on although a budget is used up, so that a search which
-ends by itself may put together what it found; where a run in time says that nothing else will end
-it, at once.
+A search checks its budgets between steps. The watchdog polls them a few times a second, and raises
+`OutOfBudget` in the running Python code, which ends a search as Ctrl-C does. It raises only if one
+call of a handler or property keeps running after a budget is used up, so that a search that stops
+by itself can still assemble its report. Code that checks no budget, such as a simulation, asks to
+be interrupted sooner.
 
-In the main thread it is called by a timer of the system, which also ends a sleep. Where that is in
-use, or not there (Windows), and in other threads, a thread of its own calls it, and the exception
-comes once the next instruction of Python runs. Neither ends a single call of a function in C.
+In the main thread, `SIGALRM` drives the polling, and also interrupts a sleep. If that signal is in
+use or unavailable (Windows), and in other threads, a helper thread polls, and the exception arrives
+at the next Python instruction. Neither can interrupt a single call of a C function.
 
-Python swallows what is raised in a `__del__`, or where it collects garbage. So the exception comes
-again at the next look, for as long as something goes on, and `sys.unraisablehook` hears of none.
+Python swallows exceptions raised in `__del__` or during garbage collection. So the exception is
+raised again at each poll until the code stops, and is hidden from `sys.unraisablehook`.
 """
 
 from __future__ import annotations
@@ -33,21 +33,21 @@ from happysim.sandbox.current_handler import Running, running_in
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import surrounded
 
-# Seconds between two looks, and from which on one call is said to go on.
+# In seconds: the polling interval, and the duration after which a call counts as hanging.
 _EVERY = 0.2
 _LONG = 0.5
-# A call that takes longer is named, first after so many seconds.
+# Seconds until the first warning about a long call.
 _NAMED_AFTER = 10.0
 _LOG = logging.getLogger("happysim")
 _HERE = threading.local()
 
 
 class OutOfBudget(KeyboardInterrupt):
-    """Ends a search as Ctrl-C does: no handler and no property takes it for an error of its own."""
+    """Ends a search as Ctrl-C does, so that it is not treated as an error of the user's code."""
 
 
 class _Quiet:
-    """Keeps quiet of each `OutOfBudget` that Python swallows, while some watch is in use."""
+    """Hides each `OutOfBudget` that Python swallows, while any watchdog is active."""
 
     def __init__(self) -> None:
         self._lock, self._watches = threading.Lock(), 0
@@ -75,10 +75,10 @@ _QUIET = _Quiet()
 
 
 class Watch:
-    """Watches what this thread does within the context; one inside another does nothing.
+    """A context manager that enforces budgets on this thread. A nested one does nothing.
 
-    `ended` says which budget ended it, if any did: "seconds" or "memory", and `during` what ran
-    then and did not return, or else how far a run was; it may be empty.
+    `ended` is the budget that stopped the code, "seconds" or "memory", or None. `during` describes
+    the call that did not return, or else the progress of the run. It may be empty.
     """
 
     def __init__(self, seconds: float | None, memory_mib: float | None) -> None:
@@ -87,8 +87,8 @@ class Watch:
         self.memory_mib = memory_mib
         self.ended: str | None = None
         self.during = ""
-        # Since when a budget is used up; after how many seconds of that it ends whatever runs, and
-        # what says where that is.
+        # When a budget ran out, the grace period in seconds before any code is interrupted, and a
+        # function that describes the progress.
         self._over_since, self._patience = math.inf, math.inf
         self._place: Callable[[], str] = str
         self._call: Running | None = None
@@ -98,7 +98,7 @@ class Watch:
 
     @property
     def lasted(self) -> float:
-        """Seconds since it began."""
+        """The seconds since this watchdog was created."""
         return time.perf_counter() - self.began
 
     def __enter__(self) -> Watch:
@@ -122,7 +122,7 @@ class Watch:
         self._timer = self._call = self._home = None
 
     def look(self, frame: FrameType | None) -> bool:
-        """Look at what runs now; True where it must end."""
+        """Poll the budgets, and return whether the code running in `frame` must be interrupted."""
         if PROMPT.is_open:
             return False
         now, call = time.perf_counter(), running_in(frame, self._home)
@@ -158,9 +158,9 @@ class Watch:
 
 @contextmanager
 def ended_by_the_watch(patience: float = 0.0, place: Callable[[], str] = str) -> Iterator[None]:
-    """What runs in here looks at no budget: it is ended so many seconds after one is used up.
+    """Interrupt the block, which checks no budget, `patience` seconds after a budget runs out.
 
-    `place` says where it is then.
+    `place()` describes its progress at that moment.
     """
     watch: Watch | None = getattr(_HERE, "watch", None)
     if watch is None:
@@ -184,7 +184,7 @@ def end_if_late() -> None:
 
 
 def end_with(ended: str, during: str) -> NoReturn:
-    """End the search of this thread, for a process that works for it was ended so."""
+    """End this thread's search, because the budget `ended` has stopped one of its workers."""
     watch: Watch | None = getattr(_HERE, "watch", None)
     if watch is not None:
         watch.ended, watch.during = ended, during
@@ -193,7 +193,7 @@ def end_with(ended: str, during: str) -> NoReturn:
 
 @contextmanager
 def without_thread() -> Iterator[None]:
-    """Where the watch of this thread has one of its own, that is gone in here: to fork, say."""
+    """Stop the watchdog's helper thread, if it has one, during the block: for example, to fork."""
     watch: Watch | None = getattr(_HERE, "watch", None)
     if watch is None or not isinstance(watch._timer, _ThreadTimer):
         yield
@@ -208,7 +208,7 @@ def without_thread() -> Iterator[None]:
 
 @contextmanager
 def suspended_watch() -> Iterator[None]:
-    """Turn off the watch of this thread, for work with its own budget in the middle of a search."""
+    """Turn off this thread's watchdog, for work with its own budget in the middle of a search."""
     watch: Watch | None = getattr(_HERE, "watch", None)
     if watch is None or watch._timer is None:
         yield
@@ -222,7 +222,7 @@ def suspended_watch() -> Iterator[None]:
 
 
 def forget_watch() -> None:
-    """For a process that was forked: the timers of its parent are not its own."""
+    """Drop the watchdog in a forked process, which does not inherit its parent's timers."""
     if getattr(_HERE, "watch", None) is not None:
         if isinstance(_HERE.watch._timer, _SystemTimer):
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
@@ -230,7 +230,7 @@ def forget_watch() -> None:
 
 
 class _SystemTimer:
-    """Has the system call the watch, between two instructions of the main thread."""
+    """Polls the watchdog from a `SIGALRM` handler, between two instructions of the main thread."""
 
     def __init__(self, watch: Watch) -> None:
         self.watch = watch
@@ -239,7 +239,7 @@ class _SystemTimer:
 
     @staticmethod
     def is_free() -> bool:
-        """False where there is none, or somebody else uses it."""
+        """Return whether this thread can use `SIGALRM`, and no other code is using it."""
         if threading.current_thread() is not threading.main_thread():
             return False
         if not hasattr(signal, "setitimer"):
@@ -250,11 +250,11 @@ class _SystemTimer:
     _is_looking = False
 
     def _ring(self, number: int, frame: FrameType | None) -> None:
-        if self._is_looking:  # A look that is slow must not be looked into, and so on.
+        if self._is_looking:  # A slow poll must not be interrupted by the next one.
             return
         self._is_looking = True
         try:
-            # It reads the real clock, whatever stands in for that where it came between.
+            # Leave the interrupted code's sandbox, so that the poll reads the real clock.
             if surrounded(None, self.watch.look, frame):
                 raise OutOfBudget
         finally:
@@ -262,13 +262,13 @@ class _SystemTimer:
 
     def stop(self) -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
-        # One that is still on its way would end the process; to ignore it takes it back.
+        # A pending signal would kill the process. Ignoring the signal first discards it.
         signal.signal(signal.SIGALRM, signal.SIG_IGN)
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
 
 
 class _ThreadTimer:
-    """A thread that looks at another one, and has Python raise an exception there."""
+    """Polls the watchdog from a helper thread, and interrupts the watched thread."""
 
     def __init__(self, watch: Watch) -> None:
         self.watch, self.of = watch, threading.get_ident()
@@ -287,7 +287,7 @@ class _ThreadTimer:
     def stop(self) -> None:
         try:
             self._end()
-        except OutOfBudget:  # what it was to end has just ended by itself
+        except OutOfBudget:  # It arrived just after the code had finished.
             self._end()
 
     def _end(self) -> None:
@@ -295,8 +295,8 @@ class _ThreadTimer:
         with self.lock:
             if not self.has_raised:
                 return
-        # The last one may still be on its way. Python offers to take it back, but goes on waiting
-        # for it then: all code is slower, and under a debugger or `coverage` nothing goes on.
+        # The last exception may still be pending. Python can cancel it, but then keeps checking for
+        # it, which slows all code and hangs under a debugger or `coverage`. So consume it instead.
         try:
             _raise_in(self.of)
             while True:

@@ -1,4 +1,4 @@
-"""The objects that code knows by a global name: `self.state is IDLE` must hold of a copy, too."""
+"""Finds the objects that have a global name, so that `self.state is IDLE` holds in a copy too."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from typing import Any
 
 from happysim.content.snapshots.tree import Constant
 
-# Bound here, for the check of determinism replaces the built-in.
+# Bound early, because the determinism check replaces the built-in.
 address_of = id
-# Nobody compares these by identity, and the interpreter shares some as it likes.
+# Values of these types are not compared by identity, and the interpreter may intern them.
 _DATA = (int, float, str, bytes, bytearray, tuple, list, dict, set, frozenset, deque, type(None))
 
 
 def constants_near(kind: type) -> dict[int, Constant]:
-    """By address, what the modules of a class and its bases name, and the classes in these."""
+    """Return by address the named objects in the modules of `kind` and its bases."""
     return _constants_near(kind, len(getattr(sys.modules.get(kind.__module__), "__dict__", ())))
 
 
 @lru_cache(maxsize=1024)
 def _constants_near(kind: type, names: int) -> dict[int, Constant]:
-    """`names` is how many its module has: one that is still being imported gets more."""
+    """`names`, the module's size, is in the cache key because a module grows during its import."""
     named: list[tuple[str, Any]] = []
     for base in kind.__mro__:
         module = sys.modules.get(base.__module__)
@@ -35,7 +35,7 @@ def _constants_near(kind: type, names: int) -> dict[int, Constant]:
             named += _named_in(home)
     tuples = [(name, value) for name, value in named if type(value) is tuple]
     named += [(f"{name}[{at}]", each) for name, value in tuples for at, each in enumerate(value)]
-    # Of several names the first counts.
+    # If an object has several names, the first one wins.
     return {address_of(it): Constant(it, name) for name, it in named[::-1] if _may_be_constant(it)}
 
 

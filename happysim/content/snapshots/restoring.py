@@ -1,4 +1,4 @@
-"""From a tree to a new object. No `__init__` of a class written in Python runs for it."""
+"""Rebuilds an object from its snapshot tree, without running any `__init__` written in Python."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from happysim.sandbox.cpython import EXACT_ATOMS, slots_of
 
 
 def restored(root: Tree) -> Any:
-    """An object with this content, whose sets iterate in order of content."""
+    """Return a new object built from the tree `root`. Its sets iterate in canonical order."""
     walk = _Restoring()
     made = walk.make(root)
     for container, items in walk.hashed:
@@ -26,7 +26,7 @@ def restored(root: Tree) -> Any:
 
 
 def lock(is_locked: bool) -> Any:
-    """A lock, held or free."""
+    """Return a new lock, which is held if `is_locked`."""
     made = threading.Lock()
     if is_locked:
         made.acquire()
@@ -34,7 +34,7 @@ def lock(is_locked: bool) -> Any:
 
 
 def error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
-    """An exception, as the built-in class that it derives from makes it."""
+    """Create an exception of class `kind` with the constructor of its nearest built-in base."""
     base: Any = next(each for each in kind.__mro__ if each.__module__ == "builtins")
     made: BaseException = base.__new__(kind, *arguments)
     base.__init__(made, *arguments)
@@ -45,7 +45,7 @@ class _Restoring:
     def __init__(self) -> None:
         self.numbered: dict[int, Any] = {}
         self.count = 0
-        # Sets and dicts whose keys may not have been whole when they were hashed.
+        # Sets and dicts whose keys may have been incomplete when they were hashed.
         self.hashed: list[tuple[Any, list[Any]]] = []
 
     def make(self, part: Tree) -> Any:
@@ -77,7 +77,7 @@ class _Restoring:
     def _filled(self, container: Any, keys: tuple[Tree, ...], items: list[Any]) -> Any:
         if not EXACT_ATOMS.issuperset(map(type, keys)):
             self.hashed.append((container, items))
-        with suppress(AttributeError):  # of a key that is not whole: `restored` fills it again
+        with suppress(AttributeError):  # An incomplete key. `restored` refills the container.
             container.update(items)
         return container
 
@@ -137,7 +137,7 @@ class _Restoring:
         return types.MethodType(self.make(function), made)
 
     def weak(self, target: Tree, callback: Tree) -> Any:
-        # One whose target is gone refers to a set that is gone at once.
+        # A dead reference is rebuilt as a reference to a temporary set, which dies at once.
         return weakref.ref(set() if target is None else self.make(target), self.make(callback))
 
 

@@ -1,4 +1,4 @@
-"""Snapshot: the content of any object, as an atom of a frozen value."""
+"""Snapshot: the state of an arbitrary object, usable as an atom of a frozen value."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
 from happysim.sandbox.intercept import surrounded
 
-# Of a longer text the beginning is shown, and a digest.
+# A longer text is shown as its beginning and a digest.
 _TEXT_MAX = 240
 
 
 class Snapshot:
-    """What an object held at one moment; immutable, and equal to another by content.
+    """The state of an object at one moment. Snapshots are immutable and compared by value.
 
-    `uncopied` names the class of a part of which no copy can be made, if there is one. Then
-    `history` is how the object came about; where that part `is_opaque`, so that not even its
-    content is known, snapshots with different histories differ.
+    If a part cannot be copied, `uncopied` names its class and `history` records how the object was
+    produced. If that part cannot even be inspected (`is_opaque`), snapshots with different
+    histories are unequal.
     """
 
     def __init__(
@@ -45,10 +45,10 @@ class Snapshot:
         is_own: bool = False,
         leaves: tuple[type, ...] = (),
     ) -> Snapshot:
-        """That of a value; one that `is_own` is no constant, though it may have a global name.
+        """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
-        `leaves` are immutable classes that compare by value; copies share their instances.
-        Raises `FreezeError` where it holds a part of the outside, such as a socket.
+        `leaves` are immutable classes that compare by value; copies share their instances. Raises
+        `FreezeError` if `value` holds an external resource, such as a socket.
         """
         walk, name = Taking(value if is_own else None, leaves), type(value).__name__
         try:
@@ -64,7 +64,7 @@ class Snapshot:
         return cls(tree, uncopied, any(tag == OPAQUE for tag, _ in walk.uncopied), history)
 
     def copy(self) -> Any:
-        """A new object with this content. Raises `FreezeError` where a class prevents it."""
+        """Return a new object with this state. Raises `FreezeError` if a class prevents that."""
         try:
             return surrounded(None, restored, self.tree)
         except Exception as error:
@@ -90,14 +90,14 @@ class Snapshot:
         text = Texts(self.tree).whole
         if len(text) <= _TEXT_MAX and not self.is_opaque:
             return text
-        # Cut where no quoted text is open.
+        # Do not cut inside a string literal.
         beginning = text[:60].partition('"')[0].partition("\\")[0]
         beginning = beginning.rpartition("'")[0] if beginning.count("'") % 2 else beginning
         return f"{beginning}... #{digest(text + ascii(self._key[1]))[:16]}"
 
 
 def snapshots_in(frozen: Frozen) -> Iterator[Snapshot]:
-    """The snapshots in frozen values, at any depth."""
+    """Yield the snapshots in `frozen`, at any depth."""
     if type(frozen) is Snapshot:
         yield frozen
     elif type(frozen) is tuple:
@@ -106,13 +106,16 @@ def snapshots_in(frozen: Frozen) -> Iterator[Snapshot]:
 
 
 def classes_in(frozen: Frozen) -> tuple[type, ...]:
-    """The classes of all that the snapshots in frozen values hold."""
+    """Return the classes of all objects in the snapshots in `frozen`."""
     found = (each for one in snapshots_in(frozen) for each in constants_in(one.tree))
     return tuple(dict.fromkeys(each for each in found if isinstance(each, type)))
 
 
 def differences(name: str, one: Frozen, other: Frozen) -> list[tuple[str, str, str]]:
-    """Where two values of a field differ, with both texts: of adopted objects, which attributes."""
+    """Return (path, old text, new text) for each difference between two values of field `name`.
+
+    Adopted objects are compared attribute by attribute.
+    """
     was, now = _by_path(one), _by_path(other)
     found = [
         (name + path, was.get(path, "unset"), now.get(path, "unset"))
@@ -128,7 +131,7 @@ def _by_path(frozen: Any) -> dict[str, str]:
 
 
 def _any_element_text(element: Any) -> str:
-    """The sets of a copy hold any objects, and these, too, come in order of content."""
+    """Return the sort key of `element`, which may be any object in a set of a restored copy."""
     try:
         return element_text(element)
     except FreezeError:

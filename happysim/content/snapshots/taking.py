@@ -1,4 +1,4 @@
-"""From an object to its tree."""
+"""Takes a snapshot: converts an object into its tree."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from happysim.sandbox.intercept import REPLACED
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
 _OUTBOX = "have the object append outgoing messages to a list that the handler drains"
-# By the name of a class or of a base, so that none has to be imported: what to do instead.
+# Rejected classes and bases, with advice on what to do instead. Named by text to avoid imports.
 _REFUSED = {
     "_socket.socket": _OUTBOX,
     "select.epoll": _OUTBOX,
@@ -54,19 +54,19 @@ _SHARED = (
     property,
 )
 _SHARED_BY_NAME = {"logging.Logger", "_contextvars.ContextVar", "happysim.sandbox.intercept._Gate"}
-# What each constant held when it was first met.
+# The state of each constant when it was first seen.
 _FIRST_SEEN: dict[Constant, Tree] = {}
 
 
 class Refused(Exception):
-    """An object that belongs to the outside. `path` leads to it."""
+    """Raised for an external resource, which a snapshot cannot hold. `path` leads to it."""
 
     def __init__(self, kind: type, advice: str) -> None:
         self.kind, self.advice, self.path = kind, advice, ""
 
 
 class Taking:
-    """One walk over an object. `uncopied` are the tags and classes of what no copy is made of.
+    """One walk over an object. `uncopied` lists the tag and class of each uncopyable part.
 
     `own` is copied even if it has a global name. Instances of `leaves` are kept as they are.
     """
@@ -77,24 +77,24 @@ class Taking:
         self._leaves = leaves
         self.uncopied: list[tuple[str, type]] = []
         self._own, self._checks_constants = own, checks_constants
-        # By address. The object is kept, for one made on the way must not leave it to another.
+        # By address. Holding the object keeps a temporary's address from being reused.
         self._seen: dict[int, tuple[int, Any]] = {}
         self._classes: dict[type, Constant] = {}
         self._constants: dict[int, Constant] = {}
         self._large: set[int] = set()
         self._by_id: dict[int, Any] = {}
         self._is_sorting = False
-        # What weak references lead to; None where they are not followed.
+        # The targets of weak references, or None if this walk does not follow them.
         self._weakly: list[Any] | None = []
 
     def whole(self, value: Any) -> Tree:
-        """The tree of a value. Raises `Refused`."""
+        """Return the tree of `value`, or raise if it holds an external resource."""
         found = self.take(value)
         if self._weakly:
             strongly = Taking(self._own, self._leaves, checks_constants=False)
             strongly._weakly = None
             strongly.take(value)
-            # In a copy nothing would keep it alive.
+            # A target that is only weakly reachable would die at once in a copy.
             if (self._seen.keys() & map(address_of, self._weakly)) - strongly._seen.keys():
                 self.uncopied.append((tree.WEAK, weakref.ref))
         if self._large:
@@ -129,7 +129,7 @@ class Taking:
         return known
 
     def _named(self, value: Any) -> Constant | None:
-        """The value as a constant, where it has a global name."""
+        """Return `value` as a constant if it has a global name, and otherwise None."""
         self._class(type(value))
         found = None if value is self._own else self._constants.get(address_of(value))
         if found is not None and self._checks_constants:
@@ -236,7 +236,7 @@ class Taking:
     def method_in_c(self, value: Any) -> Tree:
         owner = value.__self__
         if owner is None or isinstance(owner, types.ModuleType):
-            # By its name, under which a gate may stand by now: `clock=time.monotonic`.
+            # Look it up by name, because it may be patched by now: `clock=time.monotonic`.
             return Constant(getattr(owner, value.__name__, value), value.__name__)
         if address_of(value) in REPLACED:  # `random.random`, a method of a hidden generator
             return self.take(gated(value))
@@ -260,26 +260,26 @@ class Taking:
 
 
 def _outline(value: Any) -> str:
-    """The atoms that a value holds itself, as text."""
+    """Return the text of the atoms that `value` holds directly."""
     held = value if isinstance(value, tuple) else attributes_of(value).values()
     return ascii([each for each in (value, *held) if type(each) in EXACT_ATOMS])
 
 
 def _reduce(value: Any) -> Any:
-    """How to make the value again, as `__reduce__` says it; None where nothing does."""
+    """Return a recipe for `value` in the format of `__reduce__`, or None if there is none."""
     kind: Any = type(value)
     if kind is _thread.LockType:
         return restoring.lock, (value.locked(),)
     # Neither has a state, and `SystemRandom` raises if asked for one.
     if isinstance(value, random.SystemRandom) or (kind is _thread.RLock and not value._is_owned()):
         return kind, ()
-    if kind is itertools.count and sys.version_info >= (3, 14):  # which pickles none
-        with suppress(ValueError):  # it counts in other numbers than the built-in ones
+    if kind is itertools.count and sys.version_info >= (3, 14):  # It can no longer be pickled.
+        with suppress(ValueError):  # It counts with a number type that is not built in.
             return kind, literal_eval(f"({repr(value)[6:-1]},)")
     if kind is struct.Struct:
         return kind, (value.format,)
     if isinstance(value, BaseException):
-        # Its `__init__` need not take what it hands on.
+        # Its `__init__` may take other arguments than it passes to its base.
         arguments = OSError.__reduce__(value)[1] if isinstance(value, OSError) else value.args
         cause = {} if value.__cause__ is None else {"__cause__": value.__cause__}
         return restoring.error, (kind, arguments), vars(value) | cause or None

@@ -1,4 +1,4 @@
-"""A tree as people read it: whole, or attribute by attribute."""
+"""Renders a snapshot tree as text, whole or attribute by attribute."""
 
 from __future__ import annotations
 
@@ -9,12 +9,13 @@ from happysim.content.snapshots import tree
 from happysim.content.snapshots.tree import Tree, pairs
 
 _PRIVATE = re.compile(r"^_[A-Z]\w*?(?=__\w)")
-# An object that is met again is written again where it is as short as this, or else by its path.
+# A repeated object is written out again if its text is at most this long, and otherwise by its
+# path.
 _REPEATED_MAX = 40
 
 
 class Texts:
-    """`whole` is the text of a tree, and `by_path` those of its attributes: `.log.entries`."""
+    """The texts of a tree: `whole`, and `by_path` for each attribute, such as `.log.entries`."""
 
     def __init__(self, root: Tree) -> None:
         self.by_path: dict[str, str] = {}
@@ -51,7 +52,7 @@ class Texts:
 
 
 def _short(names: list[Any]) -> list[str]:
-    """Private names as their class writes them, unless two would then be one."""
+    """Undo the mangling of private `names`, unless that would make two of them equal."""
     whole = [re.sub(r"\W", "_", str(name), flags=re.ASCII) for name in names]
     short = [_PRIVATE.sub("", name) for name in whole]
     return short if len(set(short)) == len(short) else whole

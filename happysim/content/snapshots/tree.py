@@ -1,7 +1,7 @@
 """The tree of an object: an atom, or a tuple of a tag and parts, most of which are trees.
 
-Objects that have an identity are numbered in the order in which they are met; where one is met
-again, the tree has its number.
+Objects that have an identity are numbered in the order of their first visit. A later reference to
+such an object is stored as its number.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ FROZENSET = "frozenset"  # elements
 METHOD = "method"  # owner; function, or the name of one in C
 WEAK = "weakref"  # target, callback
 LIST = "list"  # items
-DICT = "dict"  # keys and values by turns
+DICT = "dict"  # alternating keys and values
 SET = "set"  # elements
-INSTANCE = "instance"  # class, names and values of attributes by turns
+INSTANCE = "instance"  # class, alternating names and values of attributes
 REDUCED = "reduced"  # class, then as from `__reduce__`: maker, arguments, state, items, pairs
 FUNCTION = "function"  # code, globals, cells, defaults, keyword defaults, attributes
 CELL = "cell"  # its content, if it has any
-# No copy can be made of these two.
+# These two cannot be copied.
 SUSPENDED = "suspended"  # code, place, names of locals, all that the frame holds
 OPAQUE = "opaque"  # class
 
@@ -52,12 +52,12 @@ class Constant:
 
 
 def pairs(flat: Any) -> Iterator[tuple[Any, Any]]:
-    """Parts that stand by turns, two at a time."""
+    """Return the pairs of `flat`, in which keys and values alternate."""
     return zip(flat[::2], flat[1::2], strict=True)
 
 
 def constants_in(tree: Tree) -> Iterator[Any]:
-    """The values of all constants of a tree."""
+    """Yield the values of all constants in `tree`."""
     if type(tree) is Constant:
         yield tree.value
     elif type(tree) is tuple:
