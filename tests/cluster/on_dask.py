@@ -1,6 +1,7 @@
-"""`python -m tests.cluster.on_dask RUNS MANAGERS`: here and on a LocalCluster that loses workers.
+"""`python -m tests.cluster.on_dask RUNS MANAGERS`: compares local results with a Dask cluster's.
 
-A process of its own: Dask leaves threads behind, and beside these no other test could fork.
+This runs in its own process, because Dask leaves threads behind that would keep other tests from
+forking.
 """
 
 import json
@@ -39,7 +40,7 @@ def told(properties, by, progress=None):
 
 
 def killing(client, depth, killed):
-    """Progress that kills a worker of this cluster, a moment after that depth or run."""
+    """Return a progress callback that kills one worker shortly after `depth` is reached."""
     client.wait_for_workers(2)
     victims = [min(client.run(os.getpid).values())]
 

@@ -1,4 +1,4 @@
-"""Runs of Raft and a search on Dask, each with a worker killed on the way: the same results."""
+"""Simulations and searches on Dask give the same results, even if a worker is killed."""
 
 import json
 import os
@@ -37,7 +37,7 @@ def test_a_worker_that_is_killed_changes_no_result(runs, managers, worlds_min):
     in_time, searched = found["there"]
     assert in_time["counts"][2] == runs
     assert searched["counts"][0] >= worlds_min
-    # Behind the verdict: each manager prepares, is heard and commits, and the coordinator decides.
+    # The witness: three steps for each manager (prepare, be heard, commit), and the decision.
     assert len(searched["verdicts"][1][1:]) == 3 * managers + 1
 
 

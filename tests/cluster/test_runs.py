@@ -1,4 +1,4 @@
-"""Runs on an executor: the results of one process, of the code as it is now."""
+"""Runs on an executor give the same results as one process, and use the current code."""
 
 import importlib
 import multiprocessing
@@ -41,7 +41,7 @@ def new_pool():
 @pytest.fixture(scope="module")
 def pool():
     with new_pool() as made:
-        made.submit(int).result()  # started now, it has no folder of a test on its path
+        made.submit(int).result()  # start it now, before any test's folder is on its path
         yield made
 
 

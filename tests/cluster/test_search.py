@@ -1,4 +1,4 @@
-"""A search on an executor tells all that the reference kernel does, whatever its workers."""
+"""A search on an executor gives the reference kernel's results, with any number of workers."""
 
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import replace
@@ -26,7 +26,7 @@ def small_pieces(monkeypatch):
 
 
 class AtOnce(Executor):
-    """Does a task when it is given; `before` may do it harm."""
+    """Runs each task at submission. The hook `before` can inject a failure."""
 
     def __init__(self, workers=2, before=lambda *call: None):
         self._max_workers, self.before = workers, before
@@ -46,7 +46,7 @@ def test_it_agrees_with_the_reference_on_random_protocols(examples, monkeypatch)
         monkeypatch.setattr(search, "PIECE_WORLDS", piece)
         wanted = on("reference", monkeypatch, case, options, bfs())
         found = on("native", monkeypatch, case, options, bfs(executor=AtOnce(workers)))
-        # Not how many handlers ran: all of a round is expanded, wherever in it the search ends.
+        # Handler calls may differ, because a whole round is expanded even if the search ends in it.
         assert (found[:2], found[2][2], found[3]) == (wanted[:2], wanted[2][2], wanted[3])
 
     agrees()

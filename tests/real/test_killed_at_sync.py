@@ -25,7 +25,7 @@ from happysim.content.prng import Random
 from properties.support.sizes import sized
 
 NAMES = ("n1", "n2")
-# Of each node: what its action does, and what it does with a message.
+# For each node: the steps of its action, and those of its message handler.
 Plan = tuple[tuple[str, ...], tuple[str, ...]]
 
 
@@ -70,7 +70,7 @@ class KilledError(Exception):
 
 
 class Doomed(Planned):
-    """Dies at one of its moments, of which there are two for each sync: before it and after it."""
+    """Dies just before or just after one of its syncs, when `moments_left` runs out."""
 
     moments_left: int = -1
 

@@ -81,7 +81,7 @@ async def test_raft_goes_on_without_its_leader(tmp_path):
         leader = await nodes.until(lambda: nodes["n1"].status().leader)
         await nodes.crash(leader)
         assert await nodes.run(ask, Get("k")) == 1
-    assert len(asyncio.all_tasks()) <= 2  # this test, and what waits for it
+    assert len(asyncio.all_tasks()) <= 2  # this test and its `wait_for`
 
 
 @really

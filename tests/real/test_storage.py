@@ -1,4 +1,4 @@
-"""What was written is what is read, after any crash; files that have lost writes are reported."""
+"""Stored fields survive any crash, and files that have lost writes are reported."""
 
 import json
 import shutil

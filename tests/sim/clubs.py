@@ -1,4 +1,4 @@
-"""A small protocol to run in time: members of a club greet each other, and count who answers."""
+"""A small protocol for simulations: club members greet each other, and count the greetings."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class Hello:
 
 
 class Member(Node):
-    """Greets all others ten times a second, and meets where enough of them greeted it lately."""
+    """Greets the others ten times a second, and `meets` if enough of them have just greeted it."""
 
     needed: int = 1
     number: int = durable(0)
@@ -35,7 +35,7 @@ class Member(Node):
 
 
 def club(size: int = 3, needed: int = 1) -> World:
-    """Members m1, m2, ..., each of which needs so many others to meet."""
+    """Return a world of members m1, m2, ..., each of which needs `needed` others to meet."""
     return World.of(*[Member(f"m{number}", needed=needed) for number in range(1, size + 1)])
 
 

@@ -41,7 +41,7 @@ class Ask:
 
 
 class Counter(Node):
-    """Counts what it is sent, keeps the order, and answers clients."""
+    """Records the ticks that it receives in order, and answers clients."""
 
     seen: list[int] = []
     total: int = durable(default=0)
@@ -62,7 +62,7 @@ class Counter(Node):
 
 
 class Source(Node):
-    """Sends numbered ticks to each peer of the other kind, one every second."""
+    """Sends one numbered tick per second to each node in `to`."""
 
     to: tuple[str, ...] = ("n1",)
     count: int = 5
@@ -81,7 +81,7 @@ class Source(Node):
 
 
 class Alarm(Node):
-    """Rings a second after it starts, and notes its clock."""
+    """Fires a timer one second after it starts, and records its clock."""
 
     rang: list[int] = []
 
@@ -124,7 +124,7 @@ def wild_run(
     disks: Disk | None = None,
     judged: tuple[Property, ...] = (),
 ) -> Simulation:
-    """A recorded run of a random protocol, on a network that does all that networks do."""
+    """Return a recorded run of a random protocol, with loss, duplication and reordering."""
     mean = 0.01 * (1 + Random(seed, "wild").below(100))
 
     def wildly(link: Link) -> Link:

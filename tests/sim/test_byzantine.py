@@ -30,7 +30,7 @@ class Say:
 
 
 class Talker(Node):
-    """Says 1 to all once it is told to, then 2; notes what it hears from whom."""
+    """Node a broadcasts 1 and then sends 2. Each node records what it receives, and from whom."""
 
     heard: list[tuple[str, int]] = []
 

@@ -1,4 +1,4 @@
-"""Safety, then liveness: a healthy core must get everything done, whatever befell the others."""
+"""Liveness after faults: a healthy core must make progress, whatever the other nodes' faults."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ LASTING = {"m1": Crash("m1"), "m2": Pause("m2")}
 
 
 def rough(*faults: object, size: int = 5) -> Simulation:
-    """A club after two seconds, in which these faults began, each with its end due at 3 s."""
+    """Return a club at 2 s, with `faults` active from 1 s and due to end at 3 s."""
     plans = [at(1.0, fault, lasting=2.0) for fault in faults]  # type: ignore[arg-type]
     return Simulation(club(size), faults=plans).run(2.0)
 
 
 def reached(simulation: Simulation) -> set[tuple[str, str]]:
-    """Who has heard of whom in the last tenth of a second."""
+    """Return the (sender, receiver) pairs of the greetings in the last tenth of a second."""
     return {(one, two.name) for two in simulation.world.nodes() for one in two.heard}
 
 
@@ -139,7 +139,7 @@ def test_an_unknown_core_is_an_error() -> None:
 def test_known_limit_a_plain_leader_that_hears_nobody_leads_for_ever(
     plain: bool, committed: int
 ) -> None:
-    """What a swarm found. The others hear n2 and do not stand; n2 does not hear them, and waits."""
+    """Found by a swarm: the others hear n2 and start no election, but n2 hears no replies."""
     one_way = at(1.0, Partition(["n1", "n3"], ["n2"], one_way=True))
     simulation = Simulation(cluster_under_load(size=3, plain=plain), faults=[one_way]).run(12.0)
     leaders = [each.name for each in simulation.world.nodes() if each.role is Role.LEADER]

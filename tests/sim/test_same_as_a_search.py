@@ -1,4 +1,4 @@
-"""A run in time takes the steps of a search: its schedule, followed without a clock, ends alike."""
+"""A simulation takes the steps of a search: an untimed replay ends in the same state."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from tests.support.kernels import needs_native
 
 
 def run(case: Case, seed: int, *judged: Property) -> Simulation:
-    """A run with some of the faults that there are without time."""
+    """Return a run with some of the faults that an untimed replay supports."""
     faults = [
         randomly(Crash(), every=3.0, lasting=1.0),
         randomly(Pause(), every=4.0, lasting=1.0),
@@ -59,7 +59,7 @@ def loosened(world: World) -> World:
 )
 @given(cases(), st.integers(0, 1000))
 def test_a_run_of_a_random_protocol_is_a_run_of_its_world(case: Case, seed: int) -> None:
-    """Alike in every field, in what is up and which timers are set, and in the history."""
+    """The fields, the status, the timers and the history all agree."""
     simulation = run(case, seed)
     judged = None if simulation.broken is None else simulation.broken[0]
     found = follow(loosened(case.scenario()), simulation.schedule, judged)
@@ -99,14 +99,14 @@ SAID = {
 )
 @given(cases(), st.integers(0, 1000), st.sampled_from(sorted(SAID)))
 def test_a_run_is_judged_as_its_schedule_is(case: Case, seed: int, what: str) -> None:
-    """Broken in the same step, though a run asks only where something has changed."""
+    """Both fail at the same step, although a simulation skips unchanged properties."""
     sort, says = SAID[what]
     prop = sort(case.scenario)(lambda *worlds: bool(says(case.judged[0], *worlds)))
     simulation = run(case, seed, prop)
     is_broken = simulation.broken is not None and simulation.broken[0] is prop
     event(f"{what}: {is_broken}")
     found = follow(loosened(case.scenario()), simulation.schedule, prop)
-    # Copies are made, and messages lost, in steps of their own, which are none of a process.
+    # Duplicates and drops are steps of the network, not of a process.
     steps = [each for each in simulation.schedule if each.kind not in _OF_NETWORKS]
     if found.wrong is None or not found.schedule or found.schedule[-1].kind not in _OF_NETWORKS:
         assert (found.wrong is not None) == is_broken
@@ -147,9 +147,9 @@ def test_both_kernels_take_the_same_steps_at_the_same_times(case: Case, seed: in
 @pytest.mark.parametrize(
     ("delivery", "faults"),
     [
-        # Copies are made when a clog is released, and no step of a node is under way then.
+        # Duplicates are made when a clog is released, outside any step of a node.
         (unordered(), [at(0.5, Clog("source", "n1"), lasting=3.2)]),
-        # What a clog held back is lost with a partition, and those behind it must get past it.
+        # A partition loses the clogged messages, which must be dropped before later ones arrive.
         (
             ordered(),
             [

@@ -1,4 +1,4 @@
-"""A told schedule happens at its times: what was recorded happens again, what cannot is refused."""
+"""Strict replay: a recorded run repeats exactly, and an impossible schedule is rejected."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ NS = 10**9
 
 
 def wild(case: Case, seed: int) -> Simulation:
-    """A recorded run with everything at once."""
+    """Return a recorded run with a random mix of all faults."""
     random = Random(seed, "faults")
     faults: list[Any] = [
         randomly(Crash(), every=3.0, lasting=1.0),
@@ -102,7 +102,7 @@ def told(simulation: Simulation) -> list[str]:
 )
 @given(cases(), st.integers(0, 1000))
 def test_a_recorded_run_of_a_random_protocol_happens_again(case: Case, seed: int) -> None:
-    """The same schedule, and alike in every field, in what is up, in timers and in the history."""
+    """The schedule, the fields, the status, the timers and the history all agree."""
     run = wild(case, seed)
     judged = [] if run.broken is None else [run.broken[0]]
     again = replay_in_time(case.scenario(), run.schedule, *judged)
@@ -203,7 +203,7 @@ def test_a_run_of_raft_happens_again_with_its_calm_phase() -> None:
     assert again.summary().handled == run.summary().handled
 
 
-# -- what cannot happen ---------------------------------------------------------------------------
+# -- impossible schedules ------------------------------------------------------------------------
 
 
 def at_(seconds: float, text: str) -> Choice:
@@ -356,7 +356,7 @@ def test_a_timer_that_was_due_while_its_node_stood_still_rings_then() -> None:
 
 
 def test_no_timer_is_overdue_where_deliveries_may_be_missing() -> None:
-    """A delivery that only sets a timer anew is no step of a search, and no trace holds it."""
+    """A delivery that only resets a timer is not a step of a search, so traces omit it."""
     late = replayed(ticking(), (7, NEXT), complete=False)
     assert late.world["source"].sent == 1
     with pytest.raises(ScheduleError, match=r"timer next has 0\.1 s left"):
@@ -397,7 +397,7 @@ def test_a_client_is_as_patient_as_it_says(steps: list[tuple[float, str]], why: 
 
 
 def test_a_world_in_mid_run_goes_on() -> None:
-    """Nobody knows since when its timer has been set, but it rings within its second."""
+    """Its timer was set at an unknown time, but must fire within its delay of one second."""
     world = ticking().after(NEXT)
     assert replayed(world, (0.3, TICK), (0.4, NEXT)).world["n1"].seen == [1]
     with pytest.raises(ScheduleError, match=r"must fire by 1\.000000001 s"):
@@ -438,7 +438,7 @@ class Deaf(Node):
 
 
 def test_a_run_is_quiescent_where_a_world_is() -> None:
-    """What is in flight may still arrive, unless that would change nothing."""
+    """A message in flight prevents quiescence, unless delivering it has no effect."""
 
     @quiescent(ticking)
     def nothing_was_heard(world: World) -> bool:

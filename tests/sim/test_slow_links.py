@@ -1,4 +1,4 @@
-"""Protocols whose timeouts cannot work on the network that they are given are refused."""
+"""A protocol whose timeouts are too short for its network is rejected."""
 
 from __future__ import annotations
 

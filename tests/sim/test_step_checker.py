@@ -1,4 +1,4 @@
-"""Judging a run: at every step, but only where something has changed; and what the verdicts are."""
+"""Property checking in a simulation: after each step that changes an input, and the verdicts."""
 
 from __future__ import annotations
 
@@ -68,12 +68,12 @@ def test_a_run_ends_with_the_step_that_breaks_a_property() -> None:
 def test_a_property_is_asked_again_only_where_what_it_read_has_changed() -> None:
     ASKED.clear()
     Simulation(ticking(count=3), properties=[few]).run(60).finish()
-    # Of the first world, of each tick that arrived, and once more at the end; not of each timer.
+    # Evaluated initially, after each delivery and at the end, but not after timers.
     assert ASKED == [0, 1, 2, 3, 3]
 
 
 class Deep(Node):
-    """Changes what lies deep inside its fields, in place."""
+    """Mutates nested parts of its fields in place."""
 
     nested: dict[str, list[int]] = {"a": []}
     anything: Any = None
@@ -125,11 +125,11 @@ def test_a_change_in_place_is_noticed_at_its_step(read: Any, seconds: str) -> No
 @pytest.mark.parametrize(
     ("scenario", "read", "seconds"),
     [
-        # What is on its way is no field of any node, nor is what clients have asked for.
+        # Messages in flight and the history are not fields of any node.
         (ticking, lambda world: Tick(2) not in [sent.message for sent in world.in_flight], "2"),
         (asking, lambda world: not world.history.of("c1"), "0"),
         (asking, lambda world: not any(each.done for each in world.history.of("c1")), "0.5"),
-        # Another field is read once the first has changed, and then the first no more.
+        # The second field is only read once the first has changed.
         (ticking, lambda world: not world["n1"].seen or world["source"].sent < 3, "3"),
     ],
 )
@@ -157,7 +157,7 @@ def test_a_property_of_steps_sees_what_was_before() -> None:
 
 
 class Hasty(Node):
-    """Does all that it does at the very start, and undoes it."""
+    """Changes its state and changes it back, both at time 0."""
 
     state: int = 0
 
@@ -274,7 +274,7 @@ def test_quiescence_and_histories_are_judged_at_the_end() -> None:
         return len(world.history.completed) == 1
 
     assert check(something_left, by=simulated(until=60)).unknown
-    # Ask is no operation of a register, so no register explains the history.
+    # `Ask` is not an operation of a register.
     judged = linearizable(asks_and_waits, Register())
     with pytest.raises(PropertyError):
         Simulation(asks_and_waits(), properties=[judged]).run(60).finish()
@@ -311,7 +311,7 @@ def test_rest_is_found_again_where_a_handler_reads_its_clock() -> None:
 
 
 class Sleepy(Counter):
-    """Heeds no tick before it has rung."""
+    """Ignores ticks until its timer has fired."""
 
     def on_start(self, host: Host) -> None:
         host.set_timer("ring", seconds=3)
@@ -337,7 +337,7 @@ def all_came(world: World) -> bool:
 
 
 class Idler(Node):
-    """May do something, and has time."""
+    """Has an action that is enabled nine times."""
 
     count: int = 0
 

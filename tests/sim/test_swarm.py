@@ -1,4 +1,4 @@
-"""Swarm: what it draws, what it finds, and that a run it found is an ordinary schedule."""
+"""Swarm testing: the configurations it draws, the bugs it finds, and replay of its runs."""
 
 from __future__ import annotations
 
@@ -236,7 +236,7 @@ def test_a_fault_that_names_its_nodes_befalls_no_other_whoever_is_at_work(
 def hunt(
     module: Any, scenario: Any, runs: int, seed: int | None = None, **wrong: Any
 ) -> tuple[int, Broken | None, float]:
-    """How many runs a swarm of the scenario's own needs for a mistake, and how it was caught."""
+    """Run the scenario's swarm on a `wrong` variant. Return the runs, the verdict and the time."""
     found = [each for each in vars(module).values() if isinstance(each, Property)]
     found = [each for each in found if each.scenario.function is scenario]
     properties = [each.over(scenario, each.name, **wrong) for each in found]
@@ -258,13 +258,13 @@ def hunt(
 
 @message
 class Wrote:
-    """How many writes there are on the disk of the sender."""
+    """The number of writes on the sender's disk."""
 
     count: int
 
 
 class Forgetful(Node):
-    """Writes and never syncs, and tells a witness how much it wrote."""
+    """Writes without ever syncing, and broadcasts its number of writes."""
 
     written: int = durable(0)
     seen: int = 0
@@ -284,7 +284,7 @@ class Forgetful(Node):
 
 
 def test_what_a_run_reaches_is_witnessed_by_the_same_run() -> None:
-    """Only disks that lose what is not synced reach this, so its witness needs them too."""
+    """This needs disks that lose unsynced writes, so the witness run must have them too."""
     nodes = [Forgetful(name="n1"), Forgetful(name="n2")]
     faults = Faults(crashes=unlimited, unsynced_loss=True)
 
@@ -304,7 +304,7 @@ def test_what_a_run_reaches_is_witnessed_by_the_same_run() -> None:
 
 
 def test_a_run_is_made_again_by_its_own_seed() -> None:
-    """Knobs, arguments and all: as the first run of a swarm of that seed."""
+    """As run 0 of a swarm with that seed, with the same configuration and arguments."""
     _, found, _ = hunt(lock_simulation, lock_under_load, 20, server=wrong_lock.TakesAnyRelease)
     assert found is not None
     number, seed, knobs = re.findall(r"run (\d+), seed (\d+): (.*)", found.notes[0])[0]
@@ -353,8 +353,8 @@ SCENARIOS: dict[str, tuple[Any, Any]] = {
     RAFT: (raft_under_load, raft_under_load.cluster_under_load),
     LOCK: (lock_simulation, lock_under_load),
 }
-# Each mistake: where it is, how it is made, the property that catches it, and the run that did when
-# this was written. A change of what is drawn moves the run; the budget is RUNS for all.
+# For each bug: its protocol, the property that catches it, and the run that first did. Changing the
+# draws changes the run, so every bug gets a budget of RUNS.
 RUNS = 200
 HUNTS: dict[str, tuple[str, str, int]] = {
     "ForgetsItsVote": (RAFT, "single_leader_per_term", 57),
@@ -376,9 +376,9 @@ HUNTS: dict[str, tuple[str, str, int]] = {
     "TrustsStaleWriters": (LOCK, "the_store_is_written_in_order_of_tokens", 2),
     "ForgetsTheNewestToken": (LOCK, "the_store_is_written_in_order_of_tokens", 30),
 }
-# Those that any swarm of a few runs catches; the others are looked for by the slow test.
+# The bugs that a few runs catch. The slow test covers the others.
 QUICK = [name for name, (where, _, run) in HUNTS.items() if where != RAFT and run < 3]
-# Those that are too rare to be found from the start of a run.
+# The bugs that are too rare to find from the initial state.
 ELUSIVE = {
     "CountsLateReplies": wrong_raft.late_reply_counted,
     "RemembersWhatWasHeld": wrong_raft.what_was_held_in_an_earlier_term_counts,
@@ -441,10 +441,10 @@ def test_a_thousand_runs_of_what_is_right_are_clean(where: str) -> None:
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize("name", sorted(ELUSIVE))
 def test_a_rare_mistake_is_found_from_a_world_in_mid_run(name: str, seed: int) -> None:
-    """Runs that begin where a reply of an earlier term is on its way, as an exhaustive search does.
+    """The runs start with a reply from an earlier term in flight, as the exhaustive search does.
 
-    It has to outlive three elections among five servers, and then be counted: from the start, two
-    hundred runs miss it.
+    The reply must survive three elections among five servers and then be counted, which two hundred
+    runs from the initial state miss.
     """
     policy = swarm(seed=seed, runs=RUNS, until=5.0, calm=None)
     verdict = check(ELUSIVE[name], by=policy)

@@ -72,7 +72,7 @@ class Counter2(Counter):
 
 
 class Halves(Node):
-    """Keeps its total in two halves; it was written anew and shares no code."""
+    """Keeps its total in two halves. It is a rewrite that shares no code with `Counter`."""
 
     low: int = durable(0)
     high: int = durable(0)
@@ -102,7 +102,7 @@ def test_an_upgrade_is_a_restart_and_carries_durable_fields_over_by_name() -> No
     restarts = [str(each) for each in world.choices() if str(each).startswith("restart")]
     assert restarts == ["restart a", "restart a as Counter2"]
     new = world.step("restart a as Counter2")["a"]
-    # What is new begins as declared, what is volatile as the old node was made.
+    # New fields get their defaults, and volatile ones the old node's constructor arguments.
     assert (new.total, new.gone, new.batches, new.limit, new.seen) == (1, 7, 0, 5, 0)
     assert new.timers == ("beat",)
 
@@ -229,7 +229,7 @@ class Desk(Node):
 
 
 class Desk2(Node):
-    """Calls its seats otherwise, and takes over what was sold under the old name."""
+    """Renames the field `sold` to `taken`, and migrates its value."""
 
     taken: set[int] = durable(set())
     tickets: int = durable(0)

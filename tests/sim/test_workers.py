@@ -31,7 +31,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def told(workers: int) -> list[Any]:
-    """All that a swarm says of a lock service with a mistake."""
+    """Return everything that a swarm reports about a lock service with a bug."""
     caught: Property = only_time_takes_a_lock_from_its_holder.over(
         lock_under_load, server=TakesAnyRelease
     )
@@ -51,7 +51,7 @@ def test_the_number_of_workers_changes_no_result() -> None:
 
 
 def processes_of(runs: int) -> set[int]:
-    """Who makes runs, when two workers are wanted."""
+    """Return the ids of the processes that make `runs` runs with two workers."""
     with results(lambda number: os.getpid(), runs, 2) as found:
         return set(found)
 

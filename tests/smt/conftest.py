@@ -1,4 +1,4 @@
-"""Of smt() the formulas are tested: what its search finds first would say nothing of them."""
+"""Disables the explicit search of `smt()`, which would otherwise hide bugs in the formulas."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The synod of Paxos, with acceptors and proposers apart, for a solver to judge."""
+"""Single-decree Paxos with separate acceptors and proposers, for the solver's tests."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Accepted:
 
 
 class Acceptor(Node):
-    """Lamport, "Paxos made simple", 2001, section 2.2: promises, and accepts what it may."""
+    """The acceptor of Lamport, "Paxos made simple", 2001, section 2.2."""
 
     promised: int = durable(0)
     vote: Vote | None = durable(None)

@@ -81,7 +81,7 @@ def protocol(seed: int, network: str) -> World:
 
 
 def properties(seed: int, network: str) -> list[Property]:
-    """What is judged of the protocol of a seed: one property of each sort that is covered."""
+    """Return one property of each supported kind for the protocol of `seed`."""
     random = Random(seed + 1_000_000)
     one, other, kept = random.below(4), random.below(4), random.below(2)
 
@@ -107,7 +107,7 @@ def properties(seed: int, network: str) -> list[Property]:
 
 
 def lively(seed: int, network: str) -> World:
-    """As `protocol`, of nodes with more to do: each begins, and most messages lead somewhere."""
+    """Like `protocol`, but every node can act at first and most messages have an effect."""
     random = Random(seed)
     states = 3 + random.below(2)
     nodes = []
@@ -127,7 +127,7 @@ def lively(seed: int, network: str) -> World:
 
 
 def all_pairs(seed: int, network: str) -> list[Property]:
-    """Of states of two nodes: that they are never together. Some are at once, some after long."""
+    """Return invariants that each forbid one pair of local states, some shallow and some deep."""
 
     def never(one: int, other: int, kept: int) -> Property:
         @always(lively, seed=seed, network=network)
@@ -142,7 +142,7 @@ def all_pairs(seed: int, network: str) -> list[Property]:
 
 
 def walk(world: World, seed: int, length: int) -> tuple[list[Choice], World]:
-    """A random run: messages, timers, actions, draws, clients and faults; and where it ends."""
+    """Return a random schedule of up to `length` steps, and the world in which it ends."""
     random = Random(seed)
     taken: list[Choice] = []
     while len(taken) < length:

@@ -1,4 +1,4 @@
-"""Hundreds of random protocols: a solver and an exhaustive search say the same of every one."""
+"""Differential test: the solver and an exhaustive search agree on hundreds of random protocols."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from tests.smt.random_protocols import all_pairs, properties
 
 NETWORKS = ("unordered", "duplicating")
 FIRST = 2_000
-# So much work a property: what takes longer is left undecided, on every machine the same.
+# The effort per property. Unlike a time limit, it leaves the same ones undecided on every machine.
 EFFORT = 10_000_000
 
 
 def disagreements(seed: int, network: str) -> tuple[list[str], int, int]:
-    """Where the two differ, how many properties the solver decides, and how many have a run."""
+    """Return the disagreements, the number of decided properties, and how many have a run."""
     judged = (properties if seed % 4 == 0 else all_pairs)(seed, network)
     searched = explore(judged[0].scenario, *judged, by=bfs())
     solved = explore(judged[0].scenario, *judged, by=smt(effort=EFFORT))
@@ -48,9 +48,9 @@ def is_longer(verdict: Verdict, expected: Verdict) -> bool:
 
 
 def compared(monkeypatch: pytest.MonkeyPatch, seeds: range) -> tuple[int, int]:
-    """How much the solver decides of these protocols, and of how many it has a run.
+    """Compare both on `seeds`. Return the number of decided properties, and of those with a run.
 
-    For each other protocol its formulas of short runs decide, not that of all.
+    For odd seeds, the formulas of bounded runs decide instead of the formula of all runs.
     """
     run_finder = sys.modules["happysim.smt.runs.run_finder"]
     wrong, decided, runs = [], 0, 0
@@ -87,7 +87,7 @@ def test_five_hundred_random_protocols_are_judged_as_by_exhaustive_search(
 @settings(max_examples=sized(10, 25), suppress_health_check=list(HealthCheck))
 @given(cases())
 def test_no_verdict_on_a_protocol_of_any_kind_differs_from_that_of_a_search(case: Case) -> None:
-    """Timers set anew, clients that give up, partitions, full disks: proved and refuted alike."""
+    """Covers timer resets, client timeouts, partitions and full disks."""
     try:
         case.scenario()
     except HappysimError:

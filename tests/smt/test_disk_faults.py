@@ -32,7 +32,7 @@ def test_a_proof_and_a_search_say_the_same_of_disks_that_fail(prop: Property) ->
 
 
 class Machine(Node):
-    """Knows for ever that a record of its disk has rotted."""
+    """Records durably that a record of its disk has rotted."""
 
     record: int = durable(0)
     is_hurt: bool = durable(False)

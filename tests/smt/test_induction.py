@@ -1,4 +1,4 @@
-"""Induction: an invariant proves what it implies, and a step out of it is shown, never believed."""
+"""Induction: an invariant proves what it implies, and a failed step only gives `Unknown`."""
 
 from __future__ import annotations
 
@@ -162,7 +162,7 @@ def test_a_property_broken_in_the_first_world_is_broken() -> None:
 
 
 class Remembers(Acceptor):
-    """Keeps the ballots of all its votes, for the invariant to speak of."""
+    """Keeps the ballots of all its votes, as a history variable for the invariant."""
 
     voted: frozenset[int] = durable(frozenset())
 
@@ -185,7 +185,7 @@ def accepts_are_votes(world: World) -> bool:
 
 
 def promises_are_kept(world: World) -> bool:
-    """Who told p2 of no vote has cast none in ballot 1, and will not."""
+    """An acceptor that reported no vote to p2 has not voted in ballot 1, and never will."""
     return all(
         world[name].promised >= 2 and (vote is not None or 1 not in world[name].voted)
         for name, vote in world["p2"].promises.items()
@@ -198,7 +198,7 @@ def p2_is_free_where_a_quorum_is(world: World) -> bool:
     return world["p2"].value in (None, "p1") or len(free) >= world["p2"].phase1
 
 
-# What is true of each process by itself is known from the closure, and need not be said.
+# Facts about a single process follow from the closure, so the invariant omits them.
 PAXOS = (accepts_are_votes, promises_are_kept, p2_is_free_where_a_quorum_is)
 
 
@@ -223,7 +223,7 @@ def test_quorums_that_need_not_meet_leave_agreement_unproved() -> None:
 
 
 def leaves(closure: Closure, holds: Callable[[World], bool]) -> Iterator[str]:
-    """Every step out of an invariant, by trying each combination of local states with each step."""
+    """Yield every step that violates the invariant `holds`, by brute force."""
     evaluator = PropertyEvaluator(closure.tables, lambda world: None)
     envelopes = closure.tables.envelopes.values
     sent = {each for graph in closure.graphs for edge in graph.edges for each in edge.sends}
@@ -266,7 +266,7 @@ def weaker(one: Any, other: Any) -> Callable[[World], bool]:
 
 
 def drawn(random: Random) -> Callable[[World], bool]:
-    """True of most combinations of two local states, whatever they mean."""
+    """Return a random predicate that is true for most pairs of local states."""
     table = [[random.below(5) > 0 for _ in range(8)] for _ in range(4)]
 
     def holds(world: World) -> bool:
@@ -300,7 +300,7 @@ def test_random_invariants_are_judged_as_by_brute_force() -> None:
     assert failed >= sized(2, 10)
 
 
-# -- what is said where there is no proof ----------------------------------------------------------
+# -- reasons for Unknown -------------------------------------------------------------------------
 
 
 class Counter(Node):
@@ -375,7 +375,7 @@ def test_an_interrupt_ends_the_search_and_not_one_proof_of_it(
 
     def stopped(*_: object) -> Any:
         solves.append(1)
-        # What z3 says of a solve in which it took Ctrl-C for itself.
+        # z3's reason after it has caught Ctrl-C.
         return why_unknown("interrupted from keyboard")
 
     monkeypatch.setattr(InductionSolver, "_solve", stopped)

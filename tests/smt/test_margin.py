@@ -1,4 +1,4 @@
-"""Margins: as algebra gives them by hand, and as all schedules one by one do."""
+"""Margins agree with algebra, and with checking each schedule separately."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from properties.lock.bugs.leases import (
 
 TRUST = one_client_believes_to_have_the_lock
 LATE = one_believes_counting_from_the_grant
-LEASE, HOLD = 10, 9  # two rounds of 5 s, and what the client takes the lock for
+LEASE, HOLD = 10, 9  # two rounds of 5 s, and how long the client trusts the lock
 
 
 def value(found: Margin | NoMargin) -> Any:
@@ -51,20 +51,20 @@ def value(found: Margin | NoMargin) -> Any:
 @pytest.mark.parametrize(
     ("prop", "parameter", "timing", "by_hand"),
     [
-        # lease (1 - d) = hold (1 + d): nothing travels faster than at once.
+        # lease (1 - d) = hold (1 + d), with zero latency.
         (TRUST, "drift", Timing(), Fraction(LEASE - HOLD, LEASE + HOLD)),
-        # A request and a grant that take a millisecond each are two milliseconds more.
+        # The request and the grant add a millisecond each.
         (TRUST, "drift", Timing(latency=("0.001", "0.05")), Fraction(1002, 19000)),
         # hold (1 + d) = lease (1 - d), for the length of the hold.
         (TRUST, "timer hold", Timing(drift="0.01"), LEASE * Fraction(99, 101)),
         (TRUST, "timer hold", Timing(), LEASE),
         (TRUST, "latency", Timing(drift="0.01"), None),
-        # From the grant on, its way counts against the lease: way + hold (1 + d) = lease (1 - d).
+        # The client counts from the grant: latency + hold (1 + d) = lease (1 - d).
         (LATE, "latency", Timing(drift="0.01"), Fraction(81, 100)),
         (LATE, "drift", Timing(latency=("0.001", "0.05")), Fraction(951, 19000)),
         (LATE, "drift", Timing(latency=("0.001", 2)), 0),
         (LATE, "drift", Timing(latency=("0.001", 2), links={("lock", "c1"): (0, 0)}), 0),
-        # Where only the server's clock drifts: hold = lease (1 - d).
+        # If only the server's clock drifts: hold = lease (1 - d).
         (TRUST, "drift", Timing(drifts={"c1": 0, "c2": 0}), Fraction(1, 10)),
     ],
 )
@@ -83,7 +83,7 @@ def test_the_shortest_lease_that_is_safe() -> None:
 
 
 def test_a_bound_that_cannot_be_safe_within_its_range_is_never_safe() -> None:
-    """A hold of 9 s by a slow clock outlasts a lease of 10 s by a fast one, whatever travels."""
+    """A hold of 9 s on a slow clock outlasts a lease of 10 s on a fast one, at any latency."""
     late = margin(LATE, "latency", Timing(latency=("0.5", 1), drift="0.2"))
     assert str(late) == "latency: never safe; its minimum is 1/2"
 
@@ -107,7 +107,7 @@ def test_a_run_at_the_edge_happens_beyond_the_margin_and_not_below() -> None:
 
 
 def breaking(world: World, prop: Property, depth: int) -> Iterator[tuple[Choice, ...]]:
-    """Every schedule of so many choices at most that breaks the property at its end."""
+    """Yield every schedule of at most `depth` choices that ends in a violation of `prop`."""
     waiting: list[tuple[World, tuple[Choice, ...]]] = [(world, ())]
     while waiting:
         here, taken = waiting.pop()
@@ -144,7 +144,7 @@ def test_no_schedule_alone_has_a_smaller_margin(
 
 
 class Guarded(Node):
-    """Sets two timers; the short one cancels the long one, which must then never ring."""
+    """Sets two timers. The short one cancels the long one, which must then never fire."""
 
     short: float = 2.0
     long: float = 3.0
@@ -174,7 +174,7 @@ def the_long_timer_never_rings(world: World) -> bool:
 
 
 def test_timers_of_one_clock_keep_their_order() -> None:
-    """They drift together, so no drift lets the longer one ring first."""
+    """They drift together, so no drift lets the longer one fire first."""
     assert str(margin(the_long_timer_never_rings, "drift")) == "drift: safe for every value"
     assert value(margin(the_long_timer_never_rings, "timer long")) == 0
     longest = margin(the_long_timer_never_rings, "timer long", safe="above")
@@ -228,17 +228,17 @@ def who_complains_was_not_heard_or_is_answered(world: World) -> bool:
 
 
 def test_the_patience_of_a_client_is_a_timer_too() -> None:
-    """A request on its way for 0.5 s, and a second of the server's: as long as the client waits."""
+    """A latency of 0.5 s plus the server's second equals the client's timeout."""
     prop = who_complains_was_not_heard_or_is_answered
     assert value(margin(prop, "latency")) == Fraction(1, 2)
     assert value(margin(prop, "drift", Timing(latency=(0, "0.4")))) == Fraction(1, 10)
     wait = margin(prop, "timer timeout", Timing(latency=("0.1", "0.4")), safe="above")
-    # The complaint takes a tenth as well, so the client may be that much less patient.
+    # The complaint takes 0.1 s too, so the timeout may be that much shorter.
     assert value(wait) == Fraction(13, 10)
 
 
 class Periodic(Node):
-    """Rings for ever, and stays as it is."""
+    """Fires a timer forever without changing its state."""
 
     def on_start(self, host: Host) -> None:
         host.set_timer("ring", 1)
@@ -274,7 +274,7 @@ class Again: ...
 
 
 class Reset(Guarded):
-    """Waits once more when it is told to."""
+    """Resets its long timer when it receives `Again`."""
 
     @on(Again)
     def again(self, host: Host, sender: str, again: Again) -> None:
@@ -363,7 +363,7 @@ class Note: ...
 
 
 class Twice(Node):
-    """Says the same at the beginning and after a second."""
+    """Sends the same message at the start and after a second."""
 
     said: int = 0
     hurried: bool = False
@@ -419,8 +419,8 @@ def nothing_is_answered_early(world: World) -> bool:
 
 @pytest.mark.parametrize("prop", [one_is_missed, nothing_is_answered_early])
 def test_a_message_sent_twice_travels_as_long_as_each_copy_may(prop: Property) -> None:
-    """The first has to arrive after half a second of a clock: 0.5 * (1 - drift) <= 0.1.
+    """The first copy must arrive after half a second on a clock: 0.5 * (1 - drift) <= 0.1.
 
-    No second one may stand in for it, nor one that is sent at that moment.
+    The second copy must not substitute for it, nor one that is sent at that moment.
     """
     assert str(margin(prop, "drift", Timing(latency=(0, "0.1")))) == "drift: safe below 4/5"

@@ -1,4 +1,4 @@
-"""A solver's verdicts: they agree with exhaustive search, and say why where there is none."""
+"""The solver's verdicts agree with exhaustive search, and `Unknown` comes with a reason."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(network: str, clock
             assert type(verdict) is type(expected), (seed, name, verdict, expected)
             if isinstance(verdict, Broken) and verdict.shortest and name != "no_handler_raises":
                 assert len(verdict.schedule or ()) == len(expected.schedule)
-    # An ordered network is covered in part: what a copying network refutes may not replay there.
+    # Ordered networks are partly supported: a run that needs reordering does not replay there.
     assert decided >= (sized(28, 60) if network == "ordered" else sized(48, 100))
 
 
@@ -163,7 +163,7 @@ def test_fencing_is_proved_and_a_store_without_it_refuted() -> None:
 
 @pytest.mark.slow
 def test_a_short_run_is_found_where_the_local_states_have_no_end() -> None:
-    """Without a bound tokens grow for ever, as a copied request is granted anew."""
+    """Without a bound, tokens grow forever, because a duplicated request is granted again."""
     prop = lock.the_store_is_written_in_order_of_tokens.over(
         lock.two_workers, store=TrustsStaleWriters
     )
@@ -251,13 +251,13 @@ def test_two_copies_that_are_in_flight_at_first_may_both_be_taken(network: Any) 
 
 
 def test_copies_are_counted_of_what_can_be_sent_twice() -> None:
-    """That no run takes three is not enough: the second may not come before it is sent."""
+    """Limiting the total is not enough: the second copy must not arrive before it is sent."""
     assert str(check(takes_what_was_given, by=bfs())) == "Holds (exhaustive)"
     assert str(check(takes_what_was_given, by=smt())) == "Holds (proved)"
 
 
 class Clock(Node):
-    """Goes round in a circle, and says something else each time that it is at the top."""
+    """Cycles through `size` places, and sends one of three pings after each lap."""
 
     place: int = 0
     size: int = 3
@@ -311,7 +311,7 @@ def test_a_cycle_is_proved_without_unrolling_it() -> None:
 
 
 class Fountain(Node):
-    """Sends a token whenever it likes, and remembers nothing."""
+    """Can send a token at any time, and has no state."""
 
     @action
     def give(self, host: Host) -> None:
@@ -323,7 +323,7 @@ def a_fountain(network: Any) -> World:
 
 
 def test_a_step_that_may_send_again_and_again_is_no_reason_for_a_proof() -> None:
-    """All runs have it once: enough where one copy arrives twice, and not where it must not."""
+    """The formula of all runs takes the step once, which only suffices with duplication."""
     assert check(always(a_fountain, network=duplicating())(not_twice), by=smt()).broken
     prop = always(a_fountain, network=unordered())(not_twice)
     assert check(prop, by=bfs(), max_depth=6).broken
@@ -359,7 +359,7 @@ def test_nodes_that_may_trade_names_are_found_by_comparing_steps() -> None:
 
 
 class Slow(Node):
-    """Is wrong after one crash, or after five steps."""
+    """Violates `never_late` after one restart, or after five steps."""
 
     step: int = 0
     starts: int = durable(0)
@@ -406,13 +406,13 @@ def test_the_fewest_steps_and_the_fewest_faults_are_two_things() -> None:
 def test_the_fewest_faults_are_asked_for_whatever_finds_a_run(
     module: str, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Runs of ever more steps or a search; a closure of few rounds; or one judgement of many."""
+    """The run may come from iterative deepening, a partial closure, or a lazy evaluation."""
     monkeypatch.setattr(sys.modules[f"happysim.smt.{module}"], name, 1)
     verdict = check(never_late, by=smt(least="faults"))
     assert isinstance(verdict, Broken)
     said = "no run has fewer faults (proved)" in verdict.notes[0]
     found = [str(choice) for choice in verdict.schedule] == ["act n go"] * 5
-    # One judgement is of a part of the runs: nothing is said of the others.
+    # A lazy evaluation covers only some runs, so it makes no claim of minimality.
     assert (said, found or not said) == (module != "local.wrong_states", True)
 
 
@@ -458,7 +458,7 @@ def crashes_without_end() -> World:
 
 
 def test_who_is_down_at_first_and_at_last_may_be_up_in_between() -> None:
-    """Nothing was sent by then, so there is no other reason to come back to being down."""
+    """No message is sent, so unrolling has no other reason to return to the down state."""
     prop = always(crashes_without_end)(lambda world: world["m"].is_up or world["n"].starts < 2)
     for by in (bfs(), smt()):
         verdict = check(prop, by=by)
@@ -472,7 +472,7 @@ def test_who_is_down_at_first_and_at_last_may_be_up_in_between() -> None:
 
 
 class Mistaken(Node):
-    """Sends to a node that there is not, or does what it should not."""
+    """Has one action that sends to an unknown node, and one that violates the property."""
 
     did: bool = False
 
@@ -486,7 +486,7 @@ class Mistaken(Node):
 
 
 def test_an_error_of_the_protocol_hides_no_steps() -> None:
-    """Where one action is an error, nothing is known of the others; a search ends with it, too."""
+    """If one action is an error, the others are unknown. A search raises the error too."""
     prop = always(lambda: World.of(Mistaken("n")))(lambda world: not world["n"].did)
     for judge in (lambda: check(prop, by=bfs()), lambda: prove(prop)):
         with pytest.raises(ProtocolError, match="there is no node 'nobody'"):
@@ -494,7 +494,7 @@ def test_an_error_of_the_protocol_hides_no_steps() -> None:
     assert "a handler fails" in str(margin(prop, "drift"))
 
 
-# -- what is said where there is no verdict -------------------------------------------------------
+# -- reasons for Unknown -------------------------------------------------------------------------
 
 
 @always(one_token)
@@ -590,11 +590,11 @@ def test_options_that_make_no_sense_are_refused(options: dict[str, Any]) -> None
         smt(**options)
 
 
-# -- the rest of what a check promises ------------------------------------------------------------
+# -- other kinds of property, and bounds ---------------------------------------------------------
 
 
 class Fragile(Taker):
-    """Raises on a second token, which only a network that copies delivers."""
+    """Raises on a second token, which only a duplicating network delivers."""
 
     def take(self, host: Host, sender: str, token: Token) -> None:
         if self.taken:
@@ -641,7 +641,7 @@ def takes_are_single(before: World, after: World) -> bool:
 
 
 class Turning(Node):
-    """Turns between two states for ever, and may say each time that it does."""
+    """Alternates between two states forever, and sends a token on each return if `says`."""
 
     says: bool = True
     on_its_way: bool = False
@@ -704,7 +704,7 @@ def two_after_three(world: World) -> bool:
 
 @pytest.mark.parametrize("depth", [5, 6, 9])
 def test_what_a_bound_lets_in_late_is_in_time_for_a_bounded_depth(depth: int) -> None:
-    """The last of five steps is known from the second on, and inside the bound from the fourth."""
+    """The last of five steps is found in round 2, but is only inside the bound from round 4."""
     searched = check(never_two, by=bfs(), within=two_after_three, max_depth=depth)
     solved = check(never_two, by=smt(), within=two_after_three, max_depth=depth)
     assert searched.broken == (depth > 5)
@@ -747,11 +747,11 @@ def test_no_more_nodes_are_down_at_once_than_allowed(down_max: int) -> None:
     assert check(prop, by=smt()).holds == check(prop, by=bfs()).holds == (down_max == 1)
 
 
-# -- the same bytes out ---------------------------------------------------------------------------
+# -- determinism ---------------------------------------------------------------------------------
 
 
 def test_what_was_asked_before_changes_no_answer() -> None:
-    """By a solver or by a search, of the same scenario or of another one."""
+    """Earlier checks have no effect, whether by solver or search, and of whichever scenario."""
 
     def asked(*order: str) -> dict[str, list[str]]:
         broken = lock.the_store_is_written_in_order_of_tokens.over(

@@ -42,7 +42,7 @@ def subsets(nodes: tuple[str, ...]) -> Iterator[frozenset[str]]:
 
 
 def least_common(one: Quorums, other: Quorums) -> int:
-    """The fewest nodes that a quorum of each have in common, by trying them all."""
+    """Return the smallest intersection of a quorum of `one` and one of `other`, by brute force."""
     nodes = tuple(dict.fromkeys((*one.nodes, *other.nodes)))
     here = [each for each in subsets(nodes) if one.holds(each)]
     there = [each for each in subsets(nodes) if other.holds(each)]
@@ -135,7 +135,7 @@ def test_membership_may_change_by_one_server_and_not_by_two() -> None:
 
 
 def test_many_nodes_and_many_votes_are_judged_as_few_are() -> None:
-    """Clauses take for ever over majorities of so many, and a stake may not fit a machine word."""
+    """Clauses would be too slow for these majorities, and a stake may exceed a machine word."""
     names = [f"n{i}" for i in range(51)]
     assert intersect(majority(*names)).proved
     assert not intersect(sizes(names, 25)).proved
@@ -156,7 +156,7 @@ def test_byzantine_quorums_need_3f_and_4f_more(count: int, byzantine: int) -> No
     mask = -(-(count + 2 * byzantine + 1) // 2)
     assert masking(sizes(nodes, mask), byzantine).proved
     assert not masking(sizes(nodes, mask - 1), byzantine).proved
-    # A quorum must be left when the liars say nothing: n > 3f, and n > 4f.
+    # A quorum must remain if the Byzantine nodes are silent: n > 3f, and n > 4f.
     assert (tolerance(sizes(nodes, mask)).crashes >= byzantine) == (count > 4 * byzantine)
 
 
@@ -184,7 +184,7 @@ def test_a_system_that_makes_no_sense_is_refused(wrong: object) -> None:
 
 
 def test_an_end_by_hand_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    """While it solves, the solver takes Ctrl-C for itself, and says that it does not know."""
+    """z3 catches Ctrl-C while it solves, and returns `unknown`."""
     z3 = load_z3()
     monkeypatch.setattr(z3.Solver, "check", lambda *_: z3.unknown)
     monkeypatch.setattr(z3.Solver, "reason_unknown", lambda _: "canceled")

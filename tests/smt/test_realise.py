@@ -1,4 +1,4 @@
-"""Realised schedules keep every bound and happen in a simulation; what clashes cannot be spared."""
+"""Realised schedules satisfy every bound and replay in a simulation, and conflicts are minimal."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def found(prop: Any, **options: Any) -> Any:
 
 
 def keeps(run: Realised, timing: Timing, delays: dict[str, tuple[Any, Any]]) -> None:
-    """Every bound is kept, by plain arithmetic over what the run says of itself."""
+    """Assert by plain arithmetic that `run` satisfies every bound of `timing`."""
     times = [0, *(ns for _, ns in run.steps)]
     assert times == sorted(times)
     for travel in run.travels:
@@ -145,7 +145,7 @@ def test_bounds_that_clash_are_told_and_none_of_them_can_be_spared() -> None:
         "step 4 (fire lock lease) comes no earlier than its delay after step 3 (fire lock lease) "
         "set it",
     )
-    # Lease rounds are 10 s: the grant has to travel for one of them, and half of it is not enough.
+    # Lease rounds take 10 s, and the grant must be in flight for two of them.
     for most, kind in ((5, Unrealisable), (19, Unrealisable), (20, Realised)):
         assert isinstance(realise(verdict, Timing(latency=("0.001", most))), kind), most
     assert isinstance(realise(verdict, Timing(timers={"lease": ("0.01", 10)})), Realised)
@@ -229,7 +229,7 @@ def test_a_copy_arrives_twice_only_where_the_network_makes_copies() -> None:
 
 
 class Racer(Node):
-    """Rings once after its seconds."""
+    """Fires one timer after `seconds`."""
 
     seconds: float = 1.0
     rang: bool = durable(False)
@@ -253,7 +253,7 @@ def race() -> World:
     ("drift", "kind"), [("0.0476", Unrealisable), ("1/21", Undecided), ("0.0477", Realised)]
 )
 def test_a_slow_clock_lets_the_longer_timer_ring_first(drift: str, kind: type) -> None:
-    """1.1 (1 - d) <= 1 + d, so d >= 1/21: there both ring at 22/21 s, no whole nanosecond."""
+    """1.1 (1 - d) <= 1 + d, so d >= 1/21. There both fire at 22/21 s, not a whole nanosecond."""
     run = realise_schedule(race(), ["fire tortoise ring", "fire hare ring"], Timing(drift=drift))
     assert isinstance(run, kind)
     if isinstance(run, Realised):
@@ -284,7 +284,7 @@ def test_a_world_in_mid_run_says_nothing_of_when_it_began() -> None:
 
 
 class Watch(Node):
-    """Shows what its clock reads when it rings."""
+    """Records its clock's reading when its timer fires."""
 
     shown: int = 0
 
@@ -319,7 +319,7 @@ def test_a_witness_is_realised_too() -> None:
 
 
 class Snoozer(Racer):
-    """Waits for another second when it is told to, and does nothing else."""
+    """Resets its timer on each tick, and changes nothing else."""
 
     @on(Tick)
     def snooze(self, host: Host, sender: str, tick: Tick) -> None:
@@ -332,7 +332,7 @@ def snoozing() -> World:
 
 
 def test_a_timer_that_no_step_sets_anew_is_not_held_against_a_schedule() -> None:
-    """The first tick may put the ringing off until after the second, and is no choice."""
+    """The first tick may postpone the timer past the second, without being a choice."""
     late = [FIRE, FIRE, "fire ear ring"]
     said = realise_schedule(snoozing(), late, Timing())
     assert said == Undecided("a delivery that changes nothing else may reset timer ring of ear")
@@ -368,7 +368,7 @@ ASK, ASKED = (
 
 @pytest.mark.parametrize(("most", "kind"), [("0.9", Unrealisable), ("1", Realised)])
 def test_a_client_waits_as_long_as_it_says(most: str, kind: type) -> None:
-    """The first request comes after the second only where it travels for a second or more."""
+    """The first request only arrives after the second if its latency is at least a second."""
     late = ["fire c sleep", ASK[0], "fire c timeout", ASK[1], ASKED[1], ASKED[0]]
     run = realise_schedule(a_client(), late, Timing(latency=(0, most), drift="0.1"))
     assert isinstance(run, kind)
@@ -395,7 +395,7 @@ def test_the_links_of_a_network_bound_its_messages() -> None:
     assert isinstance(realise_schedule(world, [FIRE, FIRE, HEAR, HEAR], at_once), Unrealisable)
 
 
-# -- what is said where there is no answer --------------------------------------------------------
+# -- undecided results ---------------------------------------------------------------------------
 
 
 def test_a_verdict_without_a_schedule_is_refused() -> None:

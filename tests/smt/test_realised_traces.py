@@ -1,6 +1,6 @@
-"""Saved traces in real time: realised within bounds, kept with their times, and broken there.
+"""Realising saved traces: they get times within bounds, and still fail in a timed replay.
 
-Or else the bounds that rule them out, in plain words.
+Otherwise the conflicting bounds are reported in plain words.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ NEAR = Timing(latency=("0.001", "0.01"), drift="0.0001")
 
 
 def saved(name: str) -> Trace:
-    """The saved trace of that protocol and property; of two, the one without times."""
+    """Return the saved untimed trace for `name`, which is "protocol/property"."""
     traces = [read(path) for path in sorted(ROOT.glob(f"traces/{name}--*.trace"))]
     untimed = [each for each in traces if each.steps[0].at is None]
     # The replicated lock has bugs of the same names as the single server.
@@ -41,7 +41,7 @@ def saved(name: str) -> Trace:
 
 
 def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
-    """It is kept with its times, and breaks its property in time as it was found to."""
+    """Assert that `made` can be saved with its times, and fails the same way in a timed replay."""
     assert isinstance(made.found, Realised)
     assert made.verdict is not None
     kept = read(save(trace_of(made.verdict), folder))
@@ -52,7 +52,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
     reasons = made.trace.reason, replay(kept, ROOT).run.wrong or ""
     assert again.reason.split() in [each.split() for each in reasons]
     assert [step.choice for step in kept.steps] == [str(c) for c in again.run.schedule]
-    # And without time, as any other trace.
+    # It also replays untimed, like any other trace.
     assert replay(kept, ROOT).broken
     assert replay(kept, ROOT).exact
 
@@ -70,7 +70,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
             # A read from a leader that was deposed; an old answer that confirms one.
             ("raft/a_deposed_leader_answers", NEAR),
             ("raft/an_old_answer_confirms_a_read", NEAR),
-            # The follower stands while its answer is on its way: that takes an election timeout.
+            # The follower starts an election while its reply is in flight: one election timeout.
             ("raft/a_new_leader_misses_a_write", Timing(latency=("0.001", "0.31"))),
             ("raft/same_term_double_vote", NEAR),
             ("raft/stale_tail_counted", NEAR),
@@ -117,13 +117,13 @@ def test_what_the_bounds_rule_out_is_told_in_plain_words(name: str, clash: list[
 
 
 def test_independent_steps_in_another_order_need_no_slow_message(tmp_path: Path) -> None:
-    """The follower answers, its leader commits, and then it stands: nobody can tell the orders."""
+    """The follower's election can equally come after its leader has received its reply."""
     trace = saved("raft/a_new_leader_misses_a_write")
     assert isinstance(realise_trace(trace, ROOT, NEAR).found, Unrealisable)
     happens(realise_trace(trace, ROOT, NEAR, reorder=True), tmp_path)
 
 
-# Every timer may ring late, by seconds.
+# Every timer may fire several seconds late.
 LATE: dict[str, Any] = {"probe": ("0.3", 9), "period": ("1", 9)}
 LATE_IN_TIME = {name: (float(least), most) for name, (least, most) in LATE.items()}
 
@@ -132,9 +132,9 @@ LATE_IN_TIME = {name: (float(least), most) for name, (least, most) in LATE.items
 def test_what_swim_is_refuted_by_in_a_search_may_take_machines_that_are_late(
     name: str, tmp_path: Path
 ) -> None:
-    """A member waits three times as long for an answer as it was set to, and two stand still.
+    """The schedule needs timers that fire much later than they were set to.
 
-    With timers that keep to what they were set to, the same schedule is refused.
+    With punctual timers, it is rejected.
     """
     trace = saved(f"swim/{name}")
     assert isinstance(realise_trace(trace, ROOT, NEAR).found, Unrealisable)
@@ -146,7 +146,7 @@ def test_what_swim_is_refuted_by_in_a_search_may_take_machines_that_are_late(
 
 
 def lease_trace() -> Trace:
-    """A search, which knows no time, refutes the trust in a lease."""
+    """Return the untimed search's counterexample to a client that trusts its lease."""
     verdict: Any = check(one_client_believes_to_have_the_lock, by=bfs())
     return trace_of(shrink(verdict))
 
@@ -160,7 +160,7 @@ def test_a_lease_is_broken_in_time_by_clocks_beyond_the_margin_alone(tmp_path: P
     assert any("clock lasts 1 - 0.0527 to 1 + 0.0527 s" in rule for rule in clash.clash)
     made = realise_trace(trace, ROOT, Timing(latency=("0.001", 20), drift=above))
     happens(made, tmp_path)
-    # How clocks run stands in the trace: at the beginning, and in seconds gained a second.
+    # The trace starts with each clock's drift, in seconds gained per second.
     assert made.verdict is not None
     first, second, third, *_ = (step.choice for step in trace_of(made.verdict).steps)
     assert first.startswith("clock lock starts by 0 s drifting ")
@@ -171,12 +171,12 @@ def test_a_lease_is_broken_in_time_by_clocks_beyond_the_margin_alone(tmp_path: P
 # -- a lease of Raft -------------------------------------------------------------------------------
 
 LEASE = "raft/a_lease_without_margin_is_trusted"
-# One way of a message, in ten-thousandths of a second.
+# The range of a message's latency.
 SWIFT = ("0.0001", "0.01")
 
 
 def test_a_search_tries_an_order_that_leases_rule_out_and_reordering_does_not() -> None:
-    """In the search n2 stands before its answer to n1 arrives, which takes an election timeout."""
+    """The search has n2 start an election while its reply to n1 is still in flight."""
     timing = Timing(latency=SWIFT, drift="0.01")
     clash = realise_trace(saved(LEASE), ROOT, timing).found
     assert isinstance(clash, Unrealisable)
@@ -187,11 +187,11 @@ def test_a_search_tries_an_order_that_leases_rule_out_and_reordering_does_not() 
 def test_a_lease_of_raft_without_margin_takes_as_much_drift_as_algebra_says(
     little: int, kind: type
 ) -> None:
-    """E (1 - d) + 10 l = E (1 + d), so d = 5 l / E, with E = 0.15 s and l = 0.0001 s on the way.
+    """E (1 - d) + 10 l = E (1 + d), so d = 5 l / E, with E = 0.15 s and latency l = 0.0001 s.
 
-    Left: the question reaches n2, whose timeout E may run fast; then there are RequestVote, Vote,
-    AppendEntries, its refusal, AppendEntries, its reply, the answer to the write, the read, and its
-    stale answer. Right: the lease of E seconds, on a slow clock, from when the question was sent.
+    Left: the probe reaches n2, whose timeout E may run fast; then there are RequestVote, Vote,
+    AppendEntries, its rejection, AppendEntries, its reply, the answer to the write, the read, and
+    its stale answer. Right: the lease of E seconds, on a slow clock, from when the probe was sent.
     """
     edge = 5 * Fraction(1, 10_000) / Fraction("0.15")
     assert edge == Fraction(1, 300)
@@ -202,7 +202,7 @@ def test_a_lease_of_raft_without_margin_takes_as_much_drift_as_algebra_says(
 
 
 def test_a_stale_read_by_a_lease_without_margin_happens_in_time(tmp_path: Path) -> None:
-    """Clocks drift by no more than `clock_drift`, 0.01, which the servers were told of."""
+    """Clocks drift by at most the servers' configured `clock_drift` of 0.01."""
     timing = Timing(latency=SWIFT, drift="0.01")
     made = realise_trace(saved(LEASE), ROOT, timing, reorder=True)
     happens(made, tmp_path)
@@ -219,7 +219,7 @@ def searched_lease() -> Any:
 def test_a_lease_with_raft_s_own_margin_is_safe_while_clocks_are_as_good_as_they_were_said_to_be(
     drift: str, kind: type
 ) -> None:
-    """The same in a search. A lease of E (1 - c) / (1 + c) is over by E (1 - d) where d <= c."""
+    """A lease of E (1 - c) / (1 + c) ends by E (1 - d) if the drift d is at most c."""
     verdict = searched_lease()
     found = realise(verdict, Timing(latency=SWIFT, drift=drift), reorder=True)
     assert isinstance(found, kind)
@@ -229,7 +229,7 @@ def test_a_lease_with_raft_s_own_margin_is_safe_while_clocks_are_as_good_as_they
 
 
 def test_a_property_that_explores_from_its_world_is_not_judged_in_time() -> None:
-    """`world.choices()` is of searches: what becomes of a world is there to be tried."""
+    """`world.choices()` needs a search, because a simulation cannot try other successors."""
     made = realise_trace(saved("swim/a_cut_link_condemns_two"), ROOT, NEAR)
     assert isinstance(made.found, Undecided)
     assert "it can happen, but cannot be checked in virtual time: property a_cut_link" in str(

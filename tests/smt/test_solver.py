@@ -1,4 +1,4 @@
-"""The door to z3: what stands in its way is a reason for not knowing, and never for a proof."""
+"""The z3 wrapper: a missing solver or an exhausted limit gives `Unknown`, never a proof."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def two_tokens(world: World) -> bool:
 
 
 def not_by_hand(test: Callable[..., None]) -> Callable[..., None]:
-    """The test, which fails where it ends as if by Ctrl-C: that would end all tests."""
+    """Turn a `KeyboardInterrupt` in `test` into a failure, so that it does not abort pytest."""
 
     @wraps(test)
     def made(*args: Any, **kwargs: Any) -> None:
@@ -58,7 +58,7 @@ def old_z3() -> ModuleType:
 def test_without_a_z3_that_will_do_nothing_is_known(
     module: ModuleType | None, reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Also of what is proved, and refuted, with one."""
+    """This includes properties that z3 would prove or refute."""
     monkeypatch.setitem(sys.modules, "z3", module)
     with pytest.raises(SolverMissingError, match=reason):
         load_z3()
@@ -71,11 +71,11 @@ def test_without_a_z3_that_will_do_nothing_is_known(
     assert "unknown (z3 " in str(margin(one_client_believes_to_have_the_lock, "drift"))
 
 
-# -- how far it goes -------------------------------------------------------------------------------
+# -- limits --------------------------------------------------------------------------------------
 
 
 def pigeons(count: int) -> Any:
-    """So many pigeons do not fit into one hole less, which takes long to see."""
+    """Return a solver for the pigeonhole principle with `count` pigeons, which is hard for z3."""
     z3 = load_z3()
     solver = z3.SimpleSolver()
     sits = [[z3.Bool(f"{one} in {hole}") for hole in range(count - 1)] for one in range(count)]

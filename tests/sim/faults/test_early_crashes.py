@@ -123,7 +123,7 @@ def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk)
         assert [line for line in followed.world.lines() if line in lines] == lines
         assert replay_in_time(case.scenario, run.schedule).world.lines() == lines
         if network == "duplicating":
-            continue  # A schedule does not say when a copy was sent there, so a guided run differs.
+            continue  # This schedule has no send times for duplicates, so a guided run differs.
         guide = Guide(run.schedule, trips_of(followed))
         again = GuidedSimulation(case.scenario(), guide).run(4.0)
         inside = [each for each in timed(run) if " crashing " in each[1]]

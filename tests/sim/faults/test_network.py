@@ -1,4 +1,4 @@
-"""Partitions that leave a bridge or a ring, swizzles, and links gone bad."""
+"""Bridge and ring partitions, swizzle-clogging, and degraded links."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def cluster(count: int = 5) -> Simulation:
 
 
 def reach(simulation: Simulation) -> dict[str, set[str]]:
-    """Whom each node can send to."""
+    """Return the nodes that each node can send to."""
     names = [each.name for each in simulation.nodes]
     found: dict[str, set[str]] = {name: set() for name in names}
     for one, two in permutations(names, 2):

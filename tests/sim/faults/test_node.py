@@ -1,4 +1,4 @@
-"""Faults of one node: drawn or named, slow or paused, refused where they make no sense."""
+"""Node faults: random and named targets, slowness, pauses, and invalid arguments."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ class Diary(Watch):
 
 
 def ends(*faults: At) -> list[str]:
-    """When the node comes up or goes on, and how; the run is told again in time as well."""
+    """Return the restarts and resumes under `faults`, after checking that the run replays."""
     world = World.of(Diary("n1"), faults=Faults(crashes=2, wipes=1))
     simulation = Simulation(world, faults=faults, trace=True).run(12)
     again = replay_in_time(world, simulation.schedule)
@@ -112,15 +112,15 @@ def ends(*faults: At) -> list[str]:
     [
         (Crash("n1"), Crash("n1"), ["9 restart n1"]),
         (Pause("n1"), Pause("n1"), ["9 resume n1"]),
-        # What a disk shows at a restart, it shows at the one that comes.
+        # A disk fault applies at the restart, whichever fault ends last.
         (Crash("n1"), Wipe("n1"), ["9 restart n1 wiped"]),
         (Wipe("n1"), Crash("n1"), ["9 restart n1 wiped"]),
-        # A disk that has room again brings nobody up whom a crash keeps down.
+        # Freeing the disk does not restart a node that a crash keeps down.
         (Crash("n1"), FillDisk("n1"), ["9 restart n1"]),
-        # Who crashes in a pause is not paused when it is up again.
+        # A node that crashes while paused is not paused after its restart.
         (Pause("n1"), Crash("n1"), ["5 restart n1"]),
         (Crash("n1"), Pause("n1"), ["9 restart n1"]),
-        # One that is busy can be paused.
+        # A busy node can be paused.
         (Slow("n1", 1.5), Pause("n1"), ["5 resume n1"]),
     ],
 )
@@ -146,7 +146,7 @@ class Tick:
 
 
 class Worker(Node):
-    """Notes when it handled what, and answers."""
+    """Records when it handled each event, and answers ticks."""
 
     done: list[tuple[int, int]] = []
 
@@ -213,7 +213,7 @@ def test_a_node_that_was_paused_rings_every_timer_late_and_takes_all_that_came()
     simulation = asked(at(0.05, Pause("worker"), lasting=1))
     done = simulation.world["worker"].done
     assert {time for time, _ in done} == {1050}
-    # What came first is first: the ticks had arrived before the timer was due.
+    # The order is kept: the ticks arrived before the timer was due.
     *arrived, due = [number for _, number in done]
     assert (sorted(arrived), due) == ([0, 1, 2], -1)
 

@@ -1,4 +1,4 @@
-"""A fault of the user's own needs only `begin`."""
+"""A user-defined fault needs only `begin`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A guided run is the recorded one where nothing has changed, else one that can happen."""
+"""Guided replay repeats the recorded run if nothing has changed, and else makes a valid one."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Word:
 
 
 class Talker(Node):
-    """Says a number to the others now and then, and one of those it has heard."""
+    """Broadcasts a random number at random intervals, and records those that it receives."""
 
     heard: list[int] = []
     said: int = 0
@@ -93,7 +93,7 @@ def test_a_recorded_run_happens_again_by_itself(name: str) -> None:
     again = GuidedSimulation(world, guide).run(5)
     told = [f"{choice.at} {choice}" for choice in run.schedule]
     now = [f"{choice.at} {choice}" for choice in again.schedule]
-    # How long a copy takes that was kept, or a message that waited, is not known to the nanosecond.
+    # The latency of an echoed or waiting message is not known exactly.
     same = len(told) if name not in ("pause", "slow", "echo") else 5
     assert len(told) > 40
     assert now[:same] == told[:same]

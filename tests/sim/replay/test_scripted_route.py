@@ -1,4 +1,4 @@
-"""A pool keeps what one process has sent another until it is told what becomes of it."""
+"""A `ScriptedRoute` keeps each message until it is delivered or dropped explicitly."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.sim.models import Tick
 
 
 class Receiver:
-    """Notes what it is handed."""
+    """Records the messages that it receives."""
 
     name = "b"
 
@@ -27,7 +27,7 @@ class Receiver:
 
 
 def pool(*numbers: int, ordered: bool = False) -> Any:
-    """What was sent through it is on its way."""
+    """Return a route with ticks of these `numbers` in flight."""
     target: Any = Receiver()
     link = Link(constant(1.0))
     made = ScriptedRoute(Agenda(), "a", target, None, link, lambda: 0.0, ordered=ordered)

@@ -41,7 +41,7 @@ def world_of(latency: float, **options: Any) -> World:
 
 
 def steps(run: Simulation) -> list[tuple[float, str]]:
-    """Each step with its second."""
+    """Return each step with its time in seconds."""
     return [((each.at or 0) / S, str(each)) for each in run.schedule]
 
 

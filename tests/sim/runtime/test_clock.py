@@ -1,4 +1,4 @@
-"""Clocks that are off, drift, jump or stop, the timers that follow them, and what trusts them."""
+"""Clock skew, drift, jumps and freezes, and their effect on timers and leases."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_a_clock_that_stands_still_shows_one_time_and_goes_on_from_there() -> No
 @pytest.mark.parametrize(
     ("fault", "shown", "times"),
     [
-        # The timer that is set at 2 s for 3 s by the clock: 10 s have passed by it at 2.5 s.
+        # The timer due at 3 s fires at 2.5 s, when the clock jumps ahead by 10 s.
         (at(2.5, Skew("n1", 10.0)), [1, 2, 12.5, 13.5, 14.5, 15.5], [1, 2, 2.5, 3.5, 4.5, 5.5]),
         (at(2.5, Skew("n1", -2.0)), [1, 2, 3, 4], [1, 2, 5, 6]),
         (at(2.5, Skew("n1", -2.0), lasting=1), [1, 2, 3.5, 4.5, 5.5], [1, 2, 3.5, 4.5, 5.5]),
@@ -94,11 +94,11 @@ def test_two_stops_of_one_clock_must_both_end() -> None:
     assert beats(*stops)[1] == [1, 5, 6]
 
 
-# -- the wall clock beside it --------------------------------------------------------------------
+# -- the wall clock ------------------------------------------------------------------------------
 
 
 class TwoClocks(Node):
-    """Notes what both of its clocks show at each beat of a timer of one second."""
+    """Records both of its clocks each time a one-second timer fires."""
 
     seen: list[tuple[int, int]] = []
 
@@ -211,7 +211,7 @@ class Holder(Node):
         host.send("granter", Ask())
 
     def seconds(self) -> float:
-        # Its clock may lose while the granter's gains, and the grant was on its way for a while.
+        # Its clock may be slow while the granter's is fast, and the grant took time to arrive.
         return LEASE_S * float((1 - DRIFT_MAX) / (1 + DRIFT_MAX)) - DELAY_MAX_S
 
     @on(Lease)

@@ -1,4 +1,4 @@
-"""Disks of live nodes: what each fault does, that runs replay without time, and who survives."""
+"""Simulated disks: the effect of each fault, untimed replay, and which protocols survive."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class Put:
 
 
 class Store(Node):
-    """Appends what it is sent once a second, and syncs every third time; notes what it is told."""
+    """Appends to a log every second, syncs every third time, and records reported damage."""
 
     log: list[int] = durable([])
     count: int = durable(0)
@@ -165,7 +165,7 @@ def test_a_write_that_is_lost_may_be_torn_and_is_told_so() -> None:
 
 def test_a_sync_that_lied_is_lost_by_a_later_crash_and_an_honest_one_ends_the_lie() -> None:
     crash = at(7.5, Crash("n"), lasting=1)
-    # The sixth write was synced by a lie, so the disk holds the third.
+    # The sync of the sixth write was lost, so the disk holds the third.
     assert one(at(4, LyingSync("n")), crash, seconds=8.6).world["n"].count == 3
     assert one(at(4, LyingSync("n"), lasting=1), crash, seconds=8.6).world["n"].count == 7
     ended = one(at(2, LyingSync("n"), lasting=2), crash, seconds=8.6)
@@ -332,7 +332,7 @@ def test_an_atlas_keeps_a_quorum_of_copies_of_each_record_whole() -> None:
     assert len(set.union(*damaged.values())) == 3
 
 
-# -- as without time -----------------------------------------------------------------------------
+# -- untimed replay ------------------------------------------------------------------------------
 
 ALL = [
     randomly(LoseUnsynced(), every=5, lasting=20),
@@ -398,7 +398,7 @@ def test_a_recorded_run_says_which_disk_faults_its_world_must_declare(
     world = World.of(Store("n"))
     with pytest.raises(ScenarioError, match=f"faults=Faults\\(crashes=1, {wanted}\\)"):
         Simulation(world, faults=[at(1, fault)], trace=True)
-    Simulation(world, faults=[at(1, fault)]).run(2)  # what is not recorded need not
+    Simulation(world, faults=[at(1, fault)]).run(2)  # an unrecorded run needs no declaration
 
 
 def test_a_record_that_no_disk_can_hold_is_refused() -> None:
@@ -406,11 +406,11 @@ def test_a_record_that_no_disk_can_hold_is_refused() -> None:
         Simulation(World.of(Store("n")), faults=[at(1, Rot("n", "lag[1]"))])
 
 
-# -- who survives --------------------------------------------------------------------------------
+# -- which protocols survive ---------------------------------------------------------------------
 
 
 def breaks(scenario: Any, faults: Any, prop: Any = None, seeds: int = 40) -> int:
-    """In how many runs the property is broken."""
+    """Return the number of runs that violate `prop`."""
     prop = protocols.at_most_one_is_elected if prop is None else prop
     runs = [
         Simulation(scenario, seed=seed, properties=[prop], faults=faults).run(2)
@@ -451,7 +451,7 @@ class Done:
 
 
 class Clerk(Node):
-    """Confirms an order once it is on disk; while the disk is full it refuses."""
+    """Confirms an order once it is on disk, and rejects orders while the disk is full."""
 
     book: list[int] = durable([])
 

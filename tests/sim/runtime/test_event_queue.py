@@ -1,4 +1,4 @@
-"""The agenda: calls in order of time, and of putting where the times are the same."""
+"""The event queue makes calls in order of time, and breaks ties by order of insertion."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_a_time_that_never_comes_is_no_trouble() -> None:
 
 
 class Restless(Node):
-    """Goes on and on, and no time passes."""
+    """Takes steps forever while no time passes."""
 
     way: str = "timer"
     delay: float = 0.0

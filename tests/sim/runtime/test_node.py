@@ -1,4 +1,4 @@
-"""Live nodes: timers, crashes, pauses, actions; and that handlers see what they see in a search."""
+"""Simulated nodes: timers, crashes, pauses and actions, and the same semantics as in a search."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_timer_rings_once_after_its_delay() -> None:
 
 
 class Resetting(Node):
-    """Sets one timer anew each second, twice, and another that it cancels."""
+    """Resets one timer twice, a second apart, and cancels another."""
 
     rang: list[int] = []
 
@@ -82,14 +82,14 @@ def test_a_range_of_seconds_is_drawn_from_by_the_nodes_own_stream() -> None:
     found = [rang(seed) for seed in range(40)]
     assert len(set(found)) == 40
     assert all(1.5 * NS <= each <= 3 * NS for each in found)
-    # Another node takes nothing from it.
+    # Adding a node does not shift the draws.
     assert found[:5] == [rang(seed, Ranged("b")) for seed in range(5)]
 
 
 def test_a_crash_takes_timers_and_fields_that_are_not_durable() -> None:
     simulation = Simulation(ticking(), faults=[at(3.5, Crash("n1"), lasting=1.0)]).run(20)
     counter = simulation.world["n1"]
-    # The tick of 4 s finds nobody.
+    # The tick at 4 s arrives while the node is down.
     assert (counter.seen, counter.total) == ([5], 4)
     assert simulation.summary().links["source", "n1"].missed == 1
 
@@ -149,7 +149,7 @@ class Names:
 
 
 class Gatherer(Node):
-    """Holds sets in every way there is, and writes down the order in which it sees them."""
+    """Holds sets in several kinds of field, and records their iteration order."""
 
     names: set[str] = set()
     nested: dict[str, set[str]] = {}
@@ -183,7 +183,7 @@ def test_sets_iterate_in_order_of_content_wherever_they_are() -> None:
 
 
 class Repeater(Node):
-    """Says the same again and again, or writes down what it hears."""
+    """Sends the same message repeatedly, or records what it receives."""
 
     heard: list[str] = []
 
@@ -267,7 +267,7 @@ def test_what_a_search_refuses_to_send_is_refused_in_time(what: Any, says: str) 
 
 
 class Careless(Node):
-    """Gives away, as an operation, as its result or as an answer, what it could change later."""
+    """Passes a mutable value as an operation, a result or a response."""
 
     wrong: str
 
@@ -366,7 +366,7 @@ class Client(Node):
 
 
 def test_a_world_in_mid_run_goes_on_with_its_timers_and_messages() -> None:
-    """Its timers are set anew with the delay that they were last given."""
+    """Its timers are restarted with their last delay."""
     world = World.of(Counter("n1"), Client("c"), Script("s", lambda: (yield call("n1", Ask()))))
     later = world.after("invoke s -> n1 Ask() as call 1")
     simulation = Simulation(later)

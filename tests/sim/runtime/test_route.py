@@ -1,4 +1,4 @@
-"""Routes: delay, loss, copies, order, bandwidth, partitions and clogs."""
+"""Routes: latency, loss, duplication, ordering, bandwidth, partitions and clogs."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.sim.models import Counter, Source, ticking
 
 
 def seen(world: World, seconds: float = 60.0, **options: Any) -> list[int]:
-    """What the counter was sent, in order of arrival."""
+    """Return the ticks that the counter received, in order."""
     simulation = Simulation(world, **options).run(seconds)
     found: list[int] = simulation.world["n1"].seen
     return found

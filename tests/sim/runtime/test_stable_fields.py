@@ -49,7 +49,7 @@ class Loose:
 
 
 class Holder(Node):
-    """A field of every sort."""
+    """Has one field for each way of detecting changes."""
 
     one: set[str] = {"a"}
     other: set[str] = set()
@@ -66,7 +66,7 @@ class Holder(Node):
 
 
 def built_in_sets(value: Any) -> list[Any]:
-    """Every built-in set in a value, found by looking everywhere."""
+    """Return every built-in set in `value`, by a full traversal."""
     if type(value) in (set, frozenset):
         return [value]
     if isinstance(value, dict):
@@ -81,7 +81,7 @@ def built_in_sets(value: Any) -> list[Any]:
 
 
 def held() -> tuple[StableFields, Any, dict[str, Any]]:
-    """The stable fields of a node as after its first handler, the node, and its `vars`."""
+    """Return a node's `StableFields` as after its first handler, the node, and its `vars`."""
     node = Holder(name="h")
     made = FieldsWithSets().of(Holder, vars(node))
     assert made is not None
@@ -156,7 +156,7 @@ def test_no_built_in_set_is_left_after_replacing(change: Callable[[Any], Any]) -
 
 
 def test_no_built_in_set_is_left_after_any_sequence_of_changes() -> None:
-    """Each way of being compared follows each other. All but for the known limit below."""
+    """Covers every transition between the four cases, except for the known limit below."""
     random = Random(1)
     changes = [change for name, change in CHANGES.items() if name != "an item of a list"]
     made, node, values = held()
@@ -164,7 +164,7 @@ def test_no_built_in_set_is_left_after_any_sequence_of_changes() -> None:
         if not random.below(10):
             made, node, values = held()
         for _ in range(1 + random.below(3)):
-            # What an earlier change has put there cannot always be changed so.
+            # A change may not apply to the value that an earlier one has left.
             with suppress(AttributeError, TypeError, IndexError):
                 changes[random.below(len(changes))](node)
         made.stabilise()
@@ -332,7 +332,7 @@ class OfEarlyToo(Node):
 
 
 def test_a_class_made_between_two_runs_counts_in_the_second(kernel: str) -> None:
-    # Once made it is there, so each kernel has a pair of its own.
+    # A subclass cannot be removed again, so each kernel gets its own pair of classes.
     early, holder = {"reference": (Early, OfEarly), "native": (EarlyToo, OfEarlyToo)}[kernel]
     assert FieldsWithSets().of(holder, vars(holder(name="h"))) is None
 

@@ -1,4 +1,4 @@
-"""What is within reach: no run of so many steps takes a step that was left out."""
+"""Bounded unrolling is sound: no run within the step limit takes a step that was pruned."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SEEDS = range(10)
 
 
 class LocalStep(NamedTuple):
-    """Of a process, from one local state to another, by their numbers."""
+    """A step of process `slot` between two local states, given by number."""
 
     slot: int
     source: int
@@ -37,7 +37,7 @@ def ends_at(closure: Closure, states: list[int]) -> EndVertices:
 
 
 def local_steps(world: World, schedule: list[Choice]) -> tuple[list[LocalStep], World]:
-    """What each choice does to its process, and the world at the end."""
+    """Return the local step of each choice in `schedule`, and the final world."""
     made = []
     for choice in schedule:
         world, before = world.step(choice), world
@@ -49,9 +49,9 @@ def local_steps(world: World, schedule: list[Choice]) -> tuple[list[LocalStep], 
 
 
 def is_there(closure: Closure, slot: int, unrolled: UnrolledGraph, taken: list[LocalStep]) -> bool:
-    """Whether a process's steps of a run are a path, with no more steps at its arcs than taken.
+    """Return whether the steps of process `slot` are a path whose floors do not exceed `taken`.
 
-    A step that changes no state need not be one of the closure.
+    A step that changes no state may be missing from the closure.
     """
     counts = [sum(step.slot == each for step in taken) for each in range(len(closure.graphs))]
     states = [closure.graphs[slot].vertices[vertex].state for vertex in unrolled.vertex]
@@ -72,7 +72,7 @@ def is_there(closure: Closure, slot: int, unrolled: UnrolledGraph, taken: list[L
 def test_every_random_run_is_within_its_reach(
     vectors: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Also where its end is one of several, and where bounds are made coarse."""
+    """This also holds if the run's end is one of several, and if bounds are merged."""
     monkeypatch.setattr(sys.modules["happysim.smt.local.step_bounds"], "_VECTORS_MAX", vectors)
     steps_seen = left_out = 0
     for seed in thinned(SEEDS, 2):
@@ -84,7 +84,7 @@ def test_every_random_run_is_within_its_reach(
         most = len(schedule)
         states = [world.state_number(slot) for slot in slots]
         random = Random(seed)
-        # With one process at the same end, so that its bounds are of both.
+        # One process has the same end in both, so that its bounds must cover both.
         other = [random.choice(list(space)) for space in closure.space]
         other[seed % len(other)] = states[seed % len(other)]
         ends = [ends_at(closure, other), ends_at(closure, states)]
@@ -110,7 +110,7 @@ def test_every_random_run_is_within_its_reach(
 
 
 class Walker(Node):
-    """Comes to its fifth place at once, or on a long way, on the last step of which it speaks."""
+    """Reaches place 5 in one jump, or by a long way on which it sends a ping."""
 
     place: int = 0
 
@@ -137,7 +137,7 @@ class Ear(Node):
 
 
 def test_a_step_may_come_later_than_it_could() -> None:
-    """The shortest way to the last step is of two, the way on which the other can hear of six."""
+    """The shortest path to the last place has two steps, but the one that sends has six."""
     start = World.of(Walker("walker"), Ear("ear"))
     act, hear = Choice(Kind.ACT, "walker", what="go"), Choice(Kind.DELIVER, "ear", "walker", SAID)
     schedule = [*[act] * 6, hear]

@@ -1,4 +1,4 @@
-"""Counting copies: a closure ends where a plain one does not, and leaves no run out."""
+"""Copy bounds make some infinite closures finite, and lose no run."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(
 
 @pytest.mark.parametrize("network", ["unordered", "ordered"])
 def test_every_local_state_of_an_exhaustive_search_is_in_the_closure(network: str) -> None:
-    """Of all worlds within some depth, taken one step at a time."""
+    """Checks the first few hundred reachable states."""
     for seed in range(30):
         start = next(iter(properties(seed, network)[0].scenario.worlds.values()))
         assert are_copies_bounded(start)

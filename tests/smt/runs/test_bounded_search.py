@@ -1,4 +1,4 @@
-"""The search that takes turns with a solver: what it finds, and how far it goes."""
+"""The explicit search that alternates with the solver: its results and its limits."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ LATER = time.perf_counter() + 3_600
 
 @pytest.fixture(autouse=True)
 def with_search(no_search: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The search is what is tested here."""
+    """Enable the search, which `conftest.py` disables."""
     monkeypatch.undo()
 
 
@@ -54,7 +54,7 @@ def test_what_lies_near_the_first_world_is_found_by_a_search_and_said_so() -> No
 
 @pytest.mark.parametrize("network", NETWORKS)
 def test_runs_of_so_many_steps_as_it_excludes_are_no_counterexamples(network: str) -> None:
-    """Wherever the budget of worlds ends it."""
+    """This holds for every state budget."""
     found = 0
     for seed in range(2_000, 2_003):
         for prop in all_pairs(seed, network)[:2]:
@@ -95,7 +95,7 @@ def test_a_search_is_made_again_only_where_worlds_are_left(
 
 
 def test_an_end_by_hand_of_the_search_is_the_end_of_all(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The search takes it for itself, and says so."""
+    """The search catches Ctrl-C itself, and reports it."""
 
     def stopped(*_: Any, **options: Any) -> Report:
         return replace(explore(slow, by=bfs(), max_worlds=1), stopped="interrupt")
@@ -104,7 +104,7 @@ def test_an_end_by_hand_of_the_search_is_the_end_of_all(monkeypatch: pytest.Monk
     assert str(check(never_late, by=smt())) == "Unknown (interrupted)"
 
 
-# -- where a solver does not know -----------------------------------------------------------------
+# -- when the solver cannot decide ---------------------------------------------------------------
 
 
 @always(one_token)
@@ -164,7 +164,7 @@ def test_the_nearest_run_is_found_whichever_world_it_begins_in() -> None:
 
 
 def test_it_searches_within_the_bounds_that_it_is_given_and_no_others() -> None:
-    """`prove` leaves those of the scenario aside."""
+    """`prove` ignores the scenario's own bounds."""
     never_five = always(counting)(lambda world: world["n"].count < 5)
     assert BoundedSearch(never_five.scenario, never_five, Bounds(), LATER, idle=False).find(100)
     search = BoundedSearch(never_five.scenario, never_five, Bounds(max_depth=3), LATER, idle=False)

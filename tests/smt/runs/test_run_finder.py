@@ -1,4 +1,4 @@
-"""The shortest run: what is claimed of one was asked, and what was excluded is not asked again."""
+"""Minimization: "shortest" is claimed only if proved, and excluded lengths are not retried."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def never_three(world: World) -> bool:
 
 
 def finder_of(prop: Property, best: Answer | None = None, seconds: float = 60) -> RunFinder:
-    """Finds a run that is shorter than the best."""
+    """Return a `RunFinder` for a violation of `prop` that is shorter than `best`."""
     start = first_world(prop.scenario, "")
     closure = close(start)
     boxes = wrong_boxes(PropertyEvaluator(closure.tables, prop.judge).boxes(closure.space)) or []
@@ -55,7 +55,7 @@ def finder_of(prop: Property, best: Answer | None = None, seconds: float = 60) -
 
 
 def longer_by(more: int) -> Run:
-    """The shortest run to a wrong world after so many steps of the other process."""
+    """Return the shortest counterexample, preceded by `more` steps of the other process."""
     verdict = check(never_three, by=bfs())
     assert isinstance(verdict, Broken)
     assert len(verdict.schedule) == SHORTEST
@@ -71,7 +71,7 @@ def longer_by(more: int) -> Run:
 def test_a_run_is_called_the_shortest_where_no_shorter_one_is_left(
     more: int, excluded: int
 ) -> None:
-    """Whatever number of steps is known to be too few, the last of them too."""
+    """This holds for any length that is already excluded, up to one below the shortest."""
     finder = finder_of(never_three, Answer(longer_by(more)))
     finder.excluded = excluded
     answer = finder.find()
@@ -80,7 +80,7 @@ def test_a_run_is_called_the_shortest_where_no_shorter_one_is_left(
 
 
 def test_what_is_excluded_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """So a run of one step more is the shortest, whatever a solver would say."""
+    """So a run with one more step counts as the shortest, without calling the solver."""
     finder = finder_of(never_three, Answer(longer_by(1)))
     finder.excluded = SHORTEST
     monkeypatch.setattr(RunFinder, "solve_short_runs", lambda *_: pytest.fail("it is asked"))
@@ -104,7 +104,7 @@ def test_a_formula_that_is_too_much_work_is_not_made(monkeypatch: pytest.MonkeyP
 
 
 def test_copies_that_are_counted_are_work() -> None:
-    """One step sends, and two take: each of these knows of all three."""
+    """One step sends and two receive, and each receiving step is paired with all three."""
     left = []
     for counted in ({}, {0: None}):
         finder, effort = finder_of(takes_what_was_given), Effort(1_000_000)
@@ -121,7 +121,7 @@ def test_copies_that_are_counted_are_work() -> None:
 def test_copies_are_not_counted_where_that_is_too_much_work(
     pair: int, effort: int | None, why: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Of the effort or, where that has no limit, of the time."""
+    """The limit is the effort or, if that is unlimited, the time."""
     monkeypatch.setattr(sys.modules["happysim.smt.runs.formulas"], "_EFFORT_PAIR", pair)
     finder = finder_of(takes_what_was_given)
     answer = finder.solve(finder.formulas.of_all_runs(1), Effort(effort))
@@ -130,7 +130,7 @@ def test_copies_are_not_counted_where_that_is_too_much_work(
 
 
 def test_a_solver_goes_on_where_its_effort_was_spent() -> None:
-    """It would never end if it began anew; and what is asked in between is another question."""
+    """It would never finish if it restarted. A different query in between is independent."""
     finder = finder_of(agreement.over(synod, faults=Faults(crashes=1)))
     encoding, _, goal = finder.formulas.of_all_runs(1)
     turns = 0

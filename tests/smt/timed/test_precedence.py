@@ -1,4 +1,4 @@
-"""What may change places: every order that is left ends in the same world, and gets its times."""
+"""Every order that `precedence` allows ends in the same state, and can be given times."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from tests.smt.random_protocols import NETWORKS, protocol, walk
 
 
 def end_of(world: World, schedule: list[Choice]) -> World | None:
-    """Where a schedule ends; None where a choice is not there, as a message not sent yet."""
+    """Return the world after `schedule`, or None if one of its choices is not enabled."""
     for choice in schedule:
         if choice not in world.choices():
             return None
@@ -41,7 +41,7 @@ def end_of(world: World, schedule: list[Choice]) -> World | None:
 
 
 def an_order(random: Random, pairs: list[tuple[int, int]], count: int) -> list[int]:
-    """Steps in some order that keeps the pairs."""
+    """Return a random order of the steps that respects `pairs`."""
     order, left = [0], set(range(1, count + 1))
     while left:
         ready = [n for n in sorted(left) if all(a in order for a, b in pairs if b == n)]
@@ -72,7 +72,7 @@ class Beat:
 
 
 class Heart(Node):
-    """Beats on and on, and anew from when it hears the other; it remembers in which order."""
+    """Sends heartbeats, resets its timer on each one received, and records the order of events."""
 
     beats: int = 0
     story: tuple[str, ...] = ()
@@ -99,7 +99,7 @@ def hearts() -> World:
 
 
 def orders(start: World, taken: list[Choice], end: World) -> Iterator[list[Choice]]:
-    """All schedules of the same choices with the same last that end in the same world."""
+    """Yield each permutation of `taken` that keeps its last choice and also ends in `end`."""
     for order in permutations(range(len(taken) - 1)):
         schedule = [*(taken[number] for number in order), taken[-1]]
         found = end_of(start, schedule)
@@ -152,12 +152,12 @@ FIRST, SECOND = (f"invoke {name} -> a Ask() as call 1" for name in ("c1", "c2"))
     [
         # Requests are in the history in their order.
         ([FIRST, SECOND, "crash b"], [(0, 1), (0, 2), (1, 2), (0, 3), (1, 3), (2, 3)]),
-        # b crashes when a is up again; c1 asks whenever it likes, but for the last step.
+        # b crashes after a has restarted. c1's request only has to precede the last step.
         (
             ["crash a", "restart a", FIRST, "crash b", SECOND],
             [(0, 1), (1, 2), (0, 3), (0, 4), (2, 4), (0, 5), (2, 5), (3, 5), (4, 5)],
         ),
-        # A fault of the network keeps its place, whichever message it befalls.
+        # A network fault keeps its place relative to all other steps.
         (
             [FIRST, SECOND, "drop c1 -> a Ask() as call 1", "crash b"],
             [(0, 1), (0, 2), (1, 2), (0, 3), (1, 3), (2, 3), (3, 4)],
