@@ -191,7 +191,9 @@ class Observer:
             holder = holder_for(thread, self.running.surroundings.locks) if is_blocked else None
             ending = Ending.WAITS if is_blocked else Ending.PREEMPTED
             self._end(actor, ending, self._frames(frames[0], actor))
-            self.slices[-1] = self.slices[-1]._replace(holder=holder and self._actor_on(holder))
+            self.slices[-1] = self.slices[-1]._replace(
+                holder=self._actor_on(holder) if holder else None
+            )
 
     def _report(self, frame: FrameType, _: object) -> None:
         self._errors[self._loop.threads.number] = _raised(variables_of(frame)["error"])

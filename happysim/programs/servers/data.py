@@ -45,15 +45,17 @@ def data_of(title: str, query: _Query) -> dict[str, Any]:
 
 
 def _keys(query: _Query) -> dict[str, Any]:
-    found = {}
+    found: dict[str, Any] = {}
     for name, kind, value in sorted(query("EVAL", _KEYS, 0, _ITEMS_MAX), key=str):
         if kind in ("hash", "zset"):
             pairs = sorted(zip(value[::2], value[1::2], strict=True), key=str)
             found[str(name)] = {key: _parsed(each) for key, each in pairs}
         elif kind == "list":
             found[str(name)] = [*map(_parsed, value)]
+        elif kind == "set":
+            found[str(name)] = set(value)
         else:
-            found[str(name)] = {"set": set, "string": _parsed, "other": "<{}>".format}[kind](value)
+            found[str(name)] = _parsed(value) if kind == "string" else f"<{value}>"
     return found
 
 
