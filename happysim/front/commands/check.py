@@ -112,5 +112,6 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     others = OtherScenarios(wanted)
     for search, report in interleave(searches):
         search.report = others.applied(report)
-        results.note_end(search, search.report)
+        if any(each.report is None for each in searches):
+            results.note_end(search, search.report)
     return results.conclude(searches, skipped)

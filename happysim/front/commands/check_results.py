@@ -104,7 +104,8 @@ class CheckResults:
             _log(why)
 
     def note_end(self, search: ScenarioSearch, report: Report) -> None:
-        """Log the verdicts of `search`, if the whole check takes long."""
+        """Log the verdicts of `search`, if the check has taken long and goes on."""
+        report = self._as_shown(search, report)
         for prop in search.properties if time.perf_counter() - self.began >= _LONG else ():
             row = self.row(prop, report)
             is_folded = self.options.summary or prop.is_in_suite
