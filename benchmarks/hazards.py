@@ -144,14 +144,14 @@ HAZARDS = (
         "the leader deposes itself, replicates nothing, or is never replaced",
         multi_paxos.leader_deposes_itself,
         multi_paxos.command_never_replicated,
-        multi_paxos.nobody_stands_again,
+        multi_paxos.no_follower_campaigns_again,
     ),
     Hazard(
         20,
         "Flexible Paxos",
         "quorums that need not intersect are accepted, or are counted before peers are known",
         flexible_paxos.two_disjoint_quorums,
-        flexible_paxos.nobody_is_asked,
+        flexible_paxos.one_server_acts_as_a_quorum,
     ),
     Hazard(
         21,
@@ -159,7 +159,7 @@ HAZARDS = (
         "a crashed leader is never replaced, or nobody is ever elected",
         election.a_dead_bully_is_never_replaced,
         election.a_dead_leader_on_the_ring_is_never_replaced,
-        election.nobody_is_ever_elected,
+        election.no_leader_is_ever_elected,
     ),
     Hazard(
         22,
@@ -174,7 +174,7 @@ HAZARDS = (
         "Lock",
         "the lease never expires: the holder dies and the waiter waits forever",
         lock.a_lock_is_held_without_a_timer,
-        lock.a_waiter_waits_for_ever,
+        lock.a_waiter_starves,
     ),
     Hazard(
         24,
@@ -193,7 +193,7 @@ HAZARDS = (
         26,
         "SWIM",
         "a suspect is never declared dead; a member never heard of stays alive",
-        swim.suspects_are_never_buried,
+        swim.suspects_are_never_declared_dead,
         swim.a_member_never_heard_of_stays_alive,
     ),
     Hazard(
@@ -208,19 +208,19 @@ HAZARDS = (
         "SWIM",
         "incarnations never increase: a partition marks healthy members dead forever",
         swim.a_refutation_does_not_override,
-        swim.healthy_members_stay_buried,
+        swim.healthy_members_stay_dead,
     ),
     Hazard(
         29,
         "SWIM",
         "members are suspected without any fault",
-        swim.nobody_fails_and_all_are_suspected,
+        swim.all_are_suspected_without_faults,
     ),
     Hazard(
         30,
         "SWIM",
         "an update is piggybacked on only one message, or is not passed on",
-        swim.an_update_is_told_once,
+        swim.an_update_is_gossiped_once,
         swim.an_update_is_not_passed_on,
     ),
     Hazard(
@@ -249,8 +249,8 @@ HAZARDS = (
         35,
         "LWW register",
         "timestamp ties are not broken by replica id",
-        crdt.who_merges_whom_makes_a_difference,
-        crdt.registers_differ_for_ever,
+        crdt.merging_is_not_commutative,
+        crdt.registers_never_converge,
     ),
     Hazard(
         36,
@@ -269,7 +269,7 @@ HAZARDS = (
         38,
         "Primary-backup",
         "one lost message makes the replicas diverge, or the client hang, forever",
-        primary_backup.one_lost_message_diverges_for_ever,
+        primary_backup.one_lost_message_diverges_forever,
         primary_backup.one_lost_message_hangs_the_client,
     ),
     Hazard(
@@ -283,13 +283,13 @@ HAZARDS = (
         "Chain",
         "reordering on a link makes the servers diverge",
         chain.a_link_reorders_two_updates,
-        chain.a_server_is_no_prefix_of_its_predecessor,
+        chain.a_server_diverges_from_its_predecessor,
     ),
     Hazard(
         41,
         "Chain",
         "any node serves reads: the head returns uncommitted data",
-        chain.the_head_answers_with_what_may_be_lost,
+        chain.the_head_serves_an_uncommitted_write,
     ),
     Hazard(
         42,

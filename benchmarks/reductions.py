@@ -70,7 +70,7 @@ MODELS = {
     "ABD, 2 servers, 3 clients": Model(register.abd, {"servers": 2, "clients": 3}, True, False),
     "bully": Model(election.elections, {}),
     "bully, a crash": Model(election.elections_and_a_crash, {}),
-    "lock, messages come again": Model(lock.messages_come_again_for_ever, {}, quick=False),
+    "lock, messages come again": Model(lock.messages_are_duplicated_forever, {}, quick=False),
     "primary-backup, 3 servers": Model(primary_backup.three_servers, {}, True, False),
 }
 

@@ -126,14 +126,14 @@ from happysim import World, explore, shrink, swarm
 from happysim.trace.file.format import dumps
 from happysim.trace.file.record import trace_of
 from properties.raft.bugs.safety import StepsDownForGood
-from properties.raft.safety import single_leader_per_term, who_does_not_lead_will_stand
+from properties.raft.safety import single_leader_per_term, election_timer_is_set
 
 
 def three():
     return World.of(*[StepsDownForGood(f"n{at}") for at in range(1, 4)])
 
 
-stands = who_does_not_lead_will_stand.over(three, name="stands")
+stands = election_timer_is_set.over(three, name="stands")
 safe = single_leader_per_term.over(three, name="safe")
 policy = swarm(seed=5, runs=24, until=6.0, calm=5.0, workers=int(sys.argv[1]))
 report = explore(three, safe, stands, by=policy)

@@ -31,22 +31,22 @@ def adds() -> Iterator[Any]:
 
 
 @lasting(12.0, at(1.0, Partition(["n1"], ["n2"]), lasting=7.0))
-def a_link_is_cut_and_mended(kind: type[Node] = ChainServer) -> World:
+def a_link_is_cut_and_healed(kind: type[Node] = ChainServer) -> World:
     return World.of(*service(kind, BOTH), Script("c", adds))
 
 
-@always(a_link_is_cut_and_mended)
+@always(a_link_is_cut_and_healed)
 def the_command_is_done_meanwhile(world: World) -> bool:
     """The command completes: five resends detect the cut, and two rounds remove a server."""
     return world.now < 5.5 * 10**9 or bool(world.history.completed)
 
 
-@always(a_link_is_cut_and_mended)
+@always(a_link_is_cut_and_healed)
 def the_other_stays_out_meanwhile(world: World) -> bool:
     return not 5.5 * 10**9 < world.now < 8 * 10**9 or world["n1"].status().alive == ("n1",)
 
 
-@reachable(a_link_is_cut_and_mended)
+@reachable(a_link_is_cut_and_healed)
 def the_other_is_back_with_the_command(world: World) -> bool:
     """The removed server returns and stays: one change removed it, and one added it back."""
     other = world["n2"]

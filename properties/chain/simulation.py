@@ -212,7 +212,7 @@ progress_with_lost_news = progress_with_a_cut_link.over(news_is_lost)
 
 
 @always(one_ping_is_lost)
-def one_lost_message_takes_nobody_out(world: World) -> bool:
+def one_lost_message_removes_no_server(world: World) -> bool:
     return bool(world["master"].chain.epoch == 1)
 
 

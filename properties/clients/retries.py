@@ -172,7 +172,7 @@ def sent_to_the_old_primary(client: type[Any] = ClusterClient) -> World:
 
 
 @always(sent_to_the_old_primary)
-def the_client_is_not_sent_back_for_ever(world: World) -> bool | str:
+def redirects_are_bounded(world: World) -> bool | str:
     """Redirects are bounded: the view changes within 5 s, at two refusals a second."""
     refused = sum(isinstance(each.result, Refusal) for each in world.history.of("c"))
     return refused <= 15 or f"the client is refused {refused} times"

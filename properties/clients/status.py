@@ -123,7 +123,7 @@ def last_told(world: World) -> dict[str, ServerStatus]:
 
 
 @eventually(roll_calls)
-def a_majority_tells_the_truth(world: World) -> bool | str:
+def a_majority_reports_correct_status(world: World) -> bool | str:
     """A majority report each other as alive, no crashed server, and the same live leader."""
     told, servers = last_told(world), world.nodes(Node)
     up = {each.name for each in servers if each.is_up}
@@ -136,9 +136,9 @@ def a_majority_tells_the_truth(world: World) -> bool | str:
     return f"up are {sorted(up)}, and clients are told {told}"
 
 
-members_tell_the_truth = a_majority_tells_the_truth.over(elections)
-a_group_tells_the_truth = a_majority_tells_the_truth.over(a_group)
-detectors_tell_the_truth = a_majority_tells_the_truth.over(detectors)
+members_report_correct_status = a_majority_reports_correct_status.over(elections)
+a_group_reports_correct_status = a_majority_reports_correct_status.over(a_group)
+detectors_report_correct_status = a_majority_reports_correct_status.over(detectors)
 
 ONE_CRASH = simulated(seed=1, runs=1, until=ROUGH_SECONDS + 1, faults=[at(1.0, Crash("n3"))])
 
@@ -150,7 +150,7 @@ def one_is_down(roll: type[RollCall] = RollCall) -> World:
 
 
 @always(one_is_down)
-def who_is_down_is_not_alive(world: World) -> bool | str:
+def a_crashed_server_is_not_reported_alive(world: World) -> bool | str:
     told = last_told(world)
     return all(each.alive == ("n1", "n2") for each in told.values()) or f"clients are told {told}"
 

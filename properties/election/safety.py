@@ -239,13 +239,13 @@ def a_victory_carries_its_own_term(world: World) -> bool | str:
 
 
 @always(first_days)
-def calm_days_elect_a_leader(world: World) -> bool | str:
+def a_fault_free_run_elects_a_leader(world: World) -> bool | str:
     """From every state, a run without further faults makes all live members follow one leader."""
     return rules.are_agreed(calm(world))
 
 
 @always(first_days)
-def calm_days_make_the_most_senior_leader(world: World) -> bool | str:
+def a_fault_free_run_elects_the_highest_rank(world: World) -> bool | str:
     """Bully: that leader is the live member of the highest rank."""
     return rules.highest_rank_leads(calm(world))
 
@@ -261,8 +261,12 @@ safety_of_the_ring = safety.over(ring)
 safety_of_votes = safety.over(votes)
 safety_of_votes_left_to_others = timers_match_role.over(votes_left_to_others)
 safety_of_votes_through_a_crash = safety.over(votes_and_a_crash)
-calm_days_elect_on_the_ring = calm_days_elect_a_leader.over(first_days, strategy="ring")
-calm_days_elect_by_votes = calm_days_elect_a_leader.over(first_days, strategy="randomized")
+a_fault_free_run_elects_on_the_ring = a_fault_free_run_elects_a_leader.over(
+    first_days, strategy="ring"
+)
+a_fault_free_run_elects_by_votes = a_fault_free_run_elects_a_leader.over(
+    first_days, strategy="randomized"
+)
 
 
 # -- witnesses: the invariants are not vacuous -----------------------------------------------------

@@ -76,7 +76,7 @@ def servers_that_count_too_early() -> World:
     return world.follow("fire n1 election")
 
 
-nobody_is_asked = must_break(learned_is_chosen.over(servers_that_count_too_early))
+one_server_acts_as_a_quorum = must_break(learned_is_chosen.over(servers_that_count_too_early))
 
 
 class ElectsByTheSmallerQuorum(MultiPaxosNode):

@@ -75,7 +75,9 @@ def the_last_renewal_is_answered(world: World) -> bool:
     return sum(each.done for each in world.history.of("a")) == 16
 
 
-so_does_a_replicated_hold = a_hold_lasts_just_while_it_is_renewed.over(a_replicated_lock_is_kept)
+a_replicated_hold_lasts_while_it_is_renewed = a_hold_lasts_just_while_it_is_renewed.over(
+    a_replicated_lock_is_kept
+)
 also_by_a_cluster = the_last_renewal_is_answered.over(a_replicated_lock_is_kept)
 
 

@@ -205,7 +205,7 @@ def a_nested_hold(**kinds: Any) -> World:
 
 
 @bounded(by=bfs(), within=max_term(1))
-def a_client_gives_up(**kinds: Any) -> World:
+def a_client_times_out(**kinds: Any) -> World:
     return searched(
         1,
         lambda lock: [Script("c1", give_up, lock, "n1"), Script("c2", acquire, lock, "n1")],
@@ -386,26 +386,26 @@ def the_store_is_written_in_order_of_tokens(before: World, after: World) -> bool
 # -- the queue -----------------------------------------------------------------------------------
 
 
-who_waits_longest_is_next = step_always(three_clients)(rules.first_come_first_served)
+first_come_first_served = step_always(three_clients)(rules.first_come_first_served)
 
 
-nobody_waits_in_vain = always(three_clients)(rules.waiters_are_blocked)
+waiters_are_blocked = always(three_clients)(rules.waiters_are_blocked)
 
 
-no_lease_lasts_for_ever = always(two_clients)(rules.leases_expire)
+leases_expire = always(two_clients)(rules.leases_expire)
 
 
-no_hold_lasts_for_ever = always(two_clients)(rules.holds_expire_separately)
+holds_expire_separately = always(two_clients)(rules.holds_expire_separately)
 
 
 @always(an_old_round_is_chosen)
-def who_renews_in_time_keeps_the_lock(world: World) -> bool:
+def a_timely_renewal_keeps_the_lock(world: World) -> bool:
     """A lease lasts at least one round, across failovers."""
     return not any(isinstance(each.result, LockLost) for each in world.history.of("c2"))
 
 
 @always(a_lock_is_kept)
-def nobody_gets_a_lock_that_is_renewed(world: World) -> bool | str:
+def a_renewed_lock_is_not_granted_again(world: World) -> bool | str:
     """A client that receives `Renewed` has a fresh lease."""
     waiting = world.history.of("c2")
     return not (waiting and waiting[0].done) or f"c2 is told {waiting[0].result}"
@@ -439,7 +439,7 @@ def both_write(world: World) -> bool:
 
 
 @reachable(two_clients)
-def a_stale_write_is_refused(world: World) -> bool:
+def a_stale_write_is_rejected(world: World) -> bool:
     """A client sleeps past its lease, and its write arrives after the next holder's."""
     return any(
         isinstance(each.result, WriteRefused)
@@ -461,14 +461,14 @@ def a_request_is_passed_on_and_granted(world: World) -> bool:
 
 
 @reachable(a_new_leader)
-def a_new_leader_grants_what_another_was_asked(world: World) -> bool:
+def a_new_leader_grants_an_old_request(world: World) -> bool:
     """c1 asks the old leader and waits; the new one expires the lease and grants the lock."""
     granted = dict(grants_of(world))
     return "c2" in granted and "c1" in granted and granted["c2"].token < granted["c1"].token
 
 
 @reachable(a_client_oversleeps)
-def a_late_write_is_refused(world: World) -> bool:
+def a_late_write_is_rejected(world: World) -> bool:
     """Kleppmann's scenario: c1 writes after c2 has used a higher token, and is rejected."""
     said = world["c1"].said
     return bool(said) and isinstance(said[0], WriteRefused) and world["store"].value == "c2"
@@ -492,7 +492,7 @@ the_store_keeps_order_if_one_oversleeps = the_store_is_written_in_order_of_token
     a_client_oversleeps
 )
 
-queues_keep_order_under_a_new_leader = who_waits_longest_is_next.over(a_new_leader)
-nobody_waits_in_vain_though_one_gives_up = nobody_waits_in_vain.over(a_client_gives_up)
-nobody_waits_in_vain_under_a_new_leader = nobody_waits_in_vain.over(a_new_leader)
-no_lease_lasts_for_ever_under_a_new_leader = no_lease_lasts_for_ever.over(a_new_leader)
+queues_keep_order_under_a_new_leader = first_come_first_served.over(a_new_leader)
+waiters_are_blocked_after_a_timeout = waiters_are_blocked.over(a_client_times_out)
+waiters_are_blocked_under_a_new_leader = waiters_are_blocked.over(a_new_leader)
+leases_expire_under_a_new_leader = leases_expire.over(a_new_leader)

@@ -21,10 +21,10 @@ from happysim.protocols.lock import (
     Released,
 )
 from properties.lock.single_server import (
+    a_free_lock_has_no_waiters,
     a_grant_has_a_whole_round,
     a_held_lock_always_has_its_timer,
     a_request_renews_one_hold,
-    nobody_waits_for_a_free_lock,
 )
 from properties.support.sizes import sized
 
@@ -187,8 +187,8 @@ class the_store_is_written_in_order_of_tokens:
 a_held_lock_has_its_timer_under_load = a_held_lock_always_has_its_timer.over(
     lock_under_load, "a_held_lock_has_its_timer_under_load"
 )
-nobody_waits_for_a_free_lock_under_load = nobody_waits_for_a_free_lock.over(
-    lock_under_load, "nobody_waits_for_a_free_lock_under_load"
+a_free_lock_has_no_waiters_under_load = a_free_lock_has_no_waiters.over(
+    lock_under_load, "a_free_lock_has_no_waiters_under_load"
 )
 a_request_renews_one_hold_under_load = a_request_renews_one_hold.over(
     lock_under_load, "a_request_renews_one_hold_under_load"
@@ -212,6 +212,6 @@ def every_worker_gets_done(world: World) -> bool | str:
 
 
 @eventually(lock_under_load)
-def in_the_end_every_lock_is_free(world: World) -> bool:
+def every_lock_is_eventually_free(world: World) -> bool:
     """No lock is held and no client is queued forever, despite message loss and delays."""
     return not world["lock"].leases and not world["lock"].waiters

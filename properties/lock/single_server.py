@@ -169,7 +169,7 @@ def a_message_is_lost_and_one_is_copied() -> World:
 
 
 @bounded(within=lambda world: world["lock"].token <= 3)
-def messages_come_again_for_ever() -> World:
+def messages_are_duplicated_forever() -> World:
     """Each duplicate of an old request is granted again, so the search stops at three grants."""
     return lock_world(network="duplicating")
 
@@ -236,7 +236,7 @@ def the_store_is_written_in_order_of_tokens(before: World, after: World) -> bool
     return after["store"].token >= before["store"].token
 
 
-who_waits_longest_is_next = step_always(three_workers)(rules.first_come_first_served)
+first_come_first_served = step_always(three_workers)(rules.first_come_first_served)
 
 
 a_grant_has_a_whole_round = step_always(three_workers)(rules.grant_has_full_lease)
@@ -248,7 +248,7 @@ def a_held_lock_always_has_its_timer(world: World) -> bool:
     return ("lease" in world["lock"].timers) == bool(world["lock"].leases)
 
 
-nobody_waits_for_a_free_lock = always(anyone_crashes_once)(rules.waiters_are_blocked)
+a_free_lock_has_no_waiters = always(anyone_crashes_once)(rules.waiters_are_blocked)
 
 
 # -- liveness ------------------------------------------------------------------------------------
@@ -261,7 +261,7 @@ def every_worker_gets_its_turn(world: World) -> bool:
 
 
 @quiescent(anyone_crashes_once)
-def in_the_end_every_lock_is_free(world: World) -> bool:
+def every_lock_is_eventually_free(world: World) -> bool:
     """No lock is held and no client is queued forever, despite message loss and crashes."""
     return not world["lock"].leases and not world["lock"].waiters
 
@@ -275,7 +275,7 @@ def both_workers_write(world: World) -> bool:
 
 
 @reachable(two_workers)
-def a_stale_write_is_refused(world: World) -> bool:
+def a_stale_write_is_rejected(world: World) -> bool:
     """A worker sleeps past its lease, and its write arrives after the next holder's."""
     return any(isinstance(each.message, WriteRefused) for each in world.in_flight)
 
@@ -320,15 +320,15 @@ all_are_served_on_an_ordered_network = every_worker_gets_its_turn.over(
 holders_stay_if_a_message_is_copied = only_time_takes_a_lock_from_its_holder.over(
     a_message_is_lost_and_one_is_copied, "holders_stay_if_a_message_is_copied"
 )
-every_lock_is_free_if_a_message_is_lost = in_the_end_every_lock_is_free.over(
+every_lock_is_free_if_a_message_is_lost = every_lock_is_eventually_free.over(
     a_message_is_lost_and_one_is_copied, "every_lock_is_free_if_a_message_is_lost"
 )
 
 holders_stay_if_messages_come_again = only_time_takes_a_lock_from_its_holder.over(
-    messages_come_again_for_ever, "holders_stay_if_messages_come_again"
+    messages_are_duplicated_forever, "holders_stay_if_messages_come_again"
 )
 the_store_keeps_order_if_messages_come_again = the_store_is_written_in_order_of_tokens.over(
-    messages_come_again_for_ever, "the_store_keeps_order_if_messages_come_again"
+    messages_are_duplicated_forever, "the_store_keeps_order_if_messages_come_again"
 )
 
 tokens_stay_apart_if_the_server_restarts = no_two_clients_hold_under_one_token.over(
@@ -341,7 +341,7 @@ fencing_monotonic_if_the_server_restarts = fencing_monotonic.over(
 holders_stay_though_a_lock_has_several_holds = only_time_takes_a_lock_from_its_holder.over(
     a_nested_hold, "holders_stay_though_a_lock_has_several_holds"
 )
-several_holds_come_to_an_end = in_the_end_every_lock_is_free.over(
+several_holds_come_to_an_end = every_lock_is_eventually_free.over(
     a_nested_hold, "several_holds_come_to_an_end"
 )
 
@@ -351,7 +351,7 @@ holders_of_several_locks_stay = only_time_takes_a_lock_from_its_holder.over(
 one_timer_serves_several_locks = a_held_lock_always_has_its_timer.over(
     two_locks_and_renewals, "one_timer_serves_several_locks"
 )
-queues_of_several_locks_keep_order = who_waits_longest_is_next.over(
+queues_of_several_locks_keep_order = first_come_first_served.over(
     two_locks_and_renewals, "queues_of_several_locks_keep_order"
 )
 all_are_served_by_several_locks = every_worker_gets_its_turn.over(

@@ -162,7 +162,7 @@ def a_client_moves(
 
 
 @bounded(within=one_per_link)
-def in_the_end(
+def two_writes_and_a_loss(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings", drops: int = 1
 ) -> World:
     """Two writes to one key, and a lost message."""
@@ -214,7 +214,7 @@ def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 
 # -- invariants -----------------------------------------------------------------------------------
 
-converges = invariants.converges(in_the_end, value="records")
+converges = invariants.converges(two_writes_and_a_loss, value="records")
 no_lost_updates = step_always(two_writes)(multi_leader_invariants.no_lost_updates)
 monotonic = step_always(two_writes)(multi_leader_invariants.monotonic)
 exactly_once = step_always(two_writes)(multi_leader_invariants.exactly_once)
@@ -240,7 +240,7 @@ def only_shown_versions_are_replaced(world: World) -> bool | str:
     return not lost or f"{sorted(lost)} are lost, and c, which wrote, was not shown them"
 
 
-@quiescent(in_the_end, drops=0, **LWW)
+@quiescent(two_writes_and_a_loss, drops=0, **LWW)
 def one_write_wins(world: World) -> bool:
     return values_at(world, "a") == values_at(world, "b") in (["x"], ["y"])
 
@@ -278,12 +278,12 @@ def a_client_reads_its_write_elsewhere(world: World) -> bool:
     return len(calls) > 2 and calls[2].done and calls[1].result.value == ("x", "y")
 
 
-@reachable(in_the_end)
+@reachable(two_writes_and_a_loss)
 def anti_entropy_reaches_a_leaf(world: World) -> bool:
     return any(isinstance(each.message, Leaf) for each in world.in_flight)
 
 
-@reachable(in_the_end, drops=0, **LWW)
+@reachable(two_writes_and_a_loss, drops=0, **LWW)
 def known_limit_the_last_writer_wins_over_a_concurrent_write(world: World) -> bool:
     return values_at(world, "a") == ["y"] and world["a"].records["k"].seen == (("a", 1), ("b", 1))
 
@@ -296,7 +296,12 @@ others = Suite(
             ("delete", a_key_is_deleted, {}, (no_lost_updates, monotonic)),
             ("second_write", a_client_goes_on, {}, (only_shown_versions_are_replaced,)),
             ("3_nodes_lww", a_writer_has_read_elsewhere, {}, (commutative, monotonic)),
-            ("lww", in_the_end, {"drops": 0, **LWW}, (converges, anti_entropy_continues)),
+            (
+                "lww",
+                two_writes_and_a_loss,
+                {"drops": 0, **LWW},
+                (converges, anti_entropy_continues),
+            ),
             ("crash", a_leader_restarts, {}, (converges, monotonic, unique_dots)),
             ("drop_and_crash", a_leader_keeps_news_to_itself, {}, (converges,)),
             ("2_keys", two_keys, {}, (converges,)),

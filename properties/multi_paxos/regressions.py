@@ -43,7 +43,7 @@ def entries_of_two_ballots_are_learnt_at_once(world: World) -> bool:
     return [each and each.ballot.name for each in world["n2"].log] == ["n1", "n5"]
 
 
-so_does_one_of_multi_paxos = it_leads_just_while_it_hears.over(
+a_deaf_leader_steps_down = it_leads_just_while_it_hears.over(
     a_leader_goes_deaf, kind=MultiPaxosNode
 )
 
@@ -58,7 +58,7 @@ def two_led_one_round(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 
 @bounded(by=bfs(), max_depth=4)
-def stands_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
+def campaigns_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """Of five servers, only n2 promised n1, and then helped n5 to choose. n1 campaigns again."""
     world = elect(cluster(5, client("c1", ("n5", Write(1))), kind=kind), "n1", "n2")
     world = elect(world, "n5", "n2", "n4").follow(*ask("c1", "n5"))
@@ -66,7 +66,7 @@ def stands_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 
 the_higher_ballot_of_a_round_counts = leader_completeness.over(two_led_one_round)
-promises_count_for_one_ballot = leader_completeness.over(stands_twice)
+promises_count_for_one_ballot = leader_completeness.over(campaigns_twice)
 
 
 @reachable(two_led_one_round)

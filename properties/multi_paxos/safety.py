@@ -353,14 +353,14 @@ safety = together(
 safety_through_a_crash_in_an_election = safety.over(elections_and_a_crash)
 safety_of_a_successor = safety.over(successor)
 safety_of_two_slots = safety.over(two_slots)
-safety_of_who_proposes_twice = safety.over(proposes_twice)
-safety_of_who_leads_twice = safety.over(leads_twice)
+safety_when_proposing_twice = safety.over(proposes_twice)
+safety_when_leading_twice = safety.over(leads_twice)
 safety_through_a_crash = safety.over(partial_broadcast)
 safety_with_a_gap = safety.over(gap)
-safety_of_who_is_overtaken = learned_is_chosen.over(overtaken)
+safety_when_preempted = learned_is_chosen.over(overtaken)
 safety_of_one_server = safety.over(cluster_of_one)
 promises_are_kept_through_a_crash = promises_are_kept.over(partial_broadcast)
-promises_are_kept_by_who_elects = promises_are_kept.over(elections_and_a_crash)
+promises_are_kept_in_an_election = promises_are_kept.over(elections_and_a_crash)
 linearizable_with_a_successor = linearizable.over(successor)
 linearizable_with_rivals = linearizable.over(partial_broadcast)
 linearizable_with_one_server = linearizable.over(cluster_of_one)
@@ -414,7 +414,7 @@ def a_gap_is_filled_with_a_no_op(world: World) -> bool:
 
 
 @reachable(overtaken)
-def who_is_overtaken_learns_it_from_what_was_chosen(world: World) -> bool:
+def a_chosen_entry_deposes_a_preempted_leader(world: World) -> bool:
     """n1 steps down although no server has rejected its ballot."""
     return world["n1"].chosen == 2 and world["n1"].ballot == world["n3"].ballot
 

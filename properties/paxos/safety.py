@@ -181,7 +181,7 @@ safety_with_clients = safety.over(two_clients)
 promises_are_kept_through_a_crash_of_an_acceptor = promises_are_kept.over(acceptor_crashes)
 promises_are_kept_through_a_crash_of_the_proposer = promises_are_kept.over(partial_broadcast)
 bystanders_ask = retry_is_scheduled.over(bystander)
-everyone_learns_who_asks = everyone_learns.over(bystander)
+everyone_learns_by_asking = everyone_learns.over(bystander)
 everyone_learns_after_a_crash = everyone_learns.over(partial_broadcast)
 
 
@@ -206,7 +206,7 @@ def both_values_are_accepted_in_spite_of_a_crash(world: World) -> bool:
 
 
 @reachable(partial_broadcast)
-def the_restarted_proposer_is_told(world: World) -> bool:
+def the_restarted_proposer_learns(world: World) -> bool:
     """n2 finishes the ballot, and the restarted proposer learns the decision."""
     return world["n1"].chosen == "x" and world["n1"].ballot.round == 0 < world["n2"].promised.round
 

@@ -6,6 +6,6 @@ from properties.phi_accrual import simulation as phi_accrual_simulation
 from properties.support.partial_sends import with_partial_sends
 
 watchers = with_partial_sends(phi_accrual_simulation.random_faults, __name__, "watchers")
-watchers_suspect_who_is_down = phi_accrual_simulation.a_majority_suspects_who_is_down_alone.over(
+watchers_suspect_crashed_nodes = phi_accrual_simulation.a_majority_suspects_only_crashed_nodes.over(
     watchers
 )

@@ -105,7 +105,7 @@ def last_heard_never_goes_back(before: World, after: World) -> bool | str:
 
 
 @step_always(a_process_and_a_watcher)
-def what_is_not_newer_says_nothing(before: World, after: World) -> bool:
+def a_stale_heartbeat_changes_nothing(before: World, after: World) -> bool:
     """A duplicated or reordered heartbeat leaves the detector unchanged."""
     old, new = before["watcher"], after["watcher"]
     is_late = new.heard > old.heard and new.newest == old.newest

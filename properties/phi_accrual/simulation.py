@@ -133,7 +133,7 @@ class last_heard_never_goes_back:
 
 
 @eventually(random_faults)
-def a_majority_suspects_who_is_down_alone(world: World) -> bool | str:
+def a_majority_suspects_only_crashed_nodes(world: World) -> bool | str:
     """A majority trust each other, and suspect every crashed node."""
     watchers = world.nodes(Watcher)
     down = {watcher.name for watcher in watchers if not watcher.is_up}

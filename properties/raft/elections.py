@@ -19,10 +19,10 @@ from happysim.protocols.raft import RaftNode, Role
 from happysim.suites.protocols.raft import elect, max_term
 from properties.raft.safety import (
     cluster,
+    election_timer_is_set,
     one_vote_a_term,
     servers_of,
     single_leader_per_term,
-    who_does_not_lead_will_stand,
 )
 
 CAREFUL = {"pre_vote": True, "check_quorum": True}
@@ -50,7 +50,7 @@ def leads(world: World, name: str) -> bool:
 
 
 @bounded(by=bfs(), within=n1_works)
-def one_server_hears_nobody(kind: type[RaftNode] = RaftNode, pre_vote: bool = True) -> World:
+def one_server_is_deaf(kind: type[RaftNode] = RaftNode, pre_vote: bool = True) -> World:
     """n1 leads and n2 hears from it. n3 does not, and its requests reach all servers repeatedly."""
     options = CAREFUL | {"pre_vote": pre_vote}
     world = cluster(3, kind=kind, network=duplicating(), **options)
@@ -72,7 +72,7 @@ def a_follower_loses_touch(kind: type[RaftNode] = RaftNode) -> World:
 
 
 @step_always(a_follower_loses_touch)
-def who_hears_a_leader_votes_for_no_other(before: World, after: World) -> bool | str:
+def followers_of_a_live_leader_do_not_vote(before: World, after: World) -> bool | str:
     """Section 6.4.1: a follower of a live leader votes for no other. Leases depend on this."""
     for server in servers_of(before):
         now = after[server.name]
@@ -82,7 +82,7 @@ def who_hears_a_leader_votes_for_no_other(before: World, after: World) -> bool |
     return True
 
 
-@always(one_server_hears_nobody)
+@always(one_server_is_deaf)
 def no_term_begins_while_a_leader_works(world: World) -> bool | str:
     """Section 9.6: an isolated server does not make the others change terms."""
     term = world["n1"].current_term
@@ -92,8 +92,8 @@ def no_term_begins_while_a_leader_works(world: World) -> bool | str:
     return True
 
 
-@always(one_server_hears_nobody, pre_vote=False)
-def who_follows_a_leader_elects_no_other(world: World) -> bool | str:
+@always(one_server_is_deaf, pre_vote=False)
+def followers_ignore_a_disruptive_candidate(world: World) -> bool | str:
     """Section 4.2.3: without pre-vote n3 moves to term 2, but the others do not follow."""
     if not world["n2"].hears_leader:
         return True
@@ -104,23 +104,23 @@ def who_follows_a_leader_elects_no_other(world: World) -> bool | str:
 
 single_leader_per_term_of_rivals = single_leader_per_term.over(two_rivals)
 one_vote_a_term_of_rivals = one_vote_a_term.over(two_rivals)
-who_asked_around_will_stand = who_does_not_lead_will_stand.over(two_rivals)
+election_timer_is_set_with_pre_vote = election_timer_is_set.over(two_rivals)
 single_leader_per_term_out_of_touch = single_leader_per_term.over(leader_and_follower_lose_touch)
-who_lost_touch_will_stand = who_does_not_lead_will_stand.over(leader_and_follower_lose_touch)
+election_timer_is_set_with_check_quorum = election_timer_is_set.over(leader_and_follower_lose_touch)
 
 
 @reachable(leader_and_follower_lose_touch)
-def a_leader_that_nobody_answers_steps_down(world: World) -> bool:
+def a_leader_without_a_quorum_steps_down(world: World) -> bool:
     return world["n1"].voted_for == "n1" and not leads(world, "n1") and world["n2"].hears_leader
 
 
-@reachable(one_server_hears_nobody)
-def the_one_that_hears_nobody_asks_for_pre_votes(world: World) -> bool:
+@reachable(one_server_is_deaf)
+def the_deaf_server_starts_a_pre_vote(world: World) -> bool:
     return world["n3"].role is Role.PRE_CANDIDATE and n1_works(world)
 
 
-@reachable(one_server_hears_nobody, pre_vote=False)
-def the_one_that_hears_nobody_stands_in_vain(world: World) -> bool:
+@reachable(one_server_is_deaf, pre_vote=False)
+def the_deaf_server_campaigns_without_effect(world: World) -> bool:
     return world["n3"].current_term == 2 and n1_works(world)
 
 

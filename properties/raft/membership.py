@@ -40,6 +40,7 @@ from properties.raft.safety import (
     PLAIN,
     ask,
     client,
+    election_timer_is_set,
     entries_of,
     leader_append_only,
     leader_completeness,
@@ -49,7 +50,6 @@ from properties.raft.safety import (
     servers_of,
     single_leader_per_term,
     state_machine_safety,
-    who_does_not_lead_will_stand,
 )
 from properties.raft.snapshots import snapshots_of_one_index_are_equal
 
@@ -272,7 +272,7 @@ a_leader_that_has_left_leads_no_more = membership.leader_is_voter(the_leader_lea
 
 
 @always(a_late_order)
-def who_names_a_leader_hears_it(world: World) -> bool | str:
+def only_a_live_leader_is_named(world: World) -> bool | str:
     """A server names only a leader that it hears from, so clients are not misdirected forever."""
     for server in servers_of(world):
         if server.leader not in (None, server.name) and not server.hears_leader:
@@ -310,7 +310,7 @@ safety_of_changes = together(
     log_matching,
     leader_completeness,
     state_machine_safety,
-    who_does_not_lead_will_stand,
+    election_timer_is_set,
     adjacent_configurations_intersect,
     configurations_in_force_intersect,
     the_newest_configuration_in_the_log_is_used,
@@ -360,7 +360,7 @@ def one_was_removed(kind: type[RaftNode] = RaftNode, pre_vote: bool = False) -> 
 
 
 @always(one_was_removed)
-def who_was_removed_disrupts_nobody(world: World) -> bool | str:
+def a_removed_server_is_not_disruptive(world: World) -> bool | str:
     """Section 4.2.3: followers of a live leader ignore a removed server's candidacy."""
     if not world["n2"].hears_leader:
         return True
@@ -370,7 +370,7 @@ def who_was_removed_disrupts_nobody(world: World) -> bool | str:
     return not any(leader.name == "n3" for leader in leaders_of(world))
 
 
-who_was_removed_disrupts_nobody_by_pre_votes = who_was_removed_disrupts_nobody.over(
+a_removed_server_is_not_disruptive_with_pre_vote = a_removed_server_is_not_disruptive.over(
     one_was_removed, pre_vote=True
 )
 
@@ -417,14 +417,14 @@ def one_server_is_left(world: World) -> bool:
 
 
 @reachable(two_leaders_change_it)
-def a_leader_that_has_committed_nothing_refuses(world: World) -> bool:
+def a_leader_without_a_commit_rejects_a_change(world: World) -> bool:
     """n2 has yet to commit its no-op."""
     answers = [call.result for call in world.history.of("a2")]
     return isinstance(answers[0], ChangeRefused) and "committed nothing" in answers[0].reason
 
 
 @reachable(one_was_removed)
-def who_was_removed_stands_all_the_same(world: World) -> bool:
+def a_removed_server_still_campaigns(world: World) -> bool:
     return world["n3"].role is Role.CANDIDATE and n1_and_n2_work(world)
 
 
@@ -436,7 +436,7 @@ def both_halves_have_agreed(world: World) -> bool:
 
 
 @reachable(a_joint_change)
-def the_old_half_alone_elects_nobody(world: World) -> bool:
+def the_old_voters_alone_cannot_elect(world: World) -> bool:
     """n2 has only the joint configuration, and the vote of n3 is not enough to elect it."""
     second = world["n2"]
     alone = second.votes == {"n2", "n3"} and second.configuration.is_joint

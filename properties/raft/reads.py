@@ -79,7 +79,7 @@ def reads_leave_the_log_alone(world: World) -> bool | str:
 
 
 @reachable(a_deposed_leader_is_asked)
-def a_read_is_refused_by_a_deposed_leader(world: World) -> bool:
+def a_deposed_leader_rejects_a_read(world: World) -> bool:
     return any(isinstance(call.result, NotLeader) for call in world.history.of("c1"))
 
 

@@ -145,9 +145,9 @@ def no_step_misleads_raft(world: World) -> bool | str:
     )
 
 
-nor_with_snapshots = no_step_misleads_raft.over(a_log_is_overwritten, snapshots=3)
-nor_who_leads_again = no_step_misleads_raft.over(a_raft_server_leads_again)
-nor_with_a_late_snapshot = no_step_misleads_raft.over(a_snapshot_is_late)
+steps_are_safe_with_snapshots = no_step_misleads_raft.over(a_log_is_overwritten, snapshots=3)
+steps_are_safe_for_a_re_elected_leader = no_step_misleads_raft.over(a_raft_server_leads_again)
+steps_are_safe_with_a_late_snapshot = no_step_misleads_raft.over(a_snapshot_is_late)
 
 
 @reachable(a_log_is_overwritten)

@@ -314,7 +314,7 @@ def committed_entries_are_on_a_majority(world: World) -> bool | str:
 
 
 @always(elections)
-def who_does_not_lead_will_stand(world: World) -> bool | str:
+def election_timer_is_set(world: World) -> bool | str:
     """Section 5.2: a live server that is not the leader has its election timer set."""
     for server in servers_of(world):
         leads = server.role is Role.LEADER
@@ -324,7 +324,7 @@ def who_does_not_lead_will_stand(world: World) -> bool | str:
 
 
 @always(rivals)
-def who_leads_beats(world: World) -> bool | str:
+def heartbeat_timer_is_set(world: World) -> bool | str:
     """Section 5.2: a leader sends heartbeats, which keep followers from starting elections."""
     for leader in leaders_of(world):
         if leader.heartbeat_seconds is not None and "heartbeat" not in leader.timers:
@@ -389,7 +389,7 @@ THEOREMS = (
     leader_completeness,
     state_machine_safety,
     committed_entries_are_on_a_majority,
-    who_does_not_lead_will_stand,
+    election_timer_is_set,
 )
 
 
@@ -399,7 +399,7 @@ single_leader_per_term_of_four_servers = single_leader_per_term.over(four_server
 single_leader_per_term_through_a_crash = single_leader_per_term.over(elections_and_a_crash)
 one_vote_a_term_through_a_crash = one_vote_a_term.over(elections_and_a_crash)
 terms_monotonic_through_a_crash = terms_monotonic.over(elections_and_a_crash)
-who_restarts_will_stand = who_does_not_lead_will_stand.over(elections_and_a_crash)
+election_timer_is_set_through_a_crash = election_timer_is_set.over(elections_and_a_crash)
 
 safety_through_a_crash = safety.over(rivals_and_a_crash)
 safety_in_order = safety.over(in_order)

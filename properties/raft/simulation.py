@@ -294,7 +294,7 @@ def makes_lead(wait: float, to: str, *servers: str) -> Iterator[Any]:
         yield call(server, TransferLeadership(to), timeout=0.05)
 
 
-reads_of_who_leads_again_are_linearizable = linearizable.over(a_second_time_in_office)
+reads_of_a_re_elected_leader_are_linearizable = linearizable.over(a_second_time_in_office)
 reads_by_lease_are_linearizable = linearizable.over(leases_simulated)
 reads_by_a_clock_that_is_behind_are_linearizable = linearizable.over(
     leases_of_a_clock_that_is_behind

@@ -64,7 +64,7 @@ def a_leader_that_hands_over_takes_nothing_on(world: World) -> bool | str:
 
 
 @always(handing_over)
-def who_does_not_lead_hands_nothing_over(world: World) -> bool | str:
+def only_a_leader_transfers(world: World) -> bool | str:
     for server in servers_of(world):
         if server.transfer is not None and server.role is not Role.LEADER:
             return f"{server.name} hands over what it has not got"
@@ -78,11 +78,11 @@ def the_successor_leads_with_the_whole_log(world: World) -> bool:
 
 
 @reachable(late_orders)
-def a_command_is_refused_during_a_transfer(world: World) -> bool:
+def a_command_is_rejected_during_a_transfer(world: World) -> bool:
     return any(call.result == NotLeader("n2") for call in world.history.of("c1"))
 
 
 @reachable(handing_over)
-def a_transfer_is_given_up(world: World) -> bool:
+def a_transfer_is_aborted(world: World) -> bool:
     given_up = any(isinstance(call.result, TransferRefused) for call in world.history.of("a1"))
     return given_up and world["n1"].role is Role.LEADER and world["n1"].transfer is None

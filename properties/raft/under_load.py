@@ -23,7 +23,7 @@ from happysim.protocols.raft import (
     RaftNode,
     Role,
 )
-from properties.raft.safety import PLAIN, who_does_not_lead_will_stand, who_leads_beats
+from properties.raft.safety import PLAIN, election_timer_is_set, heartbeat_timer_is_set
 from properties.support.sizes import sized
 
 # Faults are injected during this many seconds at the start of a run.
@@ -334,10 +334,12 @@ class answers_come_from_the_log:
         return place > floor or f"{command} is at {place}, but {floor} was answered before it"
 
 
-who_does_not_lead_will_stand_simulated = who_does_not_lead_will_stand.over(
-    cluster_under_load, "who_does_not_lead_will_stand_simulated"
+election_timer_is_set_simulated = election_timer_is_set.over(
+    cluster_under_load, "election_timer_is_set_simulated"
 )
-who_leads_beats_simulated = who_leads_beats.over(cluster_under_load, "who_leads_beats_simulated")
+heartbeat_timer_is_set_simulated = heartbeat_timer_is_set.over(
+    cluster_under_load, "heartbeat_timer_is_set_simulated"
+)
 
 # -- liveness, once the faults have stopped -------------------------------------------------------
 
@@ -364,7 +366,7 @@ def every_client_is_served(world: World) -> bool | str:
 
 
 @eventually(cluster_under_load)
-def a_majority_answers_whoever_asks(world: World) -> bool | str:
+def a_majority_responds_to_requests(world: World) -> bool | str:
     """Section 8: a server that is not the leader refuses a request instead of ignoring it."""
     answered = {call.operation.command[2] for call in world.history.of("census") if call.done}
     servers = [server.name for server in world.nodes(RaftNode)]

@@ -85,8 +85,8 @@ def no_step_misleads_a_member(world: World) -> bool | str:
     return every_step(world, has_synced("incarnation served met"), goes_by_what_is_new)
 
 
-nor_one_that_joins = no_step_misleads_a_member.over(members_join_and_restart)
-nor_a_watcher = no_step_misleads_a_member.over(a_watched_node_falls_silent)
+steps_are_safe_while_joining = no_step_misleads_a_member.over(members_join_and_restart)
+steps_are_safe_for_a_watcher = no_step_misleads_a_member.over(a_watched_node_falls_silent)
 
 
 @reachable(a_member_is_suspected_twice)
@@ -95,7 +95,7 @@ def it_is_alive_in_its_fourth_incarnation(world: World) -> bool:
 
 
 @reachable(a_member_is_suspected_twice)
-def it_is_buried_in_between(world: World) -> bool:
+def it_is_declared_dead_in_between(world: World) -> bool:
     return "m2" in world["m1"].dead_members
 
 

@@ -284,8 +284,8 @@ every_step = together(
 )
 safety_where_one_leaves = safety.over(a_member_leaves)
 every_step_where_one_leaves = every_step.over(a_member_leaves)
-safety_of_the_buried = safety.over(back_from_the_dead)
-every_step_of_the_buried = every_step.over(back_from_the_dead)
+safety_after_a_false_death = safety.over(back_from_the_dead)
+every_step_after_a_false_death = every_step.over(back_from_the_dead)
 
 
 def text_of(update: Update) -> str:
@@ -315,13 +315,13 @@ def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
 
 
 @always(first_steps)
-def calm_rounds_find_out(world: World) -> bool | str:
+def completeness(world: World) -> bool | str:
     """Completeness: soon after faults stop, every member knows which members are alive."""
     return wrong_views(rounds(world, 12)) or True
 
 
 @always(four_at_the_start)
-def calm_rounds_suspect_nobody(world: World) -> bool | str:
+def accuracy(world: World) -> bool | str:
     """Accuracy: if no ack is late, no member is suspected or has to refute."""
     for _ in range(8):
         world = rounds(world, 1)
@@ -331,7 +331,7 @@ def calm_rounds_suspect_nobody(world: World) -> bool | str:
 
 
 @always(four_at_the_start)
-def a_cut_link_condemns_nobody(world: World) -> bool | str:
+def a_cut_link_causes_no_suspicion(world: World) -> bool | str:
     """If m1 and m2 cannot reach each other but both reach the rest, no member is suspected."""
     return wrong_views(rounds(world, 12, both_ways(("m1",), ("m2",)))) or True
 
@@ -346,7 +346,7 @@ def after_a_partition_all_are_back(world: World) -> bool | str:
 
 
 @always(four_at_the_start)
-def who_comes_last_hears_it_all(world: World) -> bool | str:
+def a_late_member_catches_up(world: World) -> bool | str:
     """m1 and m2 were each isolated. m2 learns of m1's return after that gossip has ended."""
     alone = both_ways(("m1",), ("m2", "m3", "m4")) | both_ways(("m2",), ("m1", "m3", "m4"))
     one_back = rounds(rounds(world, 10, alone), 10, both_ways(("m2",), ("m1", "m3", "m4")))
@@ -354,7 +354,7 @@ def who_comes_last_hears_it_all(world: World) -> bool | str:
 
 
 @always(soon_after_a_leave)
-def who_comes_back_hears_who_has_left(world: World) -> bool | str:
+def a_returning_member_learns_of_a_leave(world: World) -> bool | str:
     """A returning member learns from the others that a member has left."""
     later = rounds(world, 12)
     takes = {member.name: member.claims["m2"].status for member in active(later)}
@@ -362,7 +362,7 @@ def who_comes_back_hears_who_has_left(world: World) -> bool | str:
 
 
 @always(hosts_are_watched)
-def a_watcher_knows_who_is_up(world: World) -> bool | str:
+def a_watcher_knows_the_live_nodes(world: World) -> bool | str:
     """A monitor knows which nodes are up, even after declaring one dead in a partition or crash."""
     apart = both_ways(("m1",), ("n1",))
     for later in (rounds(world, 12), rounds(rounds(world, 12, apart), 12)):
@@ -373,7 +373,7 @@ def a_watcher_knows_who_is_up(world: World) -> bool | str:
 
 
 @eventually(simulated_run)
-def a_majority_knows_who_is_there(world: World) -> bool | str:
+def a_majority_agrees_on_the_members(world: World) -> bool | str:
     """A majority are up, and list exactly each other as alive."""
     views = {member.name: member.alive_members for member in active(world)}
     for view in views.values():
@@ -383,7 +383,7 @@ def a_majority_knows_who_is_there(world: World) -> bool | str:
 
 
 @always(the_first_was_away)
-def who_is_here_finds_the_group(world: World) -> bool | str:
+def live_members_find_the_group(world: World) -> bool | str:
     """After restarts and partitions, all live members list each other."""
     later = rounds(world, 20)
     names = tuple(member.name for member in active(later))
@@ -391,12 +391,12 @@ def who_is_here_finds_the_group(world: World) -> bool | str:
     return set(known.values()) == {names} or str(known)
 
 
-the_group_is_found_where_the_seed_is_gone = who_is_here_finds_the_group.over(the_seed_is_gone)
-the_group_is_found_after_a_start_apart = who_is_here_finds_the_group.over(a_start_while_cut_off)
+the_group_is_found_where_the_seed_is_gone = live_members_find_the_group.over(the_seed_is_gone)
+the_group_is_found_after_a_start_apart = live_members_find_the_group.over(a_start_while_cut_off)
 
 
 @always(the_first_comes_back)
-def who_has_left_can_come_back(world: World) -> bool | str:
+def a_departed_member_can_rejoin(world: World) -> bool | str:
     """m1 finds the group again, although it has no seeds."""
     known = {member.name: member.alive_members for member in active(rounds(world, 8))}
     return set(known.values()) == {("m1", "m2", "m3")} or str(known)
@@ -406,7 +406,7 @@ def who_has_left_can_come_back(world: World) -> bool | str:
 
 
 @reachable(one_prober)
-def a_member_is_buried(world: World) -> bool:
+def a_member_is_declared_dead(world: World) -> bool:
     return world["m1"].dead_members != ()
 
 
@@ -417,7 +417,7 @@ def a_suspicion_is_refuted(world: World) -> bool:
 
 
 @reachable(back_from_the_dead)
-def the_buried_come_back(world: World) -> bool:
+def a_dead_member_comes_back(world: World) -> bool:
     """m1 declared m2 dead, and now every member knows that it is alive."""
     claim = world["m1"].claims["m2"]
     told = any(
@@ -447,5 +447,5 @@ def a_member_is_known_by_its_next_life(world: World) -> bool:
 
 
 @reachable(a_member_leaves)
-def who_leaves_is_known_to_have_left(world: World) -> bool:
+def a_leave_is_known_to_all(world: World) -> bool:
     return all(world[name].claims["m2"].status is Status.LEFT for name in ("m1", "m2", "m3"))

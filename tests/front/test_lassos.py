@@ -25,7 +25,7 @@ class Climber(Node):
     def climb(self, host):
         self.count += 1
 
-overtaken = who_waits_gets_the_lock.over(workers, queues=False)
+overtaken = a_waiter_gets_the_lock.over(workers, queues=False)
 outbidding = one_wins.over(proposers, gives_way=False)
 stuck = eventually(transactions)(lambda world: False)
 

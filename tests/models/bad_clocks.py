@@ -319,5 +319,5 @@ def watching(watcher: type[Watcher] = Watcher) -> World:
 
 
 @always(watching)
-def nobody_who_beats_is_suspected(world: World) -> bool:
+def no_live_node_is_suspected(world: World) -> bool:
     return not world["n2"].suspected

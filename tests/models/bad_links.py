@@ -284,7 +284,7 @@ def a_shelf_shows_the_newest(world: World) -> bool:
 
 
 @always(copying)
-def all_is_stored_in_the_end(world: World) -> bool:
+def all_is_eventually_stored(world: World) -> bool:
     if world["n1"].time < (UNTIL - 1) * SECOND:
         return True
     return all(set(range(1, DUE + 1)) <= world[name].stored for name in COPIES)

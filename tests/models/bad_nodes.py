@@ -114,7 +114,7 @@ def asking(asker: type[Asker] = Asker) -> World:
 
 
 @always(asking)
-def questions_are_answered_in_the_end(world: World) -> bool:
+def questions_are_eventually_answered(world: World) -> bool:
     asker = world["n1"]
     if asker.time < (UNTIL - 1) * SECOND:
         return True
@@ -206,7 +206,7 @@ def what_is_acknowledged_is_in_the_log(world: World) -> bool:
 
 
 @always(logging)
-def entries_are_stored_in_the_end(world: World) -> bool:
+def entries_are_eventually_stored(world: World) -> bool:
     source = world["n1"]
     if source.time < (UNTIL - 1) * SECOND:
         return True

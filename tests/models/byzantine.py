@@ -109,7 +109,7 @@ no_two_members_deliver_different_values_where_names_are_forged = (
 
 
 @quiescent(the_source_is_silent_to_one)
-def whoever_was_told_delivers(world: World) -> bool:
+def all_deliver_if_all_echoed(world: World) -> bool:
     """Although the source withholds two messages, all deliver if every member got the `Init`."""
     honest = [node for node in world.nodes(Member) if node.name != "s"]
     told = sum(node.has_echoed for node in honest)

@@ -102,7 +102,7 @@ def workers(queues: bool = True) -> World:
 
 
 @leads_to(workers, when=lambda world: not world["w1"].holds)
-def who_waits_gets_the_lock(world: World) -> bool | str:
+def a_waiter_gets_the_lock(world: World) -> bool | str:
     return world["w1"].holds or "w1 waits for the lock"
 
 

@@ -76,7 +76,7 @@ def over_the_default_link() -> World:
 
 
 @eventually(over_the_default_link)
-def everything_has_arrived_in_the_end(world: World) -> bool:
+def everything_eventually_arrives(world: World) -> bool:
     """The default link delivers every message."""
     return len(world["receiver"].seen) == 5
 

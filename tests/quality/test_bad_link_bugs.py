@@ -41,7 +41,7 @@ BUGS: dict[str, tuple[Any, str, Property, set[str]]] = {
     "ResendsAfterSilence": (
         copying,
         "source",
-        bad_links.all_is_stored_in_the_end,
+        bad_links.all_is_eventually_stored,
         {"loss", "corruption"},
     ),
     "KnowsOnlyItsOwnCopies": (
@@ -56,7 +56,7 @@ BUGS: dict[str, tuple[Any, str, Property, set[str]]] = {
         bad_links.a_shelf_shows_the_newest,
         {"reordering", "jitter"},
     ),
-    "ResendsAtOnce": (copying, "source", bad_links.all_is_stored_in_the_end, {"bandwidth"}),
+    "ResendsAtOnce": (copying, "source", bad_links.all_is_eventually_stored, {"bandwidth"}),
 }
 INVARIANTS = [each for each in vars(bad_links).values() if isinstance(each, Property)]
 

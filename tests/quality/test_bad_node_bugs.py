@@ -32,11 +32,11 @@ BUGS: dict[str, tuple[Any, str, Property, str]] = {
     "ReadsTimeoutsOffTheClock": (
         watching,
         "watcher",
-        bad_clocks.nobody_who_beats_is_suspected,
+        bad_clocks.no_live_node_is_suspected,
         "clock jumps ahead",
     ),
-    "AsksAllAgain": (asking, "asker", bad_nodes.questions_are_answered_in_the_end, "slow node"),
-    "SyncsEachEntry": (logging, "log", bad_nodes.entries_are_stored_in_the_end, "slow disk"),
+    "AsksAllAgain": (asking, "asker", bad_nodes.questions_are_eventually_answered, "slow node"),
+    "SyncsEachEntry": (logging, "log", bad_nodes.entries_are_eventually_stored, "slow disk"),
     "KeepsItInMemory": (logging, "log", bad_nodes.what_is_acknowledged_is_in_the_log, "crash"),
 }
 SCENARIOS = [reading, stamping, buffering, watching, asking, logging]

@@ -41,7 +41,7 @@ def paying(lie: str = "", account: type[Account] = Account) -> World:
 
 AGREED = right.no_two_members_deliver_different_values
 # This is checked only if the source does not equivocate.
-TOLD = right.whoever_was_told_delivers
+TOLD = right.all_deliver_if_all_echoed
 ONE_THING = ("", "replay", "silence")
 COUNTED = right.no_deposit_counts_twice
 

@@ -12,7 +12,7 @@ from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, step
 # Deliveries and timers of the counterexample.
 STEPS = {
     cluster_client.a_repeated_command_counts_twice: 30,
-    cluster_client.two_servers_are_asked_for_ever: 120,
+    cluster_client.two_servers_redirect_forever: 120,
     cluster_client.a_repeated_increment_counts_twice: 30,
     status.the_dead_are_alive: 70,
 }

@@ -12,11 +12,11 @@ from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, step
 STEPS = {
     election.a_dead_bully_is_never_missed: 2,  # the highest rank wins and announces it
     election.a_dead_leader_on_the_ring_is_never_missed: 4,  # a token skips two, and a victory
-    election.a_candidate_that_gives_up_is_lost: 2,
+    election.a_passive_candidate_has_no_timer: 2,
     election.a_dead_bully_is_never_replaced: 40,
     election.a_dead_leader_on_the_ring_is_never_replaced: 50,
-    election.nobody_is_ever_elected: 1,  # two that voted for themselves remain
-    election.nobody_is_elected_in_time: 250,
+    election.no_leader_is_ever_elected: 1,  # two that voted for themselves remain
+    election.no_leader_is_elected_simulated: 250,
     election.an_old_victory_replaces_a_newer_leader: 7,
     election.a_victory_of_another_term: 1,
     election.elections_without_end: 0,

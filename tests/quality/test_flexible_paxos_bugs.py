@@ -13,7 +13,7 @@ from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, step
 STEPS = {
     flexible_paxos.chosen_is_not_found: 4,
     flexible_paxos.two_disjoint_quorums: 7,
-    flexible_paxos.nobody_is_asked: 1,
+    flexible_paxos.one_server_acts_as_a_quorum: 1,
     flexible_paxos.elected_by_too_few: 4,
     flexible_paxos.a_row_chooses: 2,
     flexible_paxos.a_row_chooses_and_another_elects: 7,

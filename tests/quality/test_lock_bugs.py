@@ -11,11 +11,11 @@ from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, step
 # The most deliveries and timers that each counterexample may have.
 STEPS = {
     lock.a_lock_is_held_without_a_timer: 1,
-    lock.a_waiter_waits_for_ever: 2,  # both requests arrive, and the holder dies
+    lock.a_waiter_starves: 2,  # both requests arrive, and the holder dies
     lock.an_inner_release_frees_the_outer_hold: 4,  # two requests, a grant, a release
     lock.an_old_release_frees_the_next_holders_lock: 8,
-    lock.a_hold_that_was_let_go_comes_back_for_ever: 4,  # two requests, a round, and one again
-    lock.a_waiter_gets_what_is_left_of_a_lease: 1,
+    lock.a_released_hold_is_renewed_forever: 4,  # two requests, a round, and one again
+    lock.a_waiter_gets_a_partial_lease: 1,
     # Each worker gets a grant, with two rounds in between, and the writes arrive out of order.
     lock.a_stale_write_is_accepted: 8,
     lock.the_newest_token_is_forgotten: 3,

@@ -29,7 +29,7 @@ STEPS = {
     multi_paxos.stale_entry_committed: 4,
     multi_paxos.leader_deposes_itself: 3,
     multi_paxos.command_never_replicated: 0,
-    multi_paxos.nobody_stands_again: 1,
+    multi_paxos.no_follower_campaigns_again: 1,
     multi_paxos.command_dropped: 1,
     multi_paxos.one_server_never_chooses: 2,
     multi_paxos.gap_never_filled: 3,

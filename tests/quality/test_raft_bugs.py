@@ -37,7 +37,7 @@ STEPS = {
     raft.entry_lost_in_a_crash: 5,  # an election, a request and its reply
     raft.old_entry_committed: 18,  # figure 8: four elections, and a rejection
     raft.old_entry_applied: 22,
-    raft.what_was_held_in_an_earlier_term_counts: 20,
+    raft.an_old_match_index_counts: 20,
     # An election by pre-vote of five steps, and n3 times out twice.
     raft_elections.pre_vote_begins_a_term: 9,
     raft_elections.a_leader_that_works_is_deposed: 11,  # n1 itself grants n3 a pre-vote
@@ -52,14 +52,14 @@ STEPS = {
     raft_membership.a_committed_change_is_lost: 19,
     raft_membership.an_old_majority_elects_a_leader: 12,
     raft_membership.two_clusters_decide: 8,  # two elections, and a no-op between
-    raft_membership.who_was_removed_deposes_the_leader: 10,
-    raft_membership.who_asked_for_a_change_waits_for_ever: 16,  # two elections
+    raft_membership.a_removed_server_deposes_the_leader: 10,
+    raft_membership.a_change_is_never_answered: 16,  # two elections
     # Two elections, two no-ops, a change by the second leader, and a request to the first.
     raft_membership.a_change_is_answered_that_another_took_back: 14,
     raft_membership.the_old_half_elects_another: 12,
     raft_membership.the_new_half_goes_on_alone: 14,
     raft_membership.a_learner_leads: 16,  # two elections of 4 and 5 steps, and two changes
-    raft_membership.clients_are_sent_to_who_is_gone: 12,
+    raft_membership.clients_are_sent_to_a_silent_leader: 12,
     raft_membership.a_snapshot_says_that_there_are_no_members: 4,
     raft_transfer.two_successors_lead: 9,  # n2 by TimeoutNow, n3 by the votes of n1 and n3
     raft_reads.a_deposed_leader_answers: 11,
@@ -69,7 +69,7 @@ STEPS = {
 MODULES = (raft, raft_elections, raft_snapshots, raft_membership, raft_transfer, raft_reads)
 # Invariants that a variant must not violate, so that it is caught for its own bug.
 KEPT = {
-    raft.same_term_double_vote: (right.terms_monotonic, right.who_does_not_lead_will_stand),
+    raft.same_term_double_vote: (right.terms_monotonic, right.election_timer_is_set),
     raft.stale_tail_counted: (
         right.single_leader_per_term,
         right.log_matching,
@@ -89,7 +89,7 @@ KEPT = {
     raft.no_timer_after_stepping_down: (right.single_leader_per_term, right.one_vote_a_term),
     raft.no_timer_after_a_restart: (right.single_leader_per_term, right.one_vote_a_term),
     raft.one_server_never_commits: right.THEOREMS,
-    raft_membership.who_asked_for_a_change_waits_for_ever: (
+    raft_membership.a_change_is_never_answered: (
         right.single_leader_per_term,
         right.log_matching,
     ),

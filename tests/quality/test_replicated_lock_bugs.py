@@ -10,15 +10,15 @@ from tests.quality.bugs import ADD_LENGTH, cases, counterexample, listed, name_o
 
 # The most deliveries and timers that each counterexample may have.
 STEPS = {
-    broken.a_lease_lasts_for_ever: 1,
+    broken.a_lease_never_expires: 1,
     broken.an_inner_release_frees_the_outer_hold: 5,  # two requests, two grants, a release
     # Each client gets a grant, with two rounds in between, and the writes arrive out of order.
     broken.a_stale_write_is_accepted: 8,
     broken.a_client_that_overslept_writes: 33,  # with the election, on three servers
     broken.a_new_leader_repeats_a_token: 15,  # an election and three commits on two servers
-    broken.tokens_begin_anew: 16,
+    broken.tokens_restart_after_a_failover: 16,
     broken.a_lost_release_keeps_the_lock: 1,
-    broken.a_renewal_keeps_what_was_let_go: 1,
+    broken.a_renewal_keeps_a_released_hold: 1,
     broken.servers_differ_by_their_clocks: 7,
     broken.a_lease_ends_before_its_time: 2,
     broken.a_lease_ends_with_an_old_round: 50,  # three leaders, and a dozen slots

@@ -54,7 +54,7 @@ COUNTS = "counts_are_linearizable", "every_client_is_done"
 # For each protocol, a load and those of its properties that read only the clients' histories.
 SEEN_BY_CLIENTS = {
     "raft": ("raft in full", *COUNTS),
-    "election": ("status", "members_tell_the_truth"),
+    "election": ("status", "members_report_correct_status"),
     "lock": ("lock", "no_two_clients_hold_under_one_token", "every_worker_gets_done"),
     "replicated lock": (
         "replicated lock",
@@ -62,9 +62,9 @@ SEEN_BY_CLIENTS = {
         "fencing_monotonic_simulated",
         "everyone_gets_the_lock",
     ),
-    "swim": ("status", "a_group_tells_the_truth"),
-    "phi accrual": ("status", "detectors_tell_the_truth"),
-    "roll call": ("status", "a_majority_tells_the_truth"),
+    "swim": ("status", "a_group_reports_correct_status"),
+    "phi accrual": ("status", "detectors_report_correct_status"),
+    "roll call": ("status", "a_majority_reports_correct_status"),
     "crdt": ("clients", "a_client_reads_each_of_its_increments_once", "all_read_the_sum"),
     "client script": ("clients", "once_with_a_chain", "answered_by_a_chain"),
     "client node": ("clients", "once_for_a_node_by_a_primary", "answered_to_a_node_by_a_primary"),

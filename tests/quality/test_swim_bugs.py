@@ -11,14 +11,14 @@ from tests.quality.bugs import ADD_LENGTH, counterexample, listed, name_of, step
 # Deliveries and timers of the counterexample. It is 0 if the property itself runs synchronous
 # rounds. Counterexamples to `eventually` properties are not shrunk.
 STEPS = {
-    swim.suspects_are_never_buried: 3,  # a ping, no ack, no indirect ack
+    swim.suspects_are_never_declared_dead: 3,  # a ping, no ack, no indirect ack
     swim.a_member_never_heard_of_stays_alive: 0,
     swim.an_indirect_probe_is_a_plain_ping: 2,
     swim.a_cut_link_condemns_two: 1,
     swim.a_refutation_does_not_override: 0,
-    swim.healthy_members_stay_buried: 0,
-    swim.nobody_fails_and_all_are_suspected: 0,
-    swim.an_update_is_told_once: 3,
+    swim.healthy_members_stay_dead: 0,
+    swim.all_are_suspected_without_faults: 0,
+    swim.an_update_is_gossiped_once: 3,
     swim.an_update_is_not_passed_on: 4,  # a suspicion, and a message that carries it
     swim.a_member_dies_unsuspected: 3,
     swim.a_member_is_suspected_unprobed: 2,
@@ -28,14 +28,14 @@ STEPS = {
     swim.an_incarnation_is_forgotten: 0,  # a crash
     swim.two_sides_never_meet_again: 0,
     swim.one_member_misses_the_answer: 0,
-    swim.who_has_left_is_taken_for_dead: 0,
-    swim.who_left_stays_alone: 0,
+    swim.a_departed_member_is_declared_dead: 0,
+    swim.a_returning_member_stays_isolated: 0,
     swim.the_first_member_is_alone: 0,
     swim.two_groups_start_apart_and_stay_so: 0,
     swim.two_members_never_meet_again: 0,
-    swim.a_watched_node_stays_buried: 0,
-    swim.healthy_members_stay_buried_in_time: 2000,
-    swim.two_sides_never_meet_again_in_time: 1700,
+    swim.a_watched_node_stays_dead: 0,
+    swim.healthy_members_stay_dead_simulated: 2000,
+    swim.two_sides_never_meet_again_simulated: 1700,
 }
 
 

@@ -360,9 +360,9 @@ HUNTS: dict[str, tuple[str, str, int]] = {
     "ForgetsItsVote": (RAFT, "single_leader_per_term", 57),
     "ConfirmsItsWholeLog": (RAFT, "no_handler_raises", 4),
     "AnswersByIndex": (RAFT, "answers_come_from_the_log", 6),
-    "SaysNothing": (RAFT, "a_majority_answers_whoever_asks", 0),
-    "StepsDownForGood": (RAFT, "who_does_not_lead_will_stand_simulated", 0),
-    "WaitsAfterARestart": (RAFT, "who_does_not_lead_will_stand_simulated", 14),
+    "SaysNothing": (RAFT, "a_majority_responds_to_requests", 0),
+    "StepsDownForGood": (RAFT, "election_timer_is_set_simulated", 0),
+    "WaitsAfterARestart": (RAFT, "election_timer_is_set_simulated", 14),
     "CommitsOnRepliesOnly": (RAFT, "every_client_is_served", 7),
     "AnswersBeforeItIsOnDisk": (RAFT, "committed_entries_are_on_a_majority", 168),
     "CommitsByCountingAlone": (RAFT, "leader_completeness", 13),
@@ -381,7 +381,7 @@ QUICK = [name for name, (where, _, run) in HUNTS.items() if where != RAFT and ru
 # The bugs that are too rare to find from the initial state.
 ELUSIVE = {
     "CountsLateReplies": wrong_raft.late_reply_counted,
-    "RemembersWhatWasHeld": wrong_raft.what_was_held_in_an_earlier_term_counts,
+    "RemembersWhatWasHeld": wrong_raft.an_old_match_index_counts,
 }
 
 

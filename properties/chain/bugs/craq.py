@@ -118,10 +118,10 @@ a_middle_server_speaks_for_the_tail = must_break(
 a_lost_question_hangs_a_read = must_break(
     chain.retransmission.over(craq.a_dirty_read_at_the_end, kind=AsksOnce)
 )
-a_server_answers_with_what_only_it_had = must_break(
+a_removed_server_serves_an_uncommitted_write = must_break(
     craq.linearizable.over(craq.a_reader_is_taken_out, kind=AnswersWhenTakenOut)
 )
-who_was_taken_out_lacks_what_is_committed = must_break(
+a_removed_server_serves_a_stale_read = must_break(
     chain_craq_simulation.a_removed_server_is_silent.over(
         chain_craq_simulation.a_server_is_cut_off, kind=AnswersByTheLeaseOfTheTail
     )

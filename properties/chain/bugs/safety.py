@@ -37,7 +37,7 @@ class PassesOnWhatACrashCanTake(ChainServer):
 a_link_reorders_two_updates = must_break(
     chain.inprocess_requests.over(chain.two_servers, kind=AppliesInOrderOfArrival)
 )
-a_server_is_no_prefix_of_its_predecessor = must_break(
+a_server_diverges_from_its_predecessor = must_break(
     chain.update_propagation.over(chain.two_servers, kind=AppliesInOrderOfArrival)
 )
 a_crash_puts_a_server_behind_its_successor = must_break(
@@ -77,7 +77,7 @@ def anyone_answers() -> World:
     return chain.chain_of(2, *clients, kind=AnyoneAnswers)
 
 
-the_head_answers_with_what_may_be_lost = must_break(chain.linearizable.over(anyone_answers))
+the_head_serves_an_uncommitted_write = must_break(chain.linearizable.over(anyone_answers))
 a_new_tail_answers_from_nothing = must_break(
     chain.linearizable.over(chain.a_server_joins, kind=AnswersBeforeItHasJoined)
 )
@@ -161,7 +161,7 @@ class LeavesNobodyWithTheState(ChainMaster):
         return True
 
 
-what_the_middle_had_is_lost = must_break(
+the_middle_servers_updates_are_lost = must_break(
     chain.retransmission.over(chain.the_middle_fails, kind=TakesItsSuccessorToHaveAll)
 )
 one_lost_message_stops_the_chain = must_break(
@@ -194,7 +194,7 @@ a_tail_is_taken_out_before_its_lease_ends = must_break(
     )
 )
 one_lost_answer_takes_a_server_out = must_break(
-    chain_simulation.one_lost_message_takes_nobody_out.over(
+    chain_simulation.one_lost_message_removes_no_server.over(
         chain_simulation.one_ping_is_lost, master=PingsOnce
     )
 )

@@ -14,8 +14,8 @@ from properties.clients.retries import (
     counting_everywhere,
     counting_up,
     each_command_takes_effect_once,
+    redirects_are_bounded,
     sent_to_the_old_primary,
-    the_client_is_not_sent_back_for_ever,
 )
 
 
@@ -46,8 +46,8 @@ class GoesWhereItIsSent(ClusterClient):
         return next_server(self.servers, self.leader, answer)
 
 
-two_servers_are_asked_for_ever = must_break(
-    the_client_is_not_sent_back_for_ever.over(sent_to_the_old_primary, client=GoesWhereItIsSent)
+two_servers_redirect_forever = must_break(
+    redirects_are_bounded.over(sent_to_the_old_primary, client=GoesWhereItIsSent)
 )
 
 

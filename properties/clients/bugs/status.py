@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from happysim import RollCall, must_break
-from properties.clients.status import one_is_down, who_is_down_is_not_alive
+from properties.clients.status import a_crashed_server_is_not_reported_alive, one_is_down
 
 
 @dataclass(frozen=True)
@@ -16,4 +16,6 @@ class StrikesNobodyOff(RollCall):
         return replace(self, number=self.number + 1)
 
 
-the_dead_are_alive = must_break(who_is_down_is_not_alive.over(one_is_down, roll=StrikesNobodyOff))
+the_dead_are_alive = must_break(
+    a_crashed_server_is_not_reported_alive.over(one_is_down, roll=StrikesNobodyOff)
+)

@@ -147,13 +147,13 @@ a_replica_writes_under_the_id_of_another = must_break(
 three_increments_count_as_two = must_break(
     crdt.exactly_once.over(crdt.three_increments, kind=CopiesReplicaIds)
 )
-three_increments_count_as_two_in_the_end = must_break(
+three_increments_converge_to_two = must_break(
     crdt.ends_at_three.over(crdt.three_increments, kind=CopiesReplicaIds)
 )
-who_merges_whom_makes_a_difference = must_break(
+merging_is_not_commutative = must_break(
     crdt.commutative.over(crdt.two_writes_to_one_register, kind=StoreOfTiedRegisters)
 )
-registers_differ_for_ever = must_break(
+registers_never_converge = must_break(
     crdt.converges.over(crdt.two_writes_to_one_register, kind=StoreOfTiedRegisters)
 )
 a_restarted_store_loses_increments = must_break(
@@ -161,13 +161,13 @@ a_restarted_store_loses_increments = must_break(
 )
 a_copied_increment_counts_twice = must_break(crdt.exactly_once.over(copies_count))
 a_lost_message_is_never_made_up_for = must_break(crdt.converges.over(gossip_is_sent_once))
-a_peer_is_taken_to_know_what_it_does_not = must_break(
+gossip_stops_while_a_peer_is_behind = must_break(
     crdt.gossip_continues.over(crdt.a_message_is_lost, kind=GossipsOnce)
 )
 an_element_added_again_is_lost = must_break(
     crdt.an_element_can_be_added_again.over(crdt.an_element_returns, kind=ThrowsEmptySetsAway)
 )
-a_store_forgets_what_it_removed = must_break(
+a_store_forgets_its_removals = must_break(
     crdt.monotonic.over(crdt.an_element_returns, kind=ThrowsEmptySetsAway)
 )
 equal_counts_are_taken_for_the_same = must_break(

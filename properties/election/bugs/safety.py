@@ -41,26 +41,26 @@ class LeavesItToItsStrategy(LeaderElection):
         pass
 
 
-a_candidate_that_gives_up_is_lost = must_break(
+a_passive_candidate_has_no_timer = must_break(
     right.timers_match_role.over(votes_left_to_others, kind=LeavesItToItsStrategy)
 )
 
 
 @bounded(by=right.QUORUM_IN_TIME)
-def members_that_trust_their_leader_in_time() -> World:
+def members_that_trust_their_leader_simulated() -> World:
     return simulated_run("bully", TrustsItsLeader)
 
 
 @bounded(by=right.QUORUM_IN_TIME)
-def a_ring_that_trusts_its_leader_in_time() -> World:
+def a_ring_that_trusts_its_leader_simulated() -> World:
     return simulated_run("ring", TrustsItsLeader)
 
 
 a_dead_bully_is_never_replaced = must_break(
-    right.most_follow_one_leader.over(members_that_trust_their_leader_in_time)
+    right.most_follow_one_leader.over(members_that_trust_their_leader_simulated)
 )
 a_dead_leader_on_the_ring_is_never_replaced = must_break(
-    right.most_follow_one_leader.over(a_ring_that_trusts_its_leader_in_time)
+    right.most_follow_one_leader.over(a_ring_that_trusts_its_leader_simulated)
 )
 
 
@@ -73,18 +73,20 @@ class KeepsItsVote(LeaderElection):
         self.voted_for = kept
 
 
-nobody_is_ever_elected = must_break(
-    right.calm_days_elect_a_leader.over(first_days, strategy="randomized", kind=KeepsItsVote)
+no_leader_is_ever_elected = must_break(
+    right.a_fault_free_run_elects_a_leader.over(
+        first_days, strategy="randomized", kind=KeepsItsVote
+    )
 )
 
 
 @bounded(by=right.QUORUM_IN_TIME)
-def members_that_keep_their_vote_in_time() -> World:
+def members_that_keep_their_vote_simulated() -> World:
     return simulated_run("randomized", KeepsItsVote)
 
 
-nobody_is_elected_in_time = must_break(
-    right.most_follow_one_leader.over(members_that_keep_their_vote_in_time)
+no_leader_is_elected_simulated = must_break(
+    right.most_follow_one_leader.over(members_that_keep_their_vote_simulated)
 )
 
 
@@ -111,7 +113,9 @@ a_victory_of_another_term = must_break(
     right.a_victory_carries_its_own_term.over(right.elections, kind=AnnouncesTheNextTerm)
 )
 elections_without_end = must_break(
-    right.calm_days_elect_a_leader.over(first_days, strategy="ring", kind=AnnouncesTheNextTerm)
+    right.a_fault_free_run_elects_a_leader.over(
+        first_days, strategy="ring", kind=AnnouncesTheNextTerm
+    )
 )
 
 
@@ -194,5 +198,5 @@ an_old_vote_elects_a_second_leader = must_break(
     right.single_leader_per_term.over(right.elections, strategy=CountsOldVotes)
 )
 a_token_waits_at_a_dead_member = must_break(
-    right.calm_days_elect_a_leader.over(right.first_days, strategy=WaitsForTheDead)
+    right.a_fault_free_run_elects_a_leader.over(right.first_days, strategy=WaitsForTheDead)
 )

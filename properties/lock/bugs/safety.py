@@ -60,7 +60,7 @@ class CountsTokensAlone(RaftNode):
 
 
 @bounded(by=swarm(seed=1, runs=2, until=2.0, calm=20.0), unknown_passes=True)
-def leases_never_expire_in_time() -> World:
+def leases_never_expire_simulated() -> World:
     return lock.simulated_run(table=NeverExpires)
 
 
@@ -68,15 +68,13 @@ OVERSLEEPS = simulated(seed=1, runs=1, until=20.0, faults=(at(2.0, Pause("c1"), 
 
 
 @bounded(by=OVERSLEEPS, unknown_passes=True)
-def stale_writers_are_trusted_in_time() -> World:
+def stale_writers_are_trusted_simulated() -> World:
     return lock.a_client_oversleeps(store=TrustsStaleWriters)
 
 
-a_lease_lasts_for_ever = must_break(
-    lock.no_lease_lasts_for_ever.over(lock.two_clients, table=NeverExpires)
-)
+a_lease_never_expires = must_break(lock.leases_expire.over(lock.two_clients, table=NeverExpires))
 a_dead_holder_keeps_its_lock = must_break(
-    lock.everyone_gets_the_lock.over(leases_never_expire_in_time)
+    lock.everyone_gets_the_lock.over(leases_never_expire_simulated)
 )
 an_inner_release_frees_the_outer_hold = must_break(
     lock.only_time_or_its_holder_takes_a_lock.over(lock.a_nested_hold, table=ForgetsOuterHolds)
@@ -85,12 +83,12 @@ a_stale_write_is_accepted = must_break(
     lock.the_store_is_written_in_order_of_tokens.over(lock.two_clients, store=TrustsStaleWriters)
 )
 a_client_that_overslept_writes = must_break(
-    lock.the_store_is_written_in_order_of_tokens.over(stale_writers_are_trusted_in_time)
+    lock.the_store_is_written_in_order_of_tokens.over(stale_writers_are_trusted_simulated)
 )
 a_new_leader_repeats_a_token = must_break(
     lock.mutual_exclusion.over(lock.a_new_leader, kind=CountsTokensAlone)
 )
-tokens_begin_anew = must_break(
+tokens_restart_after_a_failover = must_break(
     lock.fencing_monotonic.over(lock.a_new_leader, kind=CountsTokensAlone)
 )
 
@@ -149,10 +147,10 @@ class CountsOldRounds(LockTable):
 
 
 a_lost_release_keeps_the_lock = must_break(
-    lock.no_hold_lasts_for_ever.over(lock.two_clients, table=RenewsAllHolds)
+    lock.holds_expire_separately.over(lock.two_clients, table=RenewsAllHolds)
 )
-a_renewal_keeps_what_was_let_go = must_break(
-    lock.no_hold_lasts_for_ever.over(lock.two_clients, table=RenewsThemTogether)
+a_renewal_keeps_a_released_hold = must_break(
+    lock.holds_expire_separately.over(lock.two_clients, table=RenewsThemTogether)
 )
 servers_differ_by_their_clocks = must_break(
     lock.tables_agree.over(lock.a_new_leader, kind=TrustsItsOwnClock)
@@ -161,7 +159,7 @@ a_lease_ends_before_its_time = must_break(
     lock.only_time_or_its_holder_takes_a_lock.over(lock.two_clients, table=AgesAtOnce)
 )
 a_lease_ends_with_an_old_round = must_break(
-    lock.who_renews_in_time_keeps_the_lock.over(lock.an_old_round_is_chosen, table=CountsOldRounds)
+    lock.a_timely_renewal_keeps_the_lock.over(lock.an_old_round_is_chosen, table=CountsOldRounds)
 )
 
 
@@ -203,16 +201,16 @@ class WaitsForEver(LockTable):
 
 
 a_waiter_is_granted_twice = must_break(
-    lock.nobody_waits_in_vain.over(lock.two_clients, table=LeavesWaitersInTheQueue)
+    lock.waiters_are_blocked.over(lock.two_clients, table=LeavesWaitersInTheQueue)
 )
 a_late_comer_overtakes = must_break(
-    lock.who_waits_longest_is_next.over(lock.three_clients, table=LastComeFirstServed)
+    lock.first_come_first_served.over(lock.three_clients, table=LastComeFirstServed)
 )
 an_old_release_frees_the_next_holders_lock = must_break(
     lock.only_time_or_its_holder_takes_a_lock.over(lock.two_clients, table=TakesAnyRelease)
 )
 a_client_waits_that_has_gone = must_break(
-    lock.nobody_waits_in_vain.over(lock.a_client_gives_up, table=WaitsForEver)
+    lock.waiters_are_blocked.over(lock.a_client_times_out, table=WaitsForEver)
 )
 
 
@@ -224,5 +222,5 @@ class RenewsInWordsAlone(LockTable):
 
 
 a_renewed_lock_is_taken = must_break(
-    lock.nobody_gets_a_lock_that_is_renewed.over(lock.a_lock_is_kept, table=RenewsInWordsAlone)
+    lock.a_renewed_lock_is_not_granted_again.over(lock.a_lock_is_kept, table=RenewsInWordsAlone)
 )

@@ -78,8 +78,8 @@ class ForgetsTheNewestToken(FencedStore):
 a_lock_is_held_without_a_timer = must_break(
     lock.a_held_lock_always_has_its_timer.over(lock.a_worker_dies, server=NeverExpires)
 )
-a_waiter_waits_for_ever = must_break(
-    lock.in_the_end_every_lock_is_free.over(lock.a_worker_dies, server=NeverExpires)
+a_waiter_starves = must_break(
+    lock.every_lock_is_eventually_free.over(lock.a_worker_dies, server=NeverExpires)
 )
 an_inner_release_frees_the_outer_hold = must_break(
     lock.only_time_takes_a_lock_from_its_holder.over(lock.a_nested_hold, server=ForgetsOuterHolds)
@@ -87,10 +87,10 @@ an_inner_release_frees_the_outer_hold = must_break(
 an_old_release_frees_the_next_holders_lock = must_break(
     lock.only_time_takes_a_lock_from_its_holder.over(lock.two_workers, server=TakesAnyRelease)
 )
-a_hold_that_was_let_go_comes_back_for_ever = must_break(
+a_released_hold_is_renewed_forever = must_break(
     lock.a_request_renews_one_hold.over(lock.a_nested_hold_comes_again, server=RenewsAllHolds)
 )
-a_waiter_gets_what_is_left_of_a_lease = must_break(
+a_waiter_gets_a_partial_lease = must_break(
     lock.a_grant_has_a_whole_round.over(lock.two_workers, server=HandsTheLeaseOn)
 )
 a_stale_write_is_accepted = must_break(

@@ -90,7 +90,7 @@ an_unread_write_is_lost = must_break(
         multi_leader.a_context_is_old, kind=OverwritesWhatItHasNotRead
     )
 )
-a_sibling_that_nobody_read_is_lost = must_break(
+an_unread_sibling_is_lost = must_break(
     multi_leader.only_shown_versions_are_replaced.over(
         multi_leader.a_client_goes_on, kind=ShowsTheWriteAlone
     )
@@ -131,13 +131,13 @@ class AnswersFromThePast(MultiLeaderNode):
 
 two_writes_of_one_timestamp_undo_each_other = must_break(
     multi_leader.one_write_wins.over(
-        multi_leader.in_the_end,
+        multi_leader.two_writes_and_a_loss,
         kind=KeepsItsOwnOfEqualTimestamps,
         resolver="last writer wins",
         drops=0,
     )
 )
-the_newest_write_depends_on_who_is_heard_first = must_break(
+the_winner_depends_on_the_merge_order = must_break(
     multi_leader.commutative.over(
         multi_leader.a_writer_has_read_elsewhere, kind=ForgetsWhenItsWriterRead
     )
@@ -164,13 +164,13 @@ class ComparesOnce(MultiLeaderNode):
 
 
 trees_that_differ_have_one_root = must_break(
-    multi_leader.converges.over(multi_leader.in_the_end, kind=ComparesKeysOnly)
+    multi_leader.converges.over(multi_leader.two_writes_and_a_loss, kind=ComparesKeysOnly)
 )
-one_lost_push_diverges_for_ever = must_break(
-    multi_leader.converges.over(multi_leader.in_the_end, kind=ComparesOnce)
+one_lost_push_diverges_forever = must_break(
+    multi_leader.converges.over(multi_leader.two_writes_and_a_loss, kind=ComparesOnce)
 )
 a_leader_does_not_know_that_another_differs = must_break(
-    multi_leader.anti_entropy_continues.over(multi_leader.in_the_end, kind=ComparesOnce)
+    multi_leader.anti_entropy_continues.over(multi_leader.two_writes_and_a_loss, kind=ComparesOnce)
 )
 
 
@@ -182,7 +182,7 @@ class ForgetsWhoLacksWhat(MultiLeaderNode):
         host.sync()
 
 
-a_write_stays_with_who_restarted = must_break(
+a_write_is_not_replicated_after_a_restart = must_break(
     multi_leader.converges.over(
         multi_leader.a_leader_keeps_news_to_itself, kind=ForgetsWhoLacksWhat
     )

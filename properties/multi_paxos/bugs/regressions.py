@@ -45,5 +45,5 @@ the_lower_ballot_of_a_round_wins = must_break(
     right.the_higher_ballot_of_a_round_counts.over(right.two_led_one_round, kind=ComparesRounds)
 )
 two_ballots_elect_together = must_break(
-    right.promises_count_for_one_ballot.over(right.stands_twice, kind=KeepsPromises)
+    right.promises_count_for_one_ballot.over(right.campaigns_twice, kind=KeepsPromises)
 )

@@ -189,7 +189,7 @@ class TrustsItsLeader(MultiPaxosNode):
         return obeys
 
 
-nobody_stands_again = must_break(timers_match_role.over(successor, kind=TrustsItsLeader))
+no_follower_campaigns_again = must_break(timers_match_role.over(successor, kind=TrustsItsLeader))
 
 
 class SaysNothing(MultiPaxosNode):

@@ -82,7 +82,7 @@ silence_is_taken_for_a_habit = must_break(
     right.the_silent_are_suspected.over(a_process_and_a_watcher, kind=CountsFromNow)
 )
 a_copy_shortens_the_expectation = must_break(
-    right.what_is_not_newer_says_nothing.over(a_process_and_a_watcher, kind=CountsCopies)
+    right.a_stale_heartbeat_changes_nothing.over(a_process_and_a_watcher, kind=CountsCopies)
 )
 an_outage_hides_the_next = must_break(
     right.the_silent_are_suspected.over(right.a_process_comes_back, kind=CountsOutages)

@@ -120,7 +120,7 @@ class SendsOnce(PrimaryBackupServer):
         pass
 
 
-one_lost_message_diverges_for_ever = must_break(
+one_lost_message_diverges_forever = must_break(
     primary_backup.converges.over(a_message_is_lost, kind=SendsOnce, mode="async")
 )
 one_lost_message_hangs_the_client = must_break(
@@ -191,9 +191,7 @@ a_deposed_primary_still_answers = must_break(
         a_deposed_primary_of_three, kind=ObeysDeposedPrimaries, mode="semi-sync"
     )
 )
-a_view_that_nobody_knows_of_answers = must_break(
-    primary_backup.durability.over(views_are_not_settled)
-)
+an_unsettled_view_answers = must_break(primary_backup.durability.over(views_are_not_settled))
 a_view_of_too_few_forgets_an_answer = must_break(
     primary_backup.durability.over(three_servers, service=TakesAnySealForEnough, mode="semi-sync")
 )

@@ -14,6 +14,6 @@ from properties.raft.changes_under_load import (
 two_clusters_decide_under_load = must_break(
     configurations_in_force_intersect_under_load.over(changes_under_load, kind=ChangesManyVotes)
 )
-a_snapshot_forgets_who_was_answered = must_break(
+a_snapshot_loses_the_sessions = must_break(
     state_machine_safety.over(changes_under_load, kind=ForgetsWhatItAnswered)
 )

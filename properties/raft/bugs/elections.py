@@ -6,10 +6,10 @@ from happysim import Host, must_break
 from happysim.protocols.raft import RaftNode, RequestVote, elections
 from properties.raft.elections import (
     a_follower_loses_touch,
+    followers_ignore_a_disruptive_candidate,
+    followers_of_a_live_leader_do_not_vote,
     no_term_begins_while_a_leader_works,
-    one_server_hears_nobody,
-    who_follows_a_leader_elects_no_other,
-    who_hears_a_leader_votes_for_no_other,
+    one_server_is_deaf,
 )
 
 
@@ -23,7 +23,7 @@ class BeginsTheTermItAsksFor(RaftNode):
 
 
 pre_vote_begins_a_term = must_break(
-    no_term_begins_while_a_leader_works.over(one_server_hears_nobody, kind=BeginsTheTermItAsksFor)
+    no_term_begins_while_a_leader_works.over(one_server_is_deaf, kind=BeginsTheTermItAsksFor)
 )
 
 
@@ -35,13 +35,13 @@ class AdvisesAgainstItsLeader(RaftNode):
 
 
 a_leader_that_works_is_deposed = must_break(
-    no_term_begins_while_a_leader_works.over(one_server_hears_nobody, kind=AdvisesAgainstItsLeader)
+    no_term_begins_while_a_leader_works.over(one_server_is_deaf, kind=AdvisesAgainstItsLeader)
 )
 
 
 another_is_elected_beside_a_leader_that_works = must_break(
-    who_follows_a_leader_elects_no_other.over(
-        one_server_hears_nobody, kind=AdvisesAgainstItsLeader, pre_vote=False
+    followers_ignore_a_disruptive_candidate.over(
+        one_server_is_deaf, kind=AdvisesAgainstItsLeader, pre_vote=False
     )
 )
 
@@ -55,5 +55,5 @@ class TrustsTheTermItIsIn(RaftNode):
 
 
 a_vote_against_a_leader_that_is_heard = must_break(
-    who_hears_a_leader_votes_for_no_other.over(a_follower_loses_touch, kind=TrustsTheTermItIsIn)
+    followers_of_a_live_leader_do_not_vote.over(a_follower_loses_touch, kind=TrustsTheTermItIsIn)
 )

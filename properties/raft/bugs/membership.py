@@ -26,15 +26,15 @@ from properties.raft.membership import (
     a_late_order,
     a_leader_that_has_left_leads_no_more,
     a_newcomer_and_snapshots,
+    a_removed_server_is_not_disruptive,
     admin,
     changing,
     configurations_in_force_intersect,
     one_was_removed,
+    only_a_live_leader_is_named,
     snapshots_of_a_newcomer_are_like_others,
     two_changes,
     two_leaders_change_it,
-    who_names_a_leader_hears_it,
-    who_was_removed_disrupts_nobody,
 )
 from properties.raft.safety import ask, leader_completeness
 
@@ -105,8 +105,8 @@ class ListensToAnybody(RaftNode):
         return False
 
 
-who_was_removed_deposes_the_leader = must_break(
-    who_was_removed_disrupts_nobody.over(one_was_removed, kind=ListensToAnybody)
+a_removed_server_deposes_the_leader = must_break(
+    a_removed_server_is_not_disruptive.over(one_was_removed, kind=ListensToAnybody)
 )
 
 
@@ -120,7 +120,7 @@ class ForgetsWhoAsked(RaftNode):
         super().append(host, entry)
 
 
-who_asked_for_a_change_waits_for_ever = must_break(
+a_change_is_never_answered = must_break(
     a_change_that_is_made_is_answered.over(a_joint_change_and_snapshots, kind=ForgetsWhoAsked)
 )
 
@@ -189,8 +189,8 @@ class ClingsToItsLeader(RaftNode):
             self.leader = leader
 
 
-clients_are_sent_to_who_is_gone = must_break(
-    who_names_a_leader_hears_it.over(a_late_order, kind=ClingsToItsLeader)
+clients_are_sent_to_a_silent_leader = must_break(
+    only_a_live_leader_is_named.over(a_late_order, kind=ClingsToItsLeader)
 )
 
 

@@ -43,7 +43,9 @@ class UsesWhatIsCommitted(RaftNode):
         membership.adopt(self, *membership.configuration_at(self, host, self.commit_index))
 
 
-an_old_confirmation_counts = breaks(raft_regressions.nor_who_leads_again, kind=TakesAnyConfirmation)
+an_old_confirmation_counts = breaks(
+    raft_regressions.steps_are_safe_for_a_re_elected_leader, kind=TakesAnyConfirmation
+)
 a_stale_suffix_is_confirmed = breaks(raft_regressions.replies_are_true, kind=ConfirmsOneTooMany)
 an_old_configuration_is_used = breaks(
     raft_regressions.the_newest_configuration_is_used_and_follows_a_committed_one,

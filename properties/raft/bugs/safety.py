@@ -26,6 +26,7 @@ from properties.raft.safety import (
     cluster,
     committed_entries_are_on_a_majority,
     early_reply,
+    election_timer_is_set,
     elections_and_a_crash,
     figure_8,
     first_leader,
@@ -36,7 +37,6 @@ from properties.raft.safety import (
     rivals,
     single_leader_per_term,
     state_machine_safety,
-    who_does_not_lead_will_stand,
 )
 
 
@@ -156,7 +156,7 @@ def leaders_that_step_down_for_good() -> World:
 
 
 no_timer_after_stepping_down = must_break(
-    who_does_not_lead_will_stand.over(leaders_that_step_down_for_good)
+    election_timer_is_set.over(leaders_that_step_down_for_good)
 )
 
 
@@ -171,7 +171,7 @@ class WaitsAfterARestart(RaftNode):
 
 
 no_timer_after_a_restart = must_break(
-    who_does_not_lead_will_stand.over(elections_and_a_crash, kind=WaitsAfterARestart)
+    election_timer_is_set.over(elections_and_a_crash, kind=WaitsAfterARestart)
 )
 
 
@@ -246,6 +246,6 @@ class RemembersWhatWasHeld(RaftNode):
             self.match_index |= self.held
 
 
-what_was_held_in_an_earlier_term_counts = must_break(
+an_old_match_index_counts = must_break(
     committed_entries_are_on_a_majority.over(early_reply, kind=RemembersWhatWasHeld)
 )

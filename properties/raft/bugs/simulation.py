@@ -54,7 +54,7 @@ class TrustsItsLeaseAgain(RaftNode):
         self.leases = self.lease_reads
 
 
-a_read_by_lease_misses_who_took_over_late = must_break(
+a_read_by_lease_misses_a_late_transfer = must_break(
     linearizable.over(leases_and_a_late_order, kind=TrustsItsLeaseAgain)
 )
 

@@ -197,28 +197,26 @@ class LeavesItToWhoLeft(MembershipProtocol):
 # -- the properties that catch them ----------------------------------------------------------------
 
 
-suspects_are_never_buried = must_break(
+suspects_are_never_declared_dead = must_break(
     right.suspicion_timers.over(one_prober, kind=SuspectsForEver)
 )
 a_member_never_heard_of_stays_alive = must_break(
-    right.calm_rounds_find_out.over(first_steps, kind=ProbesWhomItHasHeard)
+    right.completeness.over(first_steps, kind=ProbesWhomItHasHeard)
 )
 an_indirect_probe_is_a_plain_ping = must_break(
     right.indirect_probes.over(one_prober, kind=PingsTheDelegate)
 )
 a_cut_link_condemns_two = must_break(
-    right.a_cut_link_condemns_nobody.over(four_members, kind=PingsTheDelegate)
+    right.a_cut_link_causes_no_suspicion.over(four_members, kind=PingsTheDelegate)
 )
 a_refutation_does_not_override = must_break(
     right.a_suspicion_heard_of_is_refuted.over(back_from_the_dead, kind=NeverRaises)
 )
-healthy_members_stay_buried = must_break(
+healthy_members_stay_dead = must_break(
     right.after_a_partition_all_are_back.over(four_members, kind=NeverRaises)
 )
-nobody_fails_and_all_are_suspected = must_break(
-    right.calm_rounds_suspect_nobody.over(four_members, kind=MissesItsAcks)
-)
-an_update_is_told_once = must_break(right.dissemination.over(one_prober, kind=TellsOnce))
+all_are_suspected_without_faults = must_break(right.accuracy.over(four_members, kind=MissesItsAcks))
+an_update_is_gossiped_once = must_break(right.dissemination.over(one_prober, kind=TellsOnce))
 an_update_is_not_passed_on = must_break(right.dissemination.over(one_prober, kind=KeepsItToItself))
 a_member_dies_unsuspected = must_break(
     right.suspicion_before_death.over(one_prober, kind=BuriesAtOnce)
@@ -240,29 +238,29 @@ two_sides_never_meet_again = must_break(
     right.after_a_partition_all_are_back.over(four_members, kind=LeavesTheDeadAlone)
 )
 one_member_misses_the_answer = must_break(
-    right.who_comes_last_hears_it_all.over(four_members, kind=RefutesOnce)
+    right.a_late_member_catches_up.over(four_members, kind=RefutesOnce)
 )
-who_has_left_is_taken_for_dead = must_break(
-    right.who_comes_back_hears_who_has_left.over(one_has_left, kind=LeavesItToWhoLeft)
+a_departed_member_is_declared_dead = must_break(
+    right.a_returning_member_learns_of_a_leave.over(one_has_left, kind=LeavesItToWhoLeft)
 )
-who_left_stays_alone = must_break(
-    right.who_has_left_can_come_back.over(the_first_comes_back, kind=LeavesWhoLeftAlone)
+a_returning_member_stays_isolated = must_break(
+    right.a_departed_member_can_rejoin.over(the_first_comes_back, kind=LeavesWhoLeftAlone)
 )
 the_first_member_is_alone = must_break(
-    right.who_is_here_finds_the_group.over(right.the_first_was_away, kind=KnowsItsSeedsAlone)
+    right.live_members_find_the_group.over(right.the_first_was_away, kind=KnowsItsSeedsAlone)
 )
 two_groups_start_apart_and_stay_so = must_break(
-    right.who_is_here_finds_the_group.over(right.a_start_while_cut_off, kind=AsksWhileAlone)
+    right.live_members_find_the_group.over(right.a_start_while_cut_off, kind=AsksWhileAlone)
 )
 two_members_never_meet_again = must_break(
-    right.who_is_here_finds_the_group.over(right.the_seed_is_gone, kind=ForgetsWhomItMet)
+    right.live_members_find_the_group.over(right.the_seed_is_gone, kind=ForgetsWhomItMet)
 )
-a_watched_node_stays_buried = must_break(
-    right.a_watcher_knows_who_is_up.over(right.hosts_are_watched, kind=WaitsForARefutation)
+a_watched_node_stays_dead = must_break(
+    right.a_watcher_knows_the_live_nodes.over(right.hosts_are_watched, kind=WaitsForARefutation)
 )
-healthy_members_stay_buried_in_time = must_break(
-    right.a_majority_knows_who_is_there.over(simulated_run, kind=NeverRaises)
+healthy_members_stay_dead_simulated = must_break(
+    right.a_majority_agrees_on_the_members.over(simulated_run, kind=NeverRaises)
 )
-two_sides_never_meet_again_in_time = must_break(
-    right.a_majority_knows_who_is_there.over(simulated_run, kind=LeavesTheDeadAlone)
+two_sides_never_meet_again_simulated = must_break(
+    right.a_majority_agrees_on_the_members.over(simulated_run, kind=LeavesTheDeadAlone)
 )

@@ -145,7 +145,7 @@ def under(fault: str) -> Simulated:
 
 
 @bounded(by=under("partition"))
-def a_majority_of_who_is_left() -> World:
+def a_majority_of_the_reachable() -> World:
     return bad_links.group(kind=CountsWhoIsLeft)
 
 
@@ -155,12 +155,12 @@ def sends_are_trusted() -> World:
 
 
 @bounded(by=under("one-way cut, n1 hears nobody"))
-def support_is_for_who_is_heard() -> World:
+def support_ignores_one_way_cuts() -> World:
     return bad_links.group(kind=SupportsWhomItHears)
 
 
 @bounded(by=under("bridge"))
-def who_is_heard_votes() -> World:
+def every_connected_peer_votes() -> World:
     return bad_links.group(kind=CountsWhomItHears)
 
 
@@ -205,24 +205,24 @@ def everything_is_sent_again() -> World:
 
 
 both_sides_of_a_partition_lead = must_break(
-    bad_links.no_two_lead_for_long.over(a_majority_of_who_is_left)
+    bad_links.no_two_lead_for_long.over(a_majority_of_the_reachable)
 )
-who_is_not_heard_leads_on = must_break(bad_links.no_two_lead_for_long.over(sends_are_trusted))
-who_hears_nobody_is_followed = must_break(
-    bad_links.somebody_leads.over(support_is_for_who_is_heard)
+a_mute_leader_keeps_leading = must_break(bad_links.no_two_lead_for_long.over(sends_are_trusted))
+a_deaf_member_is_supported = must_break(bad_links.somebody_leads.over(support_ignores_one_way_cuts))
+a_bridge_votes_on_both_sides = must_break(
+    bad_links.no_two_lead_for_long.over(every_connected_peer_votes)
 )
-a_bridge_votes_on_both_sides = must_break(bad_links.no_two_lead_for_long.over(who_is_heard_votes))
-nobody_leads_a_ring = must_break(bad_links.somebody_leads.over(all_are_to_be_seen))
+a_ring_has_no_leader = must_break(bad_links.somebody_leads.over(all_are_to_be_seen))
 a_write_comes_late = must_break(bad_links.writes_are_in_order_of_tokens.over(old_writes_are_taken))
 a_version_falls_back = must_break(bad_links.no_version_falls.over(the_first_peer_is_trusted))
-nobody_leads_far_away = must_break(bad_links.somebody_leads.over(answers_are_due_at_once))
+a_slow_network_has_no_leader = must_break(bad_links.somebody_leads.over(answers_are_due_at_once))
 a_lost_write_is_never_sent_again = must_break(
-    bad_links.all_is_stored_in_the_end.over(only_silence_is_loss)
+    bad_links.all_is_eventually_stored.over(only_silence_is_loss)
 )
 a_copy_counts_twice = must_break(bad_links.each_write_counts_once.over(copies_are_marked))
 an_older_write_is_shown = must_break(
     bad_links.a_shelf_shows_the_newest.over(the_last_is_the_newest)
 )
 a_link_is_full_of_copies = must_break(
-    bad_links.all_is_stored_in_the_end.over(everything_is_sent_again)
+    bad_links.all_is_eventually_stored.over(everything_is_sent_again)
 )

@@ -166,13 +166,13 @@ a_read_is_stale_by_a_slow_clock = must_break(bad_clocks.no_read_is_stale.over(a_
 a_write_is_lost_to_the_past = must_break(bad_clocks.the_last_write_wins.over(time_is_to_go_on))
 a_buffer_is_never_emptied = must_break(bad_clocks.no_buffer_grows_too_large.over(time_is_to_pass))
 all_are_suspected_at_once = must_break(
-    bad_clocks.nobody_who_beats_is_suspected.over(one_look_is_enough)
+    bad_clocks.no_live_node_is_suspected.over(one_look_is_enough)
 )
-who_is_slow_drowns = must_break(
-    bad_nodes.questions_are_answered_in_the_end.over(all_is_asked_again)
+a_slow_node_is_overloaded = must_break(
+    bad_nodes.questions_are_eventually_answered.over(all_is_asked_again)
 )
-who_waits_for_a_disk_falls_behind = must_break(
-    bad_nodes.entries_are_stored_in_the_end.over(each_entry_is_synced)
+a_slow_disk_falls_behind = must_break(
+    bad_nodes.entries_are_eventually_stored.over(each_entry_is_synced)
 )
 a_log_is_lost_in_a_crash = must_break(
     bad_nodes.what_is_acknowledged_is_in_the_log.over(a_log_is_in_memory)

@@ -46,7 +46,7 @@ two_values_are_delivered_by_forged_echoes = must_break(
     )
 )
 one_silence_stops_all = must_break(
-    byzantine.whoever_was_told_delivers.over(group, member=WaitsForAll, silent=1)
+    byzantine.all_deliver_if_all_echoed.over(group, member=WaitsForAll, silent=1)
 )
 a_deposit_counts_twice = must_break(
     byzantine.no_deposit_counts_twice.over(

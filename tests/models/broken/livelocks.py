@@ -5,7 +5,7 @@ from __future__ import annotations
 from happysim import must_break
 from tests.models import livelocks as sound
 
-overtaken = must_break(sound.who_waits_gets_the_lock.over(sound.workers, queues=False))
+overtaken = must_break(sound.a_waiter_gets_the_lock.over(sound.workers, queues=False))
 token_lost = must_break(sound.the_token_comes.over(sound.ring, regenerates=False))
 token_lost_for_good = must_break(sound.the_token_can_still_come.over(sound.ring, regenerates=False))
 answer_lost = must_break(sound.all_is_acknowledged.over(sound.lossy_link, repeats=False))

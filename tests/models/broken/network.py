@@ -9,7 +9,7 @@ from happysim import Link, Partition, World, bounded, constant, must_break, simu
 from tests.models.network import (
     a_partition_lasts_until_its_own_end,
     during_its_way,
-    everything_has_arrived_in_the_end,
+    everything_eventually_arrives,
     messages_queue_for_bandwidth,
     nothing_crosses_a_partition,
     pair,
@@ -91,4 +91,4 @@ def no_link_routes() -> World:
     return pair(None)
 
 
-nothing_arrives = must_break(everything_has_arrived_in_the_end.over(no_link_routes))
+nothing_arrives = must_break(everything_eventually_arrives.over(no_link_routes))

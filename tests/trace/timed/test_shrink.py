@@ -19,8 +19,8 @@ from tests.models.broken.bad_nodes import (
     a_buffer_is_never_emptied,
     a_log_is_lost_in_a_crash,
     a_read_is_stale_after_a_pause,
+    a_slow_disk_falls_behind,
     all_are_suspected_at_once,
-    who_waits_for_a_disk_falls_behind,
 )
 
 
@@ -93,7 +93,7 @@ def test_progress_hears_of_each_better_run() -> None:
 
 def test_known_limit_a_run_with_a_slow_disk_of_unknown_speed_stays_as_it_is() -> None:
     """No schedule says how long each sync took."""
-    broken = found(who_waits_for_a_disk_falls_behind)
+    broken = found(a_slow_disk_falls_behind)
     assert broken.course is not None
     broken = replace(broken, course=replace(broken.course, plans=()))
     assert shrink_in_time(broken) is broken
