@@ -22,7 +22,7 @@ from happysim.protocols.chain.messages import Joined, first_chain
 from happysim.suites.leader_churn import Text
 from properties.chain import safety as chain
 from properties.chain import simulation as chain_simulation
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     BOTH,
     Story,
     cast,

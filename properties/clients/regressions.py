@@ -6,7 +6,15 @@ from typing import Any
 
 from happysim import CRDTStore, RaftNode, RollCall, World, always, reachable
 from happysim.suites.leader_churn import Text, Writer
-from properties.support.stories import Story, cast, every_step, has_synced, ignores, story, tell
+from properties.support.scripted_runs import (
+    Story,
+    cast,
+    every_step,
+    has_synced,
+    ignores,
+    story,
+    tell,
+)
 
 
 @story

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from happysim import CRDTStore, World, always
 from properties.crdt import safety as crdt
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     BOTH,
     Story,
     every_step,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from happysim import LeaderElection, RandomizedStrategy, World, always, reachable
 from happysim.suites.leader_churn import server_names
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     Story,
     cast,
     every_step,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from happysim import MultiLeaderNode, World, always
 from properties.multi_leader import safety as multi_leader
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     BOTH,
     Story,
     every_step,

@@ -9,7 +9,16 @@ from happysim.suites.leader_churn import Text, server_names
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from properties.multi_paxos.safety import choose, client, cluster, elect, leader_completeness
 from properties.raft.leases import a_leader_goes_deaf, it_leads_just_while_it_hears
-from properties.support.stories import Story, cast, every_step, ignores, keeps, story, tell, writers
+from properties.support.scripted_runs import (
+    Story,
+    cast,
+    every_step,
+    ignores,
+    keeps,
+    story,
+    tell,
+    writers,
+)
 from properties.support.worlds import ask
 
 

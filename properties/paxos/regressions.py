@@ -8,7 +8,7 @@ from happysim import PaxosNode, World, always, reachable
 from happysim.protocols.paxos import Accepted, Promise, Propose
 from happysim.suites.leader_churn import server_names
 from properties.paxos import safety as paxos
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     Story,
     cast,
     every_step,

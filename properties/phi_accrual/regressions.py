@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from happysim import PhiAccrualDetector, World, always
 from properties.phi_accrual.safety import Process, Watcher
-from properties.support.stories import Story, cast, story, tell
+from properties.support.scripted_runs import Story, cast, story, tell
 
 
 @story

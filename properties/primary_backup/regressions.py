@@ -8,7 +8,7 @@ from happysim import PrimaryBackupServer, ViewService, World, always, reachable
 from happysim.protocols.primary_backup.messages import CurrentView, Settled, first_view
 from happysim.suites.leader_churn import Text
 from properties.primary_backup import safety as primary_backup
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     BOTH,
     Story,
     cast,

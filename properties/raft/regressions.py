@@ -16,7 +16,7 @@ from happysim.protocols.raft import (
 )
 from happysim.suites.leader_churn import READ, Text, server_names
 from properties.raft import safety as raft
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     Story,
     cast,
     every_step,

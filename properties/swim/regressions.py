@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from happysim import CRDTStore, MembershipProtocol, World, always, reachable
 from happysim.model.choice import Choice, Kind
 from happysim.protocols.swim import Leave
-from properties.support.stories import (
+from properties.support.scripted_runs import (
     CRASHES,
     Story,
     arriving,
