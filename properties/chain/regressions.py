@@ -24,24 +24,24 @@ from properties.chain import safety as chain
 from properties.chain import simulation as chain_simulation
 from properties.support.scripted_runs import (
     BOTH,
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     has_synced,
     ignores,
     keeps,
     never_goes_back,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
     writers,
 )
 from properties.support.worlds import ask
 
 
-@story
+@scripted
 def a_tail_joins_twice(
     kind: type[ChainServer] = ChainServer, master: type[ChainMaster] = ChainMaster
-) -> Story:
+) -> ScriptedRun:
     """n2 joins n1, is removed without knowing it, and joins again."""
     plot = """
         ask a; fire master check; master n1 n2; fire master check; master n1 n2; n1 n2; ask b; n1 n2
@@ -50,7 +50,7 @@ def a_tail_joins_twice(
     """
     servers = [kind(name, first_chain("n1"), machine=Text()) for name in BOTH]
     keeper = master("master", ("n1",), ("n2",), check_seconds=1.0)
-    return tell(cast(*servers, keeper, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
+    return play(scripted_world(*servers, keeper, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
 
 
 def is_of_an_older_chain(node: Any, message: Any) -> bool:

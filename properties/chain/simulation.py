@@ -50,7 +50,7 @@ from happysim.suites.counters import (
 from happysim.suites.protocols.replication import progress
 from properties.support.worlds import lan_without
 
-ROUGH_SECONDS = 12.0
+FAULT_SECONDS = 12.0
 
 
 def readers(names: tuple[str, ...], patience: float | None = 0.5) -> list[Script]:
@@ -171,7 +171,7 @@ class Reporter(Node):
 NEWS_IS_LOST = simulated(
     seed=1,
     runs=1,
-    until=ROUGH_SECONDS,
+    until=FAULT_SECONDS,
     faults=[at(2.5, Crash("n3")), at(2.9, Partition(["master"], ["n2"]), lasting=0.5)],
     calm=CALM_SECONDS,
 )
@@ -182,7 +182,7 @@ def news_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
     """n3 fails, and n2 misses the announcement of the new chain. The master does not ping."""
     names = ("n1", "n2", "n3")
     servers = [ChainServer(name, first_chain(*names), machine=Counters()) for name in names]
-    counting = counter_clients((Update, Query), names[:2], 1, 1.0, ROUGH_SECONDS)
+    counting = counter_clients((Update, Query), names[:2], 1, 1.0, FAULT_SECONDS)
     return World.of(
         *servers, master("master", names), Reporter("r"), *counting, faults=Faults(crashes=1)
     )

@@ -7,21 +7,21 @@ from typing import Any
 from happysim import CRDTStore, RaftNode, RollCall, World, always, reachable
 from happysim.suites.leader_churn import Text, Writer
 from properties.support.scripted_runs import (
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     has_synced,
     ignores,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
 )
 
 
-@story
-def a_roll_call_is_answered_late(roll: type[RollCall] = RollCall) -> Story:
+@scripted
+def a_roll_call_is_answered_late(roll: type[RollCall] = RollCall) -> ScriptedRun:
     """n2 responds only to the first round, and that response arrives in the second."""
     plot = "n1 > n2; fire n1 roll; n2 > n1; fire n1 roll; fire n1 roll; fire n1 roll"
-    return tell(cast(CRDTStore("n1", roll_call=roll(rounds=2)), CRDTStore("n2")), plot)
+    return play(scripted_world(CRDTStore("n1", roll_call=roll(rounds=2)), CRDTStore("n2")), plot)
 
 
 @always(a_roll_call_is_answered_late)
@@ -34,10 +34,10 @@ def it_counts_for_two_rounds_more(world: World) -> bool:
     return world["n1"].roll_call.number == 3 and world["n1"].status().alive == ("n1", "n2")
 
 
-@story
-def a_node_asks_thrice(kind: type[Writer] = Writer) -> Story:
+@scripted
+def a_node_asks_thrice(kind: type[Writer] = Writer) -> ScriptedRun:
     plot = "c n1; fire n1 election; c n1; fire c write; fire c write; c n1"
-    return tell(cast(RaftNode("n1", Text()), kind("c", ("n1",))), plot)
+    return play(scripted_world(RaftNode("n1", Text()), kind("c", ("n1",))), plot)
 
 
 def answers_an_earlier_command(node: Any, message: Any) -> bool:

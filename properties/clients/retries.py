@@ -43,7 +43,7 @@ from happysim.suites.counters import Add, Counters
 from properties.support.blackout import Blackout
 
 COMMANDS = 20
-IN_ROUGH_WEATHER = swarm(
+RANDOM_FAULTS = swarm(
     seed=1,
     runs=3,
     until=5.0,
@@ -68,7 +68,7 @@ def service(node: type[Node], names: tuple[str, ...]) -> list[Node]:
     return [node(name, machine=Counters()) for name in names]
 
 
-@bounded(by=IN_ROUGH_WEATHER, unknown_passes=True)
+@bounded(by=RANDOM_FAULTS, unknown_passes=True)
 def counting_up(
     node: type[Node] = RaftNode, client: type[ClusterClient] = ClusterClient, size: int = 3
 ) -> World:
@@ -105,7 +105,7 @@ class Teller(ClientNode):
         self.told.append(result)
 
 
-@bounded(by=IN_ROUGH_WEATHER, unknown_passes=True)
+@bounded(by=RANDOM_FAULTS, unknown_passes=True)
 def a_node_counts_up(
     node: type[Node] = RaftNode, client: type[Teller] = Teller, size: int = 3
 ) -> World:
@@ -201,7 +201,7 @@ def increments(store: str, amount: int) -> Iterator[Any]:
         yield from cluster.ask(Get(COUNTER, "n"))
 
 
-@bounded(by=IN_ROUGH_WEATHER, unknown_passes=True)
+@bounded(by=RANDOM_FAULTS, unknown_passes=True)
 def counting_everywhere(store: type[CRDTStore] = CRDTStore, size: int = 3) -> World:
     """Each store has a client with its own decimal digit: c0 adds 1, c1 adds 10, and so on."""
     stores = [store(f"s{place}") for place in range(size)]

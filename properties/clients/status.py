@@ -40,7 +40,7 @@ from properties.phi_accrual.simulation import Watcher
 from properties.support.blackout import Blackout
 
 # Faults are injected during this many seconds at the start of a run.
-ROUGH_SECONDS = 4.0
+FAULT_SECONDS = 4.0
 ROLL = RollCall(seconds=0.5, rounds=3)
 
 
@@ -65,11 +65,11 @@ SERVERS: dict[str, Callable[[str], Node]] = {
 }
 
 
-def weather(*protocols: str, core: str = "quorum") -> Any:
+def random_faults(*protocols: str, core: str = "quorum") -> Any:
     return swarm(
         seed=1,
         runs=3,
-        until=ROUGH_SECONDS,
+        until=FAULT_SECONDS,
         calm=120.0,
         menu=(*usual_faults(), ("blackouts", Blackout())),
         core=core,
@@ -79,7 +79,7 @@ def weather(*protocols: str, core: str = "quorum") -> Any:
 
 def polls(server: str) -> Iterator[Any]:
     """Poll the status of `server`, starting after the faults have stopped."""
-    yield sleep(ROUGH_SECONDS)
+    yield sleep(FAULT_SECONDS)
     while True:
         yield call(server, AskStatus(), timeout=2.0)
         yield sleep(0.5)
@@ -91,28 +91,30 @@ def polled(make: Callable[[str], Node], size: int) -> World:
     return World.of(*map(make, names), *(Script(f"at_{name}", polls, name) for name in names))
 
 
-@bounded(by=weather("raft", "multi-paxos", "paxos", "crdt", "multi-leader"), unknown_passes=True)
+@bounded(
+    by=random_faults("raft", "multi-paxos", "paxos", "crdt", "multi-leader"), unknown_passes=True
+)
 def roll_calls(protocol: str = "raft", size: int = 3) -> World:
     return polled(SERVERS[protocol], size)
 
 
 # All nodes recover, because a partial partition can keep two leaders alive indefinitely.
-@bounded(by=weather("bully", "ring", "votes", core="all"), unknown_passes=True)
+@bounded(by=random_faults("bully", "ring", "votes", core="all"), unknown_passes=True)
 def elections(protocol: str = "bully", size: int = 3) -> World:
     return polled(SERVERS[protocol], size)
 
 
-@bounded(by=weather("swim"), unknown_passes=True)
+@bounded(by=random_faults("swim"), unknown_passes=True)
 def a_group(protocol: str = "swim", size: int = 3) -> World:
     return polled(SERVERS[protocol], size)
 
 
-@bounded(by=weather("phi"), unknown_passes=True)
+@bounded(by=random_faults("phi"), unknown_passes=True)
 def detectors(protocol: str = "phi", size: int = 3) -> World:
     return polled(SERVERS[protocol], size)
 
 
-def last_told(world: World) -> dict[str, ServerStatus]:
+def last_statuses(world: World) -> dict[str, ServerStatus]:
     """Return the latest status reported by each server that has responded."""
     told = {}
     for server in world.nodes(Node):
@@ -125,7 +127,7 @@ def last_told(world: World) -> dict[str, ServerStatus]:
 @eventually(roll_calls)
 def a_majority_reports_correct_status(world: World) -> bool | str:
     """A majority report each other as alive, no crashed server, and the same live leader."""
-    told, servers = last_told(world), world.nodes(Node)
+    told, servers = last_statuses(world), world.nodes(Node)
     up = {each.name for each in servers if each.is_up}
     is_led = any(world.nodes(kind) for kind in (RaftNode, MultiPaxosNode, LeaderElection))
     for some in combinations(told, len(servers) // 2 + 1):
@@ -140,7 +142,7 @@ members_report_correct_status = a_majority_reports_correct_status.over(elections
 a_group_reports_correct_status = a_majority_reports_correct_status.over(a_group)
 detectors_report_correct_status = a_majority_reports_correct_status.over(detectors)
 
-ONE_CRASH = simulated(seed=1, runs=1, until=ROUGH_SECONDS + 1, faults=[at(1.0, Crash("n3"))])
+ONE_CRASH = simulated(seed=1, runs=1, until=FAULT_SECONDS + 1, faults=[at(1.0, Crash("n3"))])
 
 
 @bounded(by=ONE_CRASH, unknown_passes=True)
@@ -151,10 +153,10 @@ def one_is_down(roll: type[RollCall] = RollCall) -> World:
 
 @always(one_is_down)
 def a_crashed_server_is_not_reported_alive(world: World) -> bool | str:
-    told = last_told(world)
+    told = last_statuses(world)
     return all(each.alive == ("n1", "n2") for each in told.values()) or f"clients are told {told}"
 
 
 @reachable(one_is_down)
 def both_others_are_asked(world: World) -> bool:
-    return len(last_told(world)) == 2
+    return len(last_statuses(world)) == 2

@@ -6,17 +6,17 @@ from happysim import CRDTStore, World, always
 from properties.crdt import safety as crdt
 from properties.support.scripted_runs import (
     BOTH,
-    Story,
+    ScriptedRun,
     every_step,
     has_synced,
     keeps,
-    story,
+    scripted,
     written_thrice,
 )
 
 
-@story
-def stores_agree_again(kind: type[CRDTStore] = CRDTStore) -> Story:
+@scripted
+def stores_agree_again(kind: type[CRDTStore] = CRDTStore) -> ScriptedRun:
     return written_thrice("gossip", *(kind(name, digests=True) for name in BOTH))
 
 

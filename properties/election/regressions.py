@@ -5,25 +5,27 @@ from __future__ import annotations
 from happysim import LeaderElection, RandomizedStrategy, World, always, reachable
 from happysim.suites.leader_churn import server_names
 from properties.support.scripted_runs import (
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     has_synced,
     ignores,
     is_of_an_older_term,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
     votes_once,
 )
 
 
-@story
-def a_member_is_elected_again(kind: type[LeaderElection] = LeaderElection) -> Story:
+@scripted
+def a_member_is_elected_again(kind: type[LeaderElection] = LeaderElection) -> ScriptedRun:
     plot = """
         fire n1 leader; n1 n2 n3; fire n2 leader; n1 n2
         fire n1 leader; n1 > n3; lose; fire n1 campaign; n1 n2 n3
     """
-    return tell(cast(*(kind(name, RandomizedStrategy()) for name in server_names(3))), plot)
+    return play(
+        scripted_world(*(kind(name, RandomizedStrategy()) for name in server_names(3))), plot
+    )
 
 
 @always(a_member_is_elected_again)

@@ -66,28 +66,28 @@ def group(
 # -- a fault-free continuation of any state --------------------------------------------------------
 
 
-def calm(world: World, waits: int = 20) -> World:
+def fault_free_run(world: World, waits: int = 20) -> World:
     """Return the state after a fault-free run from `world`, with timers in their intended order.
 
     Messages are delivered first, then a strategy's timeout fires, then heartbeats, and the failure
     timeout last. The run ends when all members follow one leader, or after `waits` timeouts.
     """
     for turn in range(waits):
-        world = until_all_is_heard(world)
+        world = deliver_all(world)
         ending = [member for member in live_members(world) if "campaign" in member.timers]
         if ending:
             world = fire(world, "campaign", [ending[turn % len(ending)]])
             continue
         if not agreed(world):
-            world = until_all_is_heard(fire(world, "heartbeat", leaders_of(world)))
+            world = deliver_all(fire(world, "heartbeat", leaders_of(world)))
         if agreed(world):
             return world
         waiting = [member for member in live_members(world) if not has_leader(world, member)]
         world = fire(world, "leader", [waiting[turn % len(waiting)]])
-    return until_all_is_heard(world)
+    return deliver_all(world)
 
 
-def until_all_is_heard(world: World) -> World:
+def deliver_all(world: World) -> World:
     """Return the state after all messages in flight have been delivered."""
     while after := after_first(world, lambda choice: choice.kind is Kind.DELIVER):
         world = after
@@ -181,7 +181,7 @@ def votes_and_a_crash(kind: type[LeaderElection] = LeaderElection) -> World:
 partial_broadcast = with_partial_sends(elections_and_a_crash, __name__, "partial_broadcast")
 
 # Only a majority recovers, so a dead leader may stay down.
-QUORUM_IN_TIME = simulated(
+QUORUM_RECOVERS = simulated(
     seed=1,
     runs=8,
     until=5,
@@ -191,7 +191,7 @@ QUORUM_IN_TIME = simulated(
 )
 
 
-@bounded(by=QUORUM_IN_TIME, unknown_passes=True)
+@bounded(by=QUORUM_RECOVERS, unknown_passes=True)
 def simulated_run(
     strategy: str | type[Strategy] = "randomized", kind: type[LeaderElection] = LeaderElection
 ) -> World:
@@ -241,13 +241,13 @@ def a_victory_carries_its_own_term(world: World) -> bool | str:
 @always(first_days)
 def a_fault_free_run_elects_a_leader(world: World) -> bool | str:
     """From every state, a run without further faults makes all live members follow one leader."""
-    return rules.are_agreed(calm(world))
+    return rules.are_agreed(fault_free_run(world))
 
 
 @always(first_days)
 def a_fault_free_run_elects_the_highest_rank(world: World) -> bool | str:
     """Bully: that leader is the live member of the highest rank."""
-    return rules.highest_rank_leads(calm(world))
+    return rules.highest_rank_leads(fault_free_run(world))
 
 
 @eventually(simulated_run)

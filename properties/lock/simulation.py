@@ -29,7 +29,7 @@ from properties.lock.single_server import (
 from properties.support.sizes import sized
 
 # Faults are injected during this many seconds at the start of a run.
-ROUGH_SECONDS = 15.0
+FAULT_SECONDS = 15.0
 LEASE_SECONDS = 0.5
 
 # -- the workers and the scenario -----------------------------------------------------------------
@@ -65,7 +65,7 @@ def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
     by=swarm(
         seed=1,
         runs=sized(35, 100),
-        until=ROUGH_SECONDS,
+        until=FAULT_SECONDS,
         calm=30.0,
         arguments={"workers": (1, 2, 3, 4), "timeout": (0.1, 0.5, 2.0)},
     ),

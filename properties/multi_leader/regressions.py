@@ -6,17 +6,17 @@ from happysim import MultiLeaderNode, World, always
 from properties.multi_leader import safety as multi_leader
 from properties.support.scripted_runs import (
     BOTH,
-    Story,
+    ScriptedRun,
     every_step,
     has_synced,
     keeps,
-    story,
+    scripted,
     written_thrice,
 )
 
 
-@story
-def leaders_agree_again(kind: type[MultiLeaderNode] = MultiLeaderNode) -> Story:
+@scripted
+def leaders_agree_again(kind: type[MultiLeaderNode] = MultiLeaderNode) -> ScriptedRun:
     return written_thrice("anti-entropy", *(kind(name, tree_depth=0) for name in BOTH))
 
 

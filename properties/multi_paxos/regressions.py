@@ -10,20 +10,20 @@ from happysim.suites.protocols.multi_paxos import invariants as rules
 from properties.multi_paxos.safety import choose, client, cluster, elect, leader_completeness
 from properties.raft.leases import a_leader_goes_deaf, it_leads_just_while_it_hears
 from properties.support.scripted_runs import (
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     ignores,
     keeps,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
     writers,
 )
 from properties.support.worlds import ask
 
 
-@story
-def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> Story:
+@scripted
+def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> ScriptedRun:
     """Only n2 accepts n1's command. n5 gets two others chosen, and n1 proposes them again."""
     plot = """
         fire n1 election; n1 n2 n3; ask a; n1 > n2; lose
@@ -34,7 +34,7 @@ def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> Story:
         deliver n1 -> n5 Accept(slot=1, entry=Entry(ballot=Ballot(2; n2 n5
     """
     servers = [kind(name, Text()) for name in server_names(5)]
-    return tell(cast(*servers, **writers(a="n1", b="n5", c="n5", d="n5")), plot)
+    return play(scripted_world(*servers, **writers(a="n1", b="n5", c="n5", d="n5")), plot)
 
 
 def is_of_a_lower_ballot(node: Any, message: Any) -> bool:

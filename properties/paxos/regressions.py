@@ -9,26 +9,29 @@ from happysim.protocols.paxos import Accepted, Promise, Propose
 from happysim.suites.leader_churn import server_names
 from properties.paxos import safety as paxos
 from properties.support.scripted_runs import (
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     has_synced,
     ignores,
     keeps,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
 )
 
 
-@story
-def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> Story:
+@scripted
+def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> ScriptedRun:
     """In round 1 only n1 accepts its value. The value of n2 is chosen, but no node learns it."""
     plot = """
         ask a; n1 > n3; n3 > n1; lose; ask b; n2 > n3; n3 > n2; n2 > n3; lose
         fire n2 retry; n2 > n1; lose
         fire n1 retry; n1 > n3; n3 > n1; lose; fire n2 retry; n2 n3
     """
-    return tell(cast(*map(kind, server_names(3)), a=("n1", Propose(1)), b=("n2", Propose(2))), plot)
+    return play(
+        scripted_world(*map(kind, server_names(3)), a=("n1", Propose(1)), b=("n2", Propose(2))),
+        plot,
+    )
 
 
 def answers_another_attempt(node: Any, message: Any) -> bool:

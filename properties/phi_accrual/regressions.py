@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from happysim import PhiAccrualDetector, World, always
 from properties.phi_accrual.safety import Process, Watcher
-from properties.support.scripted_runs import Story, cast, story, tell
+from properties.support.scripted_runs import ScriptedRun, play, scripted, scripted_world
 
 
-@story
-def heartbeats_are_quicker_than_expected(window: int = 3) -> Story:
+@scripted
+def heartbeats_are_quicker_than_expected(window: int = 3) -> ScriptedRun:
     """Heartbeats come every second instead of every ten, and then stop for three seconds."""
     watcher = Watcher("watcher", detector=PhiAccrualDetector(first_interval=10, window=window))
     plot = "act process; process > watcher; lose;" * 4 + "act watcher;" * 3
-    return tell(cast(Process("process", 4), watcher), plot)
+    return play(scripted_world(Process("process", 4), watcher), plot)
 
 
 @always(heartbeats_are_quicker_than_expected)

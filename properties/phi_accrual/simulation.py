@@ -29,7 +29,7 @@ from happysim.protocols.phi_accrual import PhiAccrualDetector
 from happysim.suites.counters import faults_and_clocks
 
 # Faults are injected during this many seconds at the start of a run.
-ROUGH_SECONDS = 10.0
+FAULT_SECONDS = 10.0
 BEAT_SECONDS = 0.2
 NS = 1_000_000_000
 
@@ -99,7 +99,7 @@ class Watcher(Node):
     by=swarm(
         seed=2,
         runs=10,
-        until=ROUGH_SECONDS,
+        until=FAULT_SECONDS,
         calm=60.0,
         menu=faults_and_clocks(),
         arguments={"size": (2, 3, 4, 5)},

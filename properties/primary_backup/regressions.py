@@ -10,23 +10,23 @@ from happysim.suites.leader_churn import Text
 from properties.primary_backup import safety as primary_backup
 from properties.support.scripted_runs import (
     BOTH,
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     has_synced,
     ignores,
     keeps,
     never_goes_back,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
     writers,
 )
 
 
-@story
+@scripted
 def a_primary_returns(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, service: type[ViewService] = ViewService
-) -> Story:
+) -> ScriptedRun:
     """Only n1 has b's command. It is removed, becomes a backup, takes over, and gets a backup."""
     plot = """
         ask a; n1 n2; ask b; lose
@@ -36,7 +36,9 @@ def a_primary_returns(
         views n2; fire views check; views n1 n2
     """
     servers = [kind(name, first_view(*BOTH), machine=Text()) for name in BOTH]
-    return tell(cast(*servers, service("views", BOTH), **writers(a="n1", b="n1", c="n2")), plot)
+    return play(
+        scripted_world(*servers, service("views", BOTH), **writers(a="n1", b="n1", c="n2")), plot
+    )
 
 
 def is_of_an_older_view(node: Any, message: Any) -> bool:

@@ -51,7 +51,7 @@ from properties.raft.under_load import is_server
 from properties.support.sizes import sized
 
 # Faults are injected during this many seconds at the start of a run.
-ROUGH_SECONDS = 8.0
+FAULT_SECONDS = 8.0
 
 # -- the machine ----------------------------------------------------------------------------------
 
@@ -146,7 +146,7 @@ WHO_IS_ASKED: dict[str, dict[str, Any]] = {
 
 UNDER_LOAD: dict[str, Any] = {
     "seed": 1,
-    "until": ROUGH_SECONDS,
+    "until": FAULT_SECONDS,
     "calm": CALM_SECONDS,
     # All servers recover, because a majority of them need not be a majority of the voters.
     "core": "all",
@@ -185,7 +185,7 @@ def changes_under_load(
     ]
     servers += [kind(name, joins=True, **options) for name in spare]
     asking = [
-        *counter_clients((ClientRequest, ReadRequest), names, clients, timeout, ROUGH_SECONDS),
+        *counter_clients((ClientRequest, ReadRequest), names, clients, timeout, FAULT_SECONDS),
         Script("r1", repeats, "r1", names, 6, timeout),
         Script("a1", changes, names, targets_of(first, spare, many)),
         Script("t1", hands_over, names),

@@ -17,15 +17,15 @@ from happysim.protocols.raft import (
 from happysim.suites.leader_churn import READ, Text, server_names
 from properties.raft import safety as raft
 from properties.support.scripted_runs import (
-    Story,
-    cast,
+    ScriptedRun,
     every_step,
     has_synced,
     ignores,
     is_of_an_older_term,
     keeps,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
     votes_once,
     writers,
 )
@@ -41,8 +41,10 @@ class GoesFarBack(RaftNode):
 RAFT = {"machine": Text(), "check_quorum": False, "max_entries": 1, "trailing_entries": 0}
 
 
-@story
-def a_log_is_overwritten(kind: type[RaftNode] = GoesFarBack, snapshots: int | None = None) -> Story:
+@scripted
+def a_log_is_overwritten(
+    kind: type[RaftNode] = GoesFarBack, snapshots: int | None = None
+) -> ScriptedRun:
     """Only n1 has a membership change and two commands. It loses an election and follows n3."""
     servers = [kind(name, snapshot_entries=snapshots, **RAFT) for name in server_names(3)]
     change = "n1", ChangeMembership(("n1", "n3"), ("n2",))
@@ -52,11 +54,11 @@ def a_log_is_overwritten(kind: type[RaftNode] = GoesFarBack, snapshots: int | No
         fire n2 election; n2 n3; deliver n2 -> n1 RequestVote; fire n1 election; n1 n3
         lose; fire n3 election; n2 n3; n1 n3
     """
-    return tell(cast(*servers, m=change, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
+    return play(scripted_world(*servers, m=change, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
 
 
-@story
-def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> Story:
+@scripted
+def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     """n1 confirms a read, hands over, is re-elected on its second try, and serves two reads."""
     readers = dict.fromkeys("qrs", ("n1", ReadRequest(READ)))
     servers = [kind(name, **RAFT) for name in server_names(3)]
@@ -65,11 +67,11 @@ def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> Story:
         fire n1 election; n1 > n2; n2 > n1; n1 > n2; lose; fire n1 election; n1 n2
         ask r; n1 > n2; ask s; n1 n2
     """
-    return tell(cast(*servers, t=("n1", TransferLeadership("n2")), **readers), plot)
+    return play(scripted_world(*servers, t=("n1", TransferLeadership("n2")), **readers), plot)
 
 
-@story
-def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> Story:
+@scripted
+def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     """n3 takes no snapshots. It catches up without the first one sent, and later with the next."""
     settings = RAFT | {"pipeline": False, "pre_vote": False, "max_entries": 9}
     servers = [
@@ -80,11 +82,11 @@ def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> Story:
         fire n1 election; n1 n2; ask a; n1 > n3; n1 n2; fire n1 heartbeat; lose
         ask b; n1 n2; fire n1 heartbeat; n1 > n3; ask c; n1 n2; lose; fire n1 heartbeat; n1 n3
     """
-    return tell(cast(*servers, **writers(a="n1", b="n1", c="n1")), plot)
+    return play(scripted_world(*servers, **writers(a="n1", b="n1", c="n1")), plot)
 
 
-@story
-def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Story:
+@scripted
+def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> ScriptedRun:
     """Only n1 has c's command. n3 leads, has not committed yet, and sends an older snapshot."""
     settings = RAFT | {"pre_vote": False, "snapshot_entries": 2}
     plot = """
@@ -92,7 +94,7 @@ def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Story:
         fire n2 election; n2 n3; lose; fire n3 election; n3 > n2; n2 > n3; n1 n3
     """
     servers = [kind(name, **settings) for name in server_names(3)]
-    return tell(cast(*servers, **writers(a="n1", b="n1", c="n1")), plot)
+    return play(scripted_world(*servers, **writers(a="n1", b="n1", c="n1")), plot)
 
 
 def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str]:
@@ -165,15 +167,15 @@ def the_second_snapshot_is_installed(world: World) -> bool:
     return bool(world["n3"].snapshot.index == 4)
 
 
-@story
-def two_voters_leave(kind: type[RaftNode] = RaftNode) -> Story:
+@scripted
+def two_voters_leave(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     """A membership change lies between two commands, which commit separately. n2 restarts."""
     plot = """
         fire n1 election; n1 n2; ask a; ask m; ask b; n1 > n2; crash n2; restart n2; n1 n2
     """
     servers = [kind(name, **RAFT) for name in server_names(3)]
     change = "n1", ChangeMembership(("n2",))
-    return tell(cast(*servers, m=change, **writers(a="n1", b="n1")), plot)
+    return play(scripted_world(*servers, m=change, **writers(a="n1", b="n1")), plot)
 
 
 @always(two_voters_leave)

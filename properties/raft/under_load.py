@@ -27,7 +27,7 @@ from properties.raft.safety import PLAIN, election_timer_is_set, heartbeat_timer
 from properties.support.sizes import sized
 
 # Faults are injected during this many seconds at the start of a run.
-ROUGH_SECONDS = 10.0
+FAULT_SECONDS = 10.0
 
 # -- clients, and the cluster that serves them ----------------------------------------------------
 
@@ -55,7 +55,7 @@ def patience(name: str, servers: tuple[str, ...], timeout: float, every: float) 
 
 def census(servers: tuple[str, ...]) -> Iterator[Any]:
     """Once the faults have stopped, send a request to each of `servers` in turn, forever."""
-    yield sleep(ROUGH_SECONDS)
+    yield sleep(FAULT_SECONDS)
     number = 0
     while True:
         for server in servers:
@@ -69,7 +69,7 @@ def census(servers: tuple[str, ...]) -> Iterator[Any]:
         # The small sample begins with run 57 of the full one, the first to show a double vote.
         seed=sized(516139911, 1),
         runs=sized(10, 60),
-        until=ROUGH_SECONDS,
+        until=FAULT_SECONDS,
         calm=30.0,
         arguments={
             "size": (1, 3, 3, 3, 3, 5, 5),

@@ -27,22 +27,22 @@ from happysim.model.choice import Choice, Kind
 from happysim.protocols.raft import PreVoteGranted
 from happysim.suites.clients import send_requests
 
-Story = dict[str, World]
+ScriptedRun = dict[str, World]
 # Takes a choice and the states before and after it, and yields a message for each violation.
 Rule = Callable[[Choice, World, World], Iterator[str]]
 
 CRASHES = 3
-story = bounded(by=bfs(), max_depth=1)
+scripted = bounded(by=bfs(), max_depth=1)
 
 
-def cast(*nodes: Node, **clients: tuple[str, Any]) -> World:
+def scripted_world(*nodes: Node, **clients: tuple[str, Any]) -> World:
     """Return `nodes` that may crash, and `clients` with one (server, request) each."""
     scripts = [Script(name, send_requests, plan) for name, plan in clients.items()]
     faults = Faults(crashes=CRASHES, unsynced_loss=True)
     return World.of(*nodes, *scripts, faults=faults, network=duplicating())
 
 
-def tell(world: World, plot: str) -> Story:
+def play(world: World, plot: str) -> ScriptedRun:
     """Run `plot` from `world`, and return each state on the way, by name.
 
     Semicolons or newlines separate its commands:
@@ -174,9 +174,9 @@ def never_goes_back(choice: Choice, before: World, after: World) -> Iterator[str
         yield f"{choice.node} goes back from {old.last} to {new.last}"
 
 
-def written_thrice(timer: str, *stores: Any) -> Story:
+def written_thrice(timer: str, *stores: Any) -> ScriptedRun:
     """Return a run of three writes and two restarts of the writer, each followed by repair."""
     agree = f"fire n1 {timer}; n1 > n2; n2 > n1; n1 > n2; n1 n2"
     again = "crash n1; restart n1"
     plot = f"ask a; {agree}; {again}; {agree}; ask b; {agree}; ask c; {again}; {agree}"
-    return tell(cast(*stores, **{name: ("n1", Put("k", name)) for name in "abc"}), plot)
+    return play(scripted_world(*stores, **{name: ("n1", Put("k", name)) for name in "abc"}), plot)

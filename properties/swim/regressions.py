@@ -9,43 +9,43 @@ from happysim.model.choice import Choice, Kind
 from happysim.protocols.swim import Leave
 from properties.support.scripted_runs import (
     CRASHES,
-    Story,
+    ScriptedRun,
     arriving,
-    cast,
     every_step,
     has_synced,
-    story,
-    tell,
+    play,
+    scripted,
+    scripted_world,
 )
 
-IN_VAIN = "fire m1 probe; fire m1 period"
+FAILED_PROBE = "fire m1 probe; fire m1 period"
 
 
-@story
-def a_member_is_suspected_twice(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
+@scripted
+def a_member_is_suspected_twice(kind: type[MembershipProtocol] = MembershipProtocol) -> ScriptedRun:
     """m2 responds, is suspected, refutes it, is declared dead, returns, leaves, and restarts."""
     plot = f"""
-        fire m1 period; m1 m2; fire m1 period; {IN_VAIN}; m1 m2
-        fire m1 period; {IN_VAIN}; {IN_VAIN}; {IN_VAIN}; m1 m2
+        fire m1 period; m1 m2; fire m1 period; {FAILED_PROBE}; m1 m2
+        fire m1 period; {FAILED_PROBE}; {FAILED_PROBE}; {FAILED_PROBE}; m1 m2
         ask a; m2 > m1; crash m2; restart m2; fire m2 period; m2 > m1
     """
     members = [kind(name, suspicion_factor=1, gossip_factor=5) for name in ("m1", "m2")]
-    return tell(cast(*members, a=("m2", Leave())), plot)
+    return play(scripted_world(*members, a=("m2", Leave())), plot)
 
 
-@story
-def a_watched_node_falls_silent(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
+@scripted
+def a_watched_node_falls_silent(kind: type[MembershipProtocol] = MembershipProtocol) -> ScriptedRun:
     node = CRDTStore("m2")
-    plot = f"fire m1 period; m1 m2; fire m1 period; {IN_VAIN}; {IN_VAIN}; m1 m2"
-    return tell(cast(kind("m1", nodes=[node]), node), plot)
+    plot = f"fire m1 period; m1 m2; fire m1 period; {FAILED_PROBE}; {FAILED_PROBE}; m1 m2"
+    return play(scripted_world(kind("m1", nodes=[node]), node), plot)
 
 
-@story
-def members_join_and_restart(kind: type[MembershipProtocol] = MembershipProtocol) -> Story:
+@scripted
+def members_join_and_restart(kind: type[MembershipProtocol] = MembershipProtocol) -> ScriptedRun:
     """m2 and m3 join through m1, which has no seeds, restarts, and finds them again."""
     members = kind("m1", ()), kind("m2", ("m1", "m2")), kind("m3", ("m1",))
     plot = "m1 m2; m1 m3; lose; crash m1; restart m1; m1 m2 m3"
-    return tell(cast(*members), plot)
+    return play(scripted_world(*members), plot)
 
 
 def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator[str]:

@@ -84,21 +84,21 @@ def rounds(world: World, count: int, cut: frozenset[tuple[str, str]] = frozenset
     """
     for _ in range(count):
         for member in active(world):
-            world = ring(world, member.name, "period")
-        world = all_heard(world, cut)
+            world = fire(world, member.name, "period")
+        world = deliver_all(world, cut)
         for member in active(world):
-            world = ring(world, member.name, "probe")
-        world = all_heard(world, cut)
+            world = fire(world, member.name, "probe")
+        world = deliver_all(world, cut)
     return world
 
 
-def ring(world: World, name: str, timer: str) -> World:
+def fire(world: World, name: str, timer: str) -> World:
     """Fire `timer` of the member `name` if it is set, taking the first of any random choices."""
     wanted = (Kind.FIRE, name, timer)
     return after_first(world, lambda c: (c.kind, c.node, c.what) == wanted) or world
 
 
-def all_heard(world: World, cut: frozenset[tuple[str, str]]) -> World:
+def deliver_all(world: World, cut: frozenset[tuple[str, str]]) -> World:
     """Return the state after every message is delivered, or dropped if its link is in `cut`."""
     drop, deliver = Kind.DROP, Kind.DELIVER
 
@@ -166,7 +166,7 @@ def four_members(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     return group(4, kind, faults=Faults(drops=unlimited))
 
 
-IN_TIME = simulated(
+RANDOM_FAULTS = simulated(
     seed=1,
     runs=sized(3, 6),
     until=60,
@@ -176,7 +176,7 @@ IN_TIME = simulated(
 )
 
 
-@bounded(by=IN_TIME, unknown_passes=True)
+@bounded(by=RANDOM_FAULTS, unknown_passes=True)
 def simulated_run(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """Five members in virtual time, with crashes and partitions and then a fault-free period."""
     network = Network(default=datacenter_network())

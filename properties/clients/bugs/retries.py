@@ -9,7 +9,7 @@ from happysim import ClusterClient, CRDTStore, Host, World, bounded, must_break
 from happysim.protocols.client import next_server
 from happysim.protocols.requests import ClientRequest
 from properties.clients.retries import (
-    IN_ROUGH_WEATHER,
+    RANDOM_FAULTS,
     a_client_reads_each_of_its_increments_once,
     counting_everywhere,
     counting_up,
@@ -26,7 +26,7 @@ class ForgetsToNumber(ClusterClient):
         return ClientRequest(command)
 
 
-@bounded(by=replace(IN_ROUGH_WEATHER, runs=200))
+@bounded(by=replace(RANDOM_FAULTS, runs=200))
 def counting_until_it_goes_wrong(
     client: type[ClusterClient] = ForgetsToNumber, size: int = 3
 ) -> World:
@@ -58,7 +58,7 @@ class GoesByTheCall(CRDTStore):
         super().serve_numbered(host, client, ClientRequest(request.command))
 
 
-@bounded(by=replace(IN_ROUGH_WEATHER, runs=200))
+@bounded(by=replace(RANDOM_FAULTS, runs=200))
 def counting_everywhere_until_it_goes_wrong(size: int = 3) -> World:
     return counting_everywhere(GoesByTheCall, size)
 

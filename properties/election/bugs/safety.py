@@ -46,12 +46,12 @@ a_passive_candidate_has_no_timer = must_break(
 )
 
 
-@bounded(by=right.QUORUM_IN_TIME)
+@bounded(by=right.QUORUM_RECOVERS)
 def members_that_trust_their_leader_simulated() -> World:
     return simulated_run("bully", TrustsItsLeader)
 
 
-@bounded(by=right.QUORUM_IN_TIME)
+@bounded(by=right.QUORUM_RECOVERS)
 def a_ring_that_trusts_its_leader_simulated() -> World:
     return simulated_run("ring", TrustsItsLeader)
 
@@ -80,7 +80,7 @@ no_leader_is_ever_elected = must_break(
 )
 
 
-@bounded(by=right.QUORUM_IN_TIME)
+@bounded(by=right.QUORUM_RECOVERS)
 def members_that_keep_their_vote_simulated() -> World:
     return simulated_run("randomized", KeepsItsVote)
 
