@@ -72,9 +72,8 @@ class _Plan:
     home: tuple[int, int] | None
 
     def __getstate__(self) -> dict[str, Any]:
-        return {name: each for name, each in vars(self).items() if name != "walker"} | {
-            "home": None
-        }
+        sent = {name: each for name, each in vars(self).items() if name != "walker"}
+        return sent | {"home": None}
 
     @cached_property
     def walker(self) -> LiveWalker:

@@ -21,6 +21,7 @@ from happysim import (
     portfolio,
     program,
     quiescent,
+    redis_server,
     replay,
     shrink,
     step_always,
@@ -41,6 +42,7 @@ from happysim.search.programs.mix import Mix, Profile
 from happysim.search.programs.until_raised import until_raised
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.spec.stopped import stop_in
+from tests.support.redis import connect, needs_redis
 
 
 async def overtakes(rounds=6, is_wrong=True):
@@ -222,6 +224,23 @@ def assert_repeats(scenario, names, read, count):
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
     assert_repeats(WORLDS[name], names, lambda: log, count)
+
+
+def counts_in_redis():
+    store = connect()
+    for _ in range(2):
+        log.append((store.incr("count"), time.time()))
+
+
+@needs_redis
+@pytest.mark.parametrize("count", [6, pytest.param(60, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("faults", [Faults(), Faults(pauses=1, drops=1)], ids=["calm", "faulty"])
+def test_it_does_so_where_only_the_search_makes_a_step_of_a_reply(faults, count):
+    def scenario():
+        clients = (program(name, counts_in_redis) for name in "ab")
+        return World.of(redis_server("cache"), *clients, faults=faults)
+
+    assert_repeats(scenario, "ab", lambda: log, count)
 
 
 def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
