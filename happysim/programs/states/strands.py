@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import threading
 from collections.abc import Hashable, Iterable
 from types import FrameType
 from typing import Any
@@ -22,7 +23,7 @@ def waiter_of(loop: Any, key: int) -> tuple[Hashable, Hashable]:
     """Return the strand and the site of the pending event `key`; see `Offer`."""
     what, held = loop.pending[key]
     if type(held) is ProgramThread:
-        site = _site(held.strand.frames(), loop) or "begins"
+        site = _site(held.strand.frames(), loop) or _target_of(held.face)
         return thread_strand(held.number), (site, what.least > 0)
     task = _task_of(held[0]) if held else None
     if task is None:
@@ -50,6 +51,12 @@ def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:
         elif is_own(loop.start.ownership, frame):
             return frame.f_code.co_qualname, frame.f_lineno, called
     return None
+
+
+def _target_of(thread: threading.Thread) -> str:
+    """Return the name of the code that `thread` runs."""
+    target = vars(thread).get("_target")
+    return getattr(getattr(target, "func", target), "__qualname__", type(thread).__qualname__)
 
 
 def _task_of(handle: Any) -> Any:

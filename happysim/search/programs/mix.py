@@ -70,6 +70,9 @@ class Mix(Picking):
         self._stall = self._visit(known.sites, place) if stalls else None
         self._is_preempted = False
         self._last: Hashable = None
+        # The site at which each strand began, and that of the strands that are all held back.
+        self._origins: dict[Hashable, Hashable] = {}
+        self._held_origin: Hashable = None
         # Of each pending event: its tier, and the step at which it was first offered.
         self._tiers: dict[Hashable, int] = {}
         self._since: dict[Hashable, int] = {}
@@ -85,6 +88,9 @@ class Mix(Picking):
             return super().pick(kind, count, site)
         self.seen.lines[site] += 1
         self._is_preempted = _is_at(self._line, site, self.seen.lines)
+        if self._is_preempted and self._line == (site, _EVERY_VISIT):
+            # There may be no preemption left for the others that run this code, so they wait too.
+            self._held_origin = self._origins.get(self._last)
         return int(self._is_preempted)
 
     def event(self, offers: Sequence[Offer]) -> int:
@@ -92,6 +98,7 @@ class Mix(Picking):
         step = self.seen.steps = self.seen.steps + 1
         if not step % max(_FAIR_AFTER, self._known.steps):
             self._ranks.clear()
+            self._held_origin = None
             self._tiers = dict.fromkeys(self._tiers, _USUAL)
         events, repairs, due = [], [], []
         for at, offer in enumerate(offers):
@@ -117,6 +124,9 @@ class Mix(Picking):
 
     def _best(self, offers: Sequence[Offer], events: list[int]) -> int:
         tiers = [self._tiers[offers[at].key] for at in events]
+        if (held := self._held_origin) is not None:
+            are_held = (self._origins.get(offers[at].strand) == held for at in events)
+            tiers = [_STALLED if is_held else e for is_held, e in zip(are_held, tiers, strict=True)]
         top = max(tiers)
         rank = self._by_age if top == _STALLED and self._is_barrier else self._rank
         return max(compress(events, map(top.__eq__, tiers)), key=lambda at: rank(offers[at]))
@@ -135,6 +145,7 @@ class Mix(Picking):
             if site not in sites:
                 self.last_novelty = self.seen.steps
             sites[site] += 1
+            self._origins.setdefault(offer.strand, site)
             is_preempted = self._is_preempted and offer.strand == self._last
             if is_preempted or _is_at(self._stall, site, sites):
                 return _STALLED

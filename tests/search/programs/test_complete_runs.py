@@ -119,6 +119,29 @@ def test_the_time_limit_ends_a_run(monkeypatch):
     assert (stop_in(verdict.reason).cause, len(steps)) == ("seconds", 1)
 
 
+def reads_half_a_pair():
+    pair = [0, 0]
+
+    def write():
+        pair[0] = 1
+        pair[1] = 1
+
+    def read():
+        assert pair != [1, 0]
+
+    threads = [threading.Thread(target=each) for each in [write] * 7 + [read]]
+    for each in threads:
+        each.start()
+    for each in threads:
+        each.join()
+
+
+@pytest.mark.slow
+def test_the_twins_of_a_preempted_thread_are_held_back_with_it():
+    runs = runs_of(lambda: World.of(program("p", reads_half_a_pair, preemptions=1)), workers=1)
+    assert any(runs.found for _ in runs.advance(4000))
+
+
 # -- each live run is a run of the search ----------------------------------------------------------
 
 log = []
