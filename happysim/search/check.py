@@ -156,19 +156,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     the results so far.
 
     The report's `worlds`, `generated` and `depth` are what other model checkers call distinct
-    states, states generated and diameter. To compare them:
-
-    - A state consists of the nodes' fields and timers, the messages in flight, the crashed nodes,
-      the partition and the remaining fault budgets. Use `unlimited` budgets if the other tool does
-      not count faults. The insertion order of a dict is part of its value.
-    - A step counts even if it leads to a visited state or changes nothing. A step that leaves
-      `within` does not count, whereas TLC counts it.
-    - A delivery that changes nothing counts only on an ordered network, with a `quiescent`
-      property, or on an unordered network if a property reads `in_flight`.
-    - An ordered network can lose only the next message of a link. A duplicating network does not
-      remember its last delivery, whereas Stateright's does.
-    - A crash resets fields at once, and on an ordered network empties the node's links.
-    - The initial state has depth 1. `dfs()` without `deepening` reports its longest path.
+    states, states generated and diameter. Before you compare them, read :doc:`/coming-from`.
 
     Args:
         scenario: A `World`, or a function that returns one or a dict of several initial states.

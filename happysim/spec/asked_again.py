@@ -1,9 +1,9 @@
-"""A property that keeps something between its calls, in a global or a mutable default, found out.
+"""Detects a property that keeps state between calls, in a global or a mutable default.
 
-A search calls a property once for each combination of what it reads, in an order of its own. So one
-that says something else the next time has judged nothing. It is asked again what it was asked
-before: a few questions, evenly spread by the logarithm of their number, so that this costs nothing
-that can be measured. What a property keeps and never lets on is not found.
+A search calls a property once for each combination of the values that it reads, in an arbitrary
+order, so the results of a stateful property are meaningless. To detect one, a few earlier calls are
+repeated. Their number is logarithmic, so the cost is negligible. State that never changes a result
+is not detected.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _TIMES = 8
 
 
 class AskedAgain:
-    """Keeps some of the questions that a function of worlds was asked, and whether all was well."""
+    """Records some calls of a property with their results, and repeats them later."""
 
     def __init__(self, name: str, judge: Callable[..., str | None]) -> None:
         self.name, self.judge, self.ended = name, judge, EndedLog(name)
@@ -31,18 +31,18 @@ class AskedAgain:
         self._kept: list[tuple[Sequence[World], bool]] = []
 
     def note(self, worlds: Sequence[World], is_well: bool) -> None:
-        """Keep the questions numbered 1, 2, 4, 8 and so on, and ask those before them again."""
+        """Record calls 1, 2, 4, 8 and so on, and each time repeat the ones recorded before."""
         self._count += 1
         if self._count & (self._count - 1) == 0:
             self.ask()
             self._kept.append((worlds, is_well))
 
     def ask_at_end(self) -> None:
-        """As `ask`; the first question several times, for the sake of what counts its calls."""
+        """Repeat all recorded calls, the first several times, to catch a call counter."""
         self.ask(*self._kept[:1] * _TIMES)
 
     def ask(self, *more: tuple[Sequence[World], bool]) -> None:
-        """Raise `PropertyError` where something else is said now."""
+        """Repeat the recorded calls and `more`. Raises `PropertyError` if a result differs."""
         for worlds, was_well in (*self._kept, *more):
             watched = [world.watched([]) for world in worlds]
             is_well = self.judge(*watched) is None
@@ -60,13 +60,13 @@ class AskedAgain:
 
 
 class EndedLog:
-    """Stands in the place of the log of a world once its judgement is over."""
+    """Replaces a world's read log after the property has returned, to detect later reads."""
 
     def __init__(self, name: str) -> None:
         self.name = name
 
     def append(self, key: tuple[Any, ...]) -> None:
-        """Raise `PropertyError`, except where a kept world or view is only compared."""
+        """Raise `PropertyError`, unless the read only compares or hashes a kept world or view."""
         if key[0] not in _COMPARED:
             raise PropertyError(
                 f"property {self.name} reads a world that it was given in an earlier call; "
@@ -74,5 +74,5 @@ class EndedLog:
             )
 
 
-# What `==` and `hash` read: a cache of worlds or views is no harm.
+# The parts that `==` and `hash` read. A cache keyed by worlds or views is harmless.
 _COMPARED = frozenset({"state", "all", "history"})

@@ -101,7 +101,7 @@ def explain(error: BaseException) -> str:
 
 @lru_cache(maxsize=256)
 def _asserts_at(code: CodeType, file: str, line: int) -> list[_Assert]:
-    """Return the statements in a line. `code` keeps apart the versions of a file that changes."""
+    """Return the asserts on `line`. `code` is a cache key, because the file may be edited."""
     syntax = syntax_of(file)
     return [
         _Assert(syntax, node, file)
@@ -122,7 +122,7 @@ class _Recording(ast.NodeTransformer):
             return node
         node = self.generic_visit(node)
         if isinstance(node, ast.GeneratorExp):
-            # Each item starts afresh, because it may skip what the one before it has evaluated.
+            # Reset for each item, which may short-circuit a part that the previous item evaluated.
             node.generators[-1].ifs.append(_call(_FORGET, _span(node)))
         if not isinstance(node, ast.expr) or isinstance(node, ast.Starred | ast.Slice):
             return node
@@ -195,14 +195,14 @@ def _compiled(node: ast.expr, file: str) -> CodeType:
 
 
 class _Writer:
-    """Writes an expression with values for its operands. `where` says what each one is."""
+    """Writes an expression with values for its operands, and defines each value in `where`."""
 
     def __init__(self, syntax: Syntax, values: dict[_Span, Any]) -> None:
         self.syntax, self.values = syntax, values
         self.where: list[str] = []
 
     def filled_in(self, node: ast.expr, is_operand: bool = False) -> str:
-        """Return `node` as text. What was not evaluated stays as it is written."""
+        """Return `node` as text. Parts that were not evaluated keep their source text."""
         match node:
             case ast.Constant():
                 return _shown(node.value)

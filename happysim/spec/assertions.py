@@ -1,4 +1,4 @@
-"""Properties written with `assert`: what a failed assertion is, and when None means True."""
+"""Properties written with `assert`: recognizes failed assertions, and when None means True."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a verdict assumes of its scenario, without having looked at it."""
+"""The unchecked assumptions that a verdict makes about its scenario."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from happysim.worlds.tables import Tables
 def assumption(
     allows: Collection[str], links: Collection[str] = (), *, is_drawn: bool = False
 ) -> str:
-    """What is assumed of handlers that may reach these, of links, and of a scenario that draws."""
+    """Describe the assumptions made for `allows`, ignored `links` and a random scenario."""
     assumed = [f"no handler depends on {' or '.join(allows)}"] if allows else []
     assumed += [f"no link {does} a message" for does in links]
     assumed += ["the scenario's random draws are representative"] * is_drawn
@@ -22,10 +22,11 @@ def assumption(
 
 
 def ignored_of_links(tables: Tables, properties: Collection[Property]) -> tuple[str, ...]:
-    """What links do to messages in time alone, where a verdict on these may hang on it.
+    """Return the link behaviours that a search ignores but that could affect `properties`.
 
-    Where time does not pass, the budgets of `Faults` say what is lost or comes twice. A message
-    that is lost is one that never comes, which on its way to rest, or in order, is another thing.
+    Loss and duplication rates apply only in a simulation. A search uses the budgets of `Faults`. A
+    lost message is equivalent to one that is delayed forever, except on an ordered network, or if a
+    property is about quiescence or liveness.
     """
     sorts = {prop.sort for prop in properties} - {Sort.NO_RAISE}
     if not sorts:

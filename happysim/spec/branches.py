@@ -13,15 +13,15 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, NamedTuple
 
-# By line that ran: the lines that came next in the same call.
+# For each line that ran: the lines that came next in the same call.
 Arcs = dict[int, set[int]]
-# What comes after the last line of a call.
+# The successor of the last line of a call.
 _LEFT = -1
 _TEXT_MAX = 60
 
 
 class Branch(NamedTuple):
-    """One way on from a statement; `never` says that it was not taken, as "is never true"."""
+    """One branch of a statement. `never` is the text if it is not taken: "is never true"."""
 
     line: int
     text: str
@@ -36,7 +36,7 @@ def tracing(
     earlier: dict[str, Arcs] | None = None,
     counts: Callable[[FrameType], bool] | None = None,
 ) -> Iterator[dict[str, Arcs]]:
-    """What runs meanwhile in this thread, for each file that is wanted; added to `earlier`.
+    """Trace this thread's lines in the files that `is_wanted` accepts, adding to `earlier`.
 
     With `counts`, only the calls for whose frame it returns True are traced.
     """
@@ -51,14 +51,14 @@ def tracing(
         if counts is not None and not counts(frame):
             return None
         arcs = found.setdefault(file, {})
-        # A lambda or a comprehension that ends does not leave the statement in which it stands.
+        # The return of a lambda or comprehension does not leave the enclosing statement.
         is_statement = not frame.f_code.co_name.startswith("<")
-        after = arcs.get(frame.f_lineno, set())  # where a coroutine goes on
+        after = arcs.get(frame.f_lineno, set())  # where a coroutine resumes
         raised_at = 0
 
         def step(frame: FrameType, event: str, argument: Any) -> Any:
             nonlocal after, raised_at
-            # Python 3.13 tells of a line once more while an exception leaves its `await`.
+            # Python 3.13 reports a line again while an exception leaves its `await`.
             if event == "line" and frame.f_lineno != raised_at:
                 raised_at = 0
                 after.add(frame.f_lineno)
@@ -66,7 +66,7 @@ def tracing(
             elif event == "exception" and argument[0] is not StopIteration:
                 after, raised_at = set(), frame.f_lineno  # A condition that raises is not false.
             elif event == "return" and is_statement and argument is None:
-                # With a value it waits for something, or the line is that of a `return`.
+                # With a value, the frame is suspending, or the line is a `return` statement.
                 after.add(_LEFT)
             return step
 
@@ -81,7 +81,7 @@ def tracing(
 
 
 def branches(source: str, arcs: Arcs) -> Iterator[Branch]:
-    """Those of the functions that were called."""
+    """Yield the branches of the functions in `source` that ran, according to `arcs`."""
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _ran(node.body, arcs):
             yield from _within(node, arcs)
@@ -115,7 +115,7 @@ def _ways(node: ast.AST, parent: Any, arcs: Arcs) -> Iterator[Branch]:
     text = f"{word} {ast.unparse(head)}"
     text = text if len(text) <= _TEXT_MAX else f"{text[: _TEXT_MAX - 3]}..."
     is_reached = _ran([node if isinstance(node, ast.stmt) else parent], arcs)
-    # What does nothing but raise is meant never to happen.
+    # A branch that only raises is not meant to be taken.
     if not isinstance(node.body[0], ast.Raise):
         yield Branch(line, text, never, is_reached, _ran(node.body, arcs))
     if isinstance(node, ast.If) and not (node.orelse and isinstance(node.orelse[0], ast.Raise)):

@@ -32,13 +32,13 @@ def warn_if_dropped(frame: FrameType | None, text: str) -> None:
 
 
 def guarded_truth(frame: FrameType, problem: str, warns: bool = False) -> bool:
-    """Return True as the truth value of an object that says nothing by it.
+    """Return True as the truth value of an object whose truth value is meaningless.
 
-    `if value:` and `value or default` may only tell it from None, so they go on working.
+    `if value:` and `value or default` may only be tests for None, so they keep working.
 
     Args:
         frame: The frame that asks for the truth value.
-        problem: What is wrong with relying on the answer.
+        problem: The error message.
         warns: Whether to warn if the user's code branches on it.
 
     Raises:

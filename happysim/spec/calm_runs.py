@@ -1,4 +1,4 @@
-"""Calm runs: whether a goal can still be reached from a world once no more faults begin."""
+"""The search behind `recovers`: is a goal reachable from a state without any new fault?"""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ _REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
 
 
 class CalmRuns:
-    """Looks for calm runs to a goal, among at most so many worlds each time."""
+    """Searches for fault-free runs to `goal`, visiting at most `worlds_max` states each time."""
 
     def __init__(self, goal: Property, worlds_max: int) -> None:
         self.goal, self.worlds_max = goal, worlds_max
-        # What was said of a world, or is known from a run through it.
+        # The result for each state that was checked, or that lies on a run to the goal.
         self._known: WeakKeyDictionary[Tables, dict[_Numbers, bool | str]] = WeakKeyDictionary()
 
     def __reduce__(self) -> tuple[object, ...]:
         return CalmRuns, (self.goal, self.worlds_max)
 
     def judge(self, world: World) -> bool | str:
-        """True where a calm run gets there, else what is wrong."""
+        """Return True if a fault-free run from `world` reaches the goal, and else a message."""
         if not isinstance(world, World):
             raise PropertyError(
                 f"{self.goal.name}: @recovers explores possible futures, which a simulation "
@@ -38,7 +38,7 @@ class CalmRuns:
             )
         numbers = world.numbers
         if world.history_number >= 0:
-            _ = world.history  # Noted as read: the goal may read what becomes of it.
+            _ = world.history  # Log it as read, because the goal may read a later history.
         known = self._known.setdefault(world.tables, {})
         if numbers not in known:
             unwatched = World(world.tables, world.cells, world.ledger, world.history_number)
@@ -65,10 +65,11 @@ class CalmRuns:
 
 
 def _worlds_from(first: World, before: dict[_Numbers, _Numbers | None]) -> Iterator[World]:
-    """Each world of a calm run once; `before` is told the way to it.
+    """Yield each state that is reachable without faults, and record its parent in `before`.
 
-    By turns the nearest one, so that nothing is put off for ever, and the farthest of those with
-    the fewest timers and actions on the way, which is how protocols are meant to get on.
+    Two orders alternate. Breadth first ensures that no state is postponed forever. The other takes
+    the deepest state among those with the fewest timers and actions on their path, because
+    protocols normally make progress that way.
     """
     start = (0, 0, 0, first)
     nearest, likeliest, done = deque([start]), [start], set[int]()

@@ -1,4 +1,4 @@
-"""Coverage: what a protocol declares, and how much of it happened in some searches."""
+"""Coverage: how much of a protocol's declared behaviour some searches have exercised."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ KINDS = ("messages", "timers", "actions", "faults", "branches")
 
 
 class Goal(NamedTuple):
-    """Something that could happen: one of `KINDS`, with its place in the source if it has one."""
+    """One item to cover, of one of `KINDS`, with its place in the source if it has one."""
 
     kind: str
     file: str
     line: int
     name: str
-    # Tells the two branches of an `if` apart.
+    # Distinguishes the two branches of an `if`.
     way: str = ""
 
     def __str__(self) -> str:

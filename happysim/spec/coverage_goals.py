@@ -18,19 +18,19 @@ from happysim.worlds.tables import Tables
 
 _PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
 
-# Goals, each with what did not happen to it.
+# Goals, each with the reasons why it was not covered.
 Lacks = Iterator[tuple[Goal, tuple[str, ...]]]
 
 
 def node_classes(tables: Tables) -> Iterator[tuple[int, NodeProcess]]:
-    """Each class that a node may run."""
+    """Yield the slot and the process of each class that a node may run, including upgrades."""
     for slot, process in enumerate(tables.processes):
         if isinstance(process, NodeProcess):
             yield from ((slot, each) for each in (process, *process.upgrades))
 
 
 def home_of_handler(kind: type, name: str) -> tuple[str, str, int]:
-    """Title, file and line of a handler, in the class that wrote it: not in one that wraps it."""
+    """Return the title, file and line of the handler `name` of `kind`, skipping our wrappers."""
     for base in kind.__mro__:
         method: Any = vars(base).get(name)
         code = getattr(inspect.unwrap(method), "__code__", None)

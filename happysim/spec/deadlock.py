@@ -17,7 +17,7 @@ _NO_END = (
     "no step is possible, and without clients nothing says that the nodes have finished; if this "
     "is a proper end, pass done=lambda world: ..."
 )
-# What it means that the property holds. Its verdict says so.
+# The meaning of a pass, which the verdict prints.
 _WITH_DONE = "wherever a run stops, done(world) is true and no call or program waits"
 _WITHOUT_DONE = (
     "wherever a run stops, no call or program waits; nodes that wait for each other after their "
@@ -103,7 +103,7 @@ def _unanswered(world: World) -> Iterator[str]:
         if call is not None:
             yield f"{client} waits for {call.to} to answer {describe(freeze(call.message))}"
     history = world.history
-    # A lane `name~1` holds a call that timed out, or whose client crashed: nobody waits for it.
+    # A lane `name~1` holds a call that timed out or whose client crashed, so nothing waits.
     for lane in history.open:
         if lane not in calls and "~" not in lane:
             operation = describe(freeze(history.of(lane)[-1].operation))

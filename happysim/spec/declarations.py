@@ -29,7 +29,7 @@ _HELPERS = (Owner.ENGINE, Owner.PYTHON)
 
 @dataclass(eq=False)
 class Declaration:
-    """What became of a property or a suite. The copies that happysim makes of it share this.
+    """How a property or a suite was used. The copies that happysim makes of it share this.
 
     Attributes:
         parent: That of the property from which it was derived, as by `over`.

@@ -1,7 +1,7 @@
-"""Fairness: which endless runs count. A search may put a step off for ever; a real system does not.
+"""Fairness: rules out infinite runs that postpone a step forever, as no real system does.
 
 By default each delivery, timer, action, start and request is weakly fair, and no fault or end of a
-fault has to happen. Rules change that for the steps that they name; the last that fits decides.
+fault has to happen. Rules change that for the steps that they name; the last matching rule wins.
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ class Fairness:
         return f"{self.how}({', '.join([*map(repr, self.steps), *awaits])})"
 
 
-# What `fair=` accepts.
+# The values that `fair=` accepts.
 Fair = Strength | Fairness | Sequence[Strength | Fairness]
 
 
 @dataclass(frozen=True)
 class Liveness:
-    """What a search needs to know of a property of runs, besides its function.
+    """The options of a liveness property or monitor, besides its function.
 
-    The function is owed from each world in which `when` is true; without one, from the first world
-    and after each fault. If it `stays`, it must be true from some state on. Without
-    `in_time` nothing but a search of worlds can judge it.
+    The function must eventually be true after each state in which `when` is true. Without `when`,
+    that applies to the initial state and to each fault. With `stays`, it must be true from some
+    state on. If `in_time` is false, only a state search can check it, and not a simulation.
     """
 
     rules: tuple[Fairness, ...] = ()
@@ -51,7 +51,7 @@ class Liveness:
 
     @classmethod
     def of(cls, fair: Any = "weak", view: Any = None) -> Liveness:
-        """From what a user wrote. Raises `ScenarioError` for anything else."""
+        """Parse the arguments `fair` and `view`. Raises `ScenarioError` if one is invalid."""
         if view is not None and not callable(view):
             raise ScenarioError(
                 f"view={view!r}: give a function of a world, such as by_rank('ballot')"

@@ -1,4 +1,4 @@
-"""Hazard: a known way to get a protocol wrong, and what catches it."""
+"""Hazard: a known bug in a protocol, and the properties that catch it."""
 
 from __future__ import annotations
 

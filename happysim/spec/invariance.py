@@ -1,9 +1,9 @@
-"""A property of a world with interchangeable nodes must not tell them apart: here that is checked.
+"""Checks that a property is symmetric, as symmetry reduction requires.
 
-A search that visits one world of an orbit judges that one alone, so the judgement must be that of
-every other. It is asked of them all, as far as it can tell them apart: by the parts of a world that
-it reads, together with the same parts of the nodes that may stand in their place. What was found
-there decides for all worlds that agree on it.
+The search visits one state of each orbit, so the property must have the same result in all of them.
+It is evaluated on every state of the orbit that it could distinguish: those that differ in a part
+that it reads, or in the same part of a symmetric node. The result is cached for all states that
+agree on those parts.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ Content = tuple[Any, ...]
 
 
 class Invariant:
-    """A remembered judgement that is asked of a whole orbit; called as `Remembered` is.
+    """Wraps a memoized property, and evaluates it on the whole orbit of each state.
 
-    Raises `PropertyError` where two worlds of one orbit are judged differently.
+    Raises `PropertyError` if two states of one orbit give different results.
     """
 
     def __init__(self, remembered: Remembered, symmetry: Symmetry) -> None:
         self.remembered, self.symmetry = remembered, symmetry
-        # What was read so far, and the same of each node that may stand in the place of another.
+        # The parts read so far, and the same parts of all symmetric nodes.
         self.parts: dict[Part, None] = {}
         self.local = True
         self._checked: set[Content] = set()
@@ -38,7 +38,7 @@ class Invariant:
         return self.remembered.evaluations
 
     def ask_again(self) -> None:
-        """See `Remembered`."""
+        """Repeat some earlier calls. Raises `PropertyError` if a result differs."""
         self.remembered.ask_again()
 
     def __call__(self, *worlds: World) -> Judgement:
@@ -49,7 +49,7 @@ class Invariant:
         return Judgement(judged.wrong, self.local, tuple(self.parts))
 
     def _check(self, worlds: tuple[World, ...], judged: Judgement) -> None:
-        """Judge every world of an orbit, unless that reads what was never read before."""
+        """Evaluate the orbit of `worlds`. Return early if the property reads a new part."""
         met, waiting = {self._content(worlds)}, [worlds]
         while waiting:
             here = waiting.pop()
@@ -68,7 +68,7 @@ class Invariant:
         self._checked |= met
 
     def _note(self, judged: Judgement) -> bool:
-        """Take in what a judgement read; True where some of it is new."""
+        """Add the parts that `judged` read, and return whether any of them is new."""
         new = [read for read in judged.reads if read not in self.parts]
         for which, what, *of in new:
             slots = of[:1]
@@ -97,7 +97,7 @@ class Invariant:
         judged: Judgement,
         found: Judgement,
     ) -> str:
-        """What to say of two worlds of one orbit that are judged differently."""
+        """Return the error message for two states of one orbit with different results."""
         said, instead = (each.wrong is None for each in (judged, found))
         shown = "\n    and\n    ".join("\n    ".join(each[-1].lines()) for each in (worlds, image))
         return (

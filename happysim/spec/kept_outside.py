@@ -1,7 +1,7 @@
-"""What handlers keep outside the fields of their nodes makes verdicts wrong, whoever gives them.
+"""Rejects handlers that keep state outside their nodes' fields, which makes verdicts wrong.
 
-A search runs each step once, in an order of its own, and a proof does so too. Runs in time are made
-one after another, and by several processes.
+A search or a proof runs each step once, in an arbitrary order. Simulations run one after another,
+and in several processes.
 """
 
 from __future__ import annotations
@@ -20,8 +20,7 @@ from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables import Tables
 
-# Of scenarios whose handlers change something outside the fields of their nodes: of which classes,
-# and what it is.
+# For each scenario whose handlers changed hidden state: its node classes, and the change.
 _CHANGES: WeakKeyDictionary[Callable[..., Any], tuple[tuple[type, ...], str]] = WeakKeyDictionary()
 
 
@@ -43,10 +42,10 @@ def note_outside(
     properties: Iterable[Property],
     earlier: HiddenState | None = None,
 ) -> None:
-    """Note what handlers could keep outside their fields, before these worlds take a step.
+    """Record the hidden state that handlers can reach, before `tables` take their first step.
 
-    Who begins again with the same tables compares with the same; so does who names what was noted
-    for an `earlier` run, if that is of the same classes.
+    A restarted search with the same tables reuses the record. The record of an `earlier` run is
+    reused if it covers the same classes.
     """
     if tables.hidden_state is None and "state" not in tables.allows:
         nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
@@ -57,9 +56,9 @@ def note_outside(
 
 
 def check_outside(scenario: Scenario, tables: Tables) -> None:
-    """Raise `DeterminismError` for handlers that have kept something outside their fields.
+    """Raise `DeterminismError` if handlers have changed state outside their fields.
 
-    It stays there, and who looks later may find it as it leaves it: so they are remembered.
+    The error is cached, because the change persists and a later check may see no further change.
     """
     hidden = tables.hidden_state
     if hidden is None:

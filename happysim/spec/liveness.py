@@ -1,4 +1,4 @@
-"""Properties that something happens in the end, beside `eventually`."""
+"""Liveness properties other than `eventually`."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def every_call_is_answered(
     """
 
     def answered(world: World) -> bool | str:
-        """Every call of a client is answered in the end."""
+        """Every client call eventually gets a response."""
         history = world.history
         for lane in history.open:
             client, given_up, _ = lane.partition("~")

@@ -1,7 +1,7 @@
 """Objects that allow several results, or several next states, of one operation.
 
-One is judged as the ordinary object whose state is the set of states that it may be in, and whose
-operations carry the results that they had: the subset construction of automata.
+Such a model is determinized by the subset construction: the new state is the set of possible
+states, and each operation carries the result that it returned.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class NondeterministicObject(SequentialObject):
 def _outcomes(
     object: NondeterministicObject, state: Any, operation: Any
 ) -> list[tuple[Frozen, Frozen]]:
-    """Each is frozen as it comes, for the next may be made of the same state."""
+    """Return the outcomes, freezing each at once because the next may mutate the same state."""
     given, made = object.outcomes(state, operation), []
     for each in given if isinstance(given, Iterable) else [given]:
         if not isinstance(each, tuple) or len(each) != 2:
@@ -59,7 +59,7 @@ def _outcomes(
 
 @dataclass(frozen=True)
 class Answered:
-    """An operation with what it gave, if it `is_done`."""
+    """An operation together with its result, if it `is_done`."""
 
     operation: Any
     is_done: bool
@@ -82,7 +82,7 @@ def _one_of(contents: Iterable[Frozen]) -> _OneOf:
 
 
 class Subsets(WrappedObject):
-    """The ordinary object for one with a choice. It takes what is `Answered`."""
+    """The deterministic model for a nondeterministic one. Its operations are `Answered`."""
 
     def __init__(self, object: NondeterministicObject) -> None:
         self.wrapped, self.initial = object, _OneOf((object.initial,))
@@ -115,7 +115,7 @@ class Subsets(WrappedObject):
 
 
 def determinized(events: Events, object: SequentialObject) -> tuple[Events, SequentialObject]:
-    """The same calls and object, such that an operation has one result in a state."""
+    """Return equivalent events and a model in which each operation has one outcome per state."""
     if not isinstance(object, NondeterministicObject):
         return events, object
     done = [end is not None for end in events.returned]

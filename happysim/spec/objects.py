@@ -1,4 +1,4 @@
-"""Sequential objects: what one correct copy would answer to one operation at a time.
+"""Sequential specifications (models): how a correct object answers one operation at a time.
 
 An object is a pure function from a state and an operation to the next state and a result.
 Operations are frozen dataclasses, so that a protocol can use them as its request messages.
@@ -85,7 +85,7 @@ class SequentialObject(ABC):
 
 
 class StateMachine(Protocol):
-    """What `as_object` accepts besides a `SequentialObject`."""
+    """The interface that `as_object` accepts besides a `SequentialObject`."""
 
     @property
     def initial(self) -> Any: ...
@@ -94,13 +94,13 @@ class StateMachine(Protocol):
 
 
 class WrappedObject(SequentialObject):
-    """Stands for what its author wrote in another form, and goes by the name of that."""
+    """An adapter for the user's model `wrapped`, whose name it uses in messages."""
 
     wrapped: Any
 
 
 class _Machine(WrappedObject):
-    """A state machine that was written to be replicated, and not for a checker."""
+    """Adapts a replicated state machine that was not written as a `SequentialObject`."""
 
     def __init__(self, machine: Any) -> None:
         self.initial, self.wrapped = machine.initial, machine
@@ -110,7 +110,7 @@ class _Machine(WrappedObject):
 
 
 def answer(object: SequentialObject, state: Any, operation: Any) -> tuple[Any, Any]:
-    """What `object.apply` returns. Raises `ObjectError` where that is no state and result."""
+    """Call `object.apply`. Raises `ObjectError` unless it returns a state and a result."""
     made = object.apply(state, operation)
     if not isinstance(made, tuple) or len(made) != 2:
         raise ObjectError(
@@ -121,14 +121,14 @@ def answer(object: SequentialObject, state: Any, operation: Any) -> tuple[Any, A
 
 
 def kind_of(object: SequentialObject) -> type:
-    """The class that its author wrote."""
+    """Return the class of the user's model, looking through any adapter."""
     return type(object.wrapped if isinstance(object, WrappedObject) else object)
 
 
 def as_object(given: Any) -> SequentialObject:
-    """The sequential object that was given; or a state machine, with `initial` and `apply`, as one.
+    """Return `given` as a `SequentialObject`, wrapping any object with `initial` and `apply`.
 
-    Raises `ObjectError` for what is neither.
+    Raises `ObjectError` for anything else.
     """
     name = given.__name__ if isinstance(given, type) else type(given).__name__
     if isinstance(given, type):
@@ -259,7 +259,7 @@ class KeyValue(SequentialObject):
     def unreachable(self, state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
         if not isinstance(operation, Get):
             return False
-        # What the key holds last was put there whole, or is in it now, and then only grew.
+        # The final value is the current one or a written one, possibly followed by appends.
         whole = [held for name, held in state if _same(name, operation.key)] or [self.default]
         grows = False
         for other in others:
@@ -275,12 +275,12 @@ class KeyValue(SequentialObject):
 
 
 def _same(left: Any, right: Any) -> bool:
-    """Equal, and of equal types all the way in: 1 is not True, and (1,) is not (1.0,)."""
+    """Compare values and types at every depth: 1 is not True, and (1,) is not (1.0,)."""
     return freeze(left) == freeze(right)
 
 
 def _never_holds(state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
-    """Whether a register never holds what `operation` must find in it to give `result`."""
+    """Return whether a register can never hold the value that `operation` needs for `result`."""
     match operation:
         case Read():
             needed = result
@@ -299,14 +299,14 @@ def _never_holds(state: Any, operation: Any, result: Any, others: Sequence[Any])
 
 
 def may_grow(value: Any, result: Any) -> bool:
-    """Whether `result` could be `value` and what was appended; of sequences alone it is known."""
+    """Return whether appends could turn `value` into `result`. Always True for non-sequences."""
     if isinstance(value, str | bytes | tuple) and isinstance(result, type(value)):
         return result[: len(value)] == value
     return True
 
 
 def joined(value: Any, tail: Any, key: Any) -> Any:
-    """The value of a key of a map after `Append`."""
+    """Return `value`, the value of `key` in a map, with `tail` appended."""
     try:
         return value + tail
     except TypeError:

@@ -50,11 +50,11 @@ class Announcer(Protocol):
     """The optional method `found` of a `progress`."""
 
     def __call__(self, prop: Property, verdict: Callable[[], Verdict], /) -> object:
-        """Hear that `prop` is violated or reached. `verdict` computes its verdict."""
+        """Report that `prop` is violated or reached. `verdict` computes its verdict."""
 
 
 def announcer_of(progress: object) -> Announcer | None:
-    """Return the method of `progress` that hears of findings at once, if it has one."""
+    """Return the method of `progress` that receives findings at once, if it has one."""
     return getattr(progress, "found", None)
 
 
@@ -87,7 +87,7 @@ class LivenessSearch:
 
 @dataclass(frozen=True)
 class Capabilities:
-    """What a policy may declare, each by an attribute or a property of the same name.
+    """The capabilities that a policy may declare, each by an attribute of the same name.
 
     Attributes:
         uses_tables: It takes its steps in the worlds of the scenario, in this process. Coverage,

@@ -1,10 +1,10 @@
-"""Property: a named judgement over a scenario.
+"""Property: a named condition over a scenario, and the decorators that declare one.
 
-A property is a function of one world (`always`, `reachable`, `quiescent`), of two (`step_always`),
-a sequential object that the history must fit (`linearizable`), or several properties at once
-(`together`). It returns True if all is well, and otherwise False or a text that says what is wrong;
-or it asserts. It reads worlds and nothing else, and a search calls it once for each combination of
-what it has read.
+A property is a function of one world (`always`, `reachable`, `quiescent`) or of two
+(`step_always`), a sequential specification for the history (`linearizable`), or a conjunction
+(`together`). It returns True if it is satisfied, and otherwise False or a failure message; or it
+uses `assert`. It may read only its worlds, and a search calls it once for each combination of the
+values that it reads.
 """
 
 from __future__ import annotations
@@ -45,14 +45,14 @@ class PropertyError(HappysimError):
 
     def __init__(self, *args: object, of: Property | None = None) -> None:
         super().__init__(*args)
-        self.of = of  # the property that was being asked
+        self.of = of  # the property that was being evaluated
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), self.args  # a property does not travel between processes
+        return type(self), self.args  # A property is not sent between processes.
 
 
 class Sort(enum.Enum):
-    """When a property is judged."""
+    """The kind of a property, which determines when it is checked."""
 
     ALWAYS = "always"
     STEP_ALWAYS = "step_always"
@@ -67,16 +67,16 @@ class Sort(enum.Enum):
 
     @property
     def is_of_runs(self) -> bool:
-        """True for what is judged of a run as it unfolds, and not of single worlds or steps."""
+        """True if the property is about whole runs, not single states or steps."""
         return self in (Sort.MONITOR, Sort.EVENTUALLY)
 
     @property
     def is_of_clients(self) -> bool:
-        """True for what is judged of the clients' history alone."""
+        """True if the property is only about the clients' history."""
         return self in (Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
 
 
-# By a name of its own: Python 3.11 takes long to look a member of an enum up.
+# A global, because looking up an enum member is slow in Python 3.11.
 _REACHABLE = Sort.REACHABLE
 # A pickled copy of this is another object, so a property is prepared again in each process.
 _THIS_PROCESS = object()
@@ -90,8 +90,8 @@ class Property:
     `leads_to`, `recovers`, `monitor` or `linearizable`, among others. Check it with `check`,
     `happysim check` or pytest.
 
-    The function returns True if the condition is met, and otherwise False or a message that says
-    what is wrong. It can use `assert` or `pytest.fail` instead, and the verdict then shows the
+    The function returns True if the condition is satisfied, and otherwise False or a message that
+    says what is wrong. It can use `assert` or `pytest.fail` instead, and the verdict then shows the
     values as pytest does. The failed expression is evaluated again for that, so keep side effects
     out of it. Returning None passes only if the function, or a helper that it names, contains an
     assertion. An assertion that fails in `when=`, `within=`, `view=`, `is_hot` or a sequential
@@ -113,10 +113,10 @@ class Property:
     function: Callable[..., Any]
     name: str = ""
     must_break: bool = False
-    # Where pytest keeps the marks of what it marks: `@pytest.mark.slow`, above or below ours.
+    # pytest stores marks here, for `@pytest.mark.slow` above or below our decorator.
     pytestmark: list[Any] = field(default_factory=list, repr=False)
     liveness: Liveness = field(default=Liveness(), repr=False)
-    # Of a case that `parametrize` makes: the property as its file states it.
+    # For a case made by `parametrize`: the property that its file declares.
     case_of: Property | None = field(default=None, repr=False)
     # Whether it was collected from a `Suite`, and so is named `suite.invariant[scenario]`.
     is_in_suite: bool = field(default=False, repr=False)
@@ -174,7 +174,7 @@ class Property:
     def check_in_time(self) -> None:
         """For the engine.
 
-        Raise `PropertyError` for a demand that a single run cannot be judged by.
+        Raise `PropertyError` if this property cannot be checked on a single simulated run.
         """
         if not self.liveness.in_time:
             raise PropertyError(
@@ -191,7 +191,7 @@ class Property:
 
     @property
     def __name__(self) -> str:
-        """Its name, as a function has one: pytest marks nothing that has none."""
+        """The name of the property, because pytest only marks objects that have a `__name__`."""
         return self.name.strip("<>")
 
     @property
@@ -203,9 +203,9 @@ class Property:
         return f"<{self.sort.value} {self.name} over {self.scenario}>"
 
     def judge(self, *worlds: World) -> str | None:
-        """For the engine: none where all is well, else what is wrong (perhaps an empty text).
+        """For the engine: return None if `worlds` pass, and else a message, which may be empty.
 
-        For `reachable`: None where the world is *not* the wanted one. Raises `PropertyError`.
+        For `reachable`, None means that the world is *not* the goal. Raises `PropertyError`.
         """
         try:
             return self.ask(self.function, *worlds)
@@ -215,7 +215,7 @@ class Property:
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
         """For the engine.
 
-        What a function that judges for this property says, as `judge` returns it.
+        Call `function` in this property's sandbox, and convert its result as `judge` does.
         """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
@@ -235,7 +235,7 @@ class Property:
         is_assertion = is_failed_assertion(error)
         if not is_assertion and not isinstance(error, Exception | SystemExit):
             raise error
-        # Not a `when=` predicate, nor the sequential specification of a history.
+        # A failed assertion in a `when=` predicate or a sequential specification is an error.
         is_own = function is self.function or self.sort is Sort.MONITOR
         if not is_assertion or not is_own or self.sort.is_of_clients:
             self.blame(error)
@@ -252,11 +252,11 @@ class Property:
     def blame(self, error: BaseException) -> NoReturn:
         """For the engine.
 
-        Raise `PropertyError`: a function that judges for this property has raised.
+        Raise `PropertyError` for `error`, which one of this property's functions has raised.
         """
         if isinstance(error, PropertyError):
             error.of = self
-            raise error  # One of several that are judged together: it has said whose it is.
+            raise error  # From a part of `together`. Its message already names that part.
         if isinstance(error, HappysimError):
             raise PropertyError(f"property {self.name}: {error}", of=self) from error
         said = f": {error}" if str(error) else ""
@@ -269,7 +269,7 @@ class Property:
     def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
         """For the engine.
 
-        What it means that a function said this of `world`, as `judge` returns it.
+        Convert `said`, the function's return value in `world`, as `judge` does.
         """
         if said is None and (self._may_return_none or self._asserts(world)):
             said = True
@@ -312,7 +312,7 @@ class Property:
 
 
 def noted(error: PropertyError, world: World) -> str:
-    """An error as the reason of a counterexample; raises it where the scenario notes none."""
+    """Return `error` as a failure reason if the scenario collects errors, or else raise it."""
     errors = getattr(getattr(world, "tables", None), "errors", None)
     if errors is None:
         raise error
@@ -534,7 +534,7 @@ def must_break(prop: Property | type) -> Property:
 
 
 def no_handler_raises(scenario: Scenario) -> Property:
-    """The property that every scenario has: no handler lets an exception out."""
+    """Return the implicit property of every scenario: no handler raises an exception."""
 
     def no_raise(world: World) -> bool:
         return True
@@ -543,7 +543,7 @@ def no_handler_raises(scenario: Scenario) -> Property:
 
 
 def __getattr__(name: str) -> Any:
-    """`linearizable` is found here, too. Its checker is loaded only for who asks for it."""
+    """Export `linearizable` lazily, so that its checker is imported only if it is used."""
     if name != "linearizable":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return import_module("happysim.spec.linearizable").linearizable

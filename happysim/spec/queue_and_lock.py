@@ -63,7 +63,7 @@ class Queue(SequentialObject):
     def unreachable(self, state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
         if not isinstance(operation, Dequeue):
             return False
-        # All that stands before the value has to be taken out first.
+        # Every value ahead of the wanted one has to be dequeued first.
         taken = sum(isinstance(other, Dequeue) for other in others)
         if result is None and None not in state:
             return taken < len(state)

@@ -1,4 +1,4 @@
-"""A view of worlds in which counters that only grow, ballots and terms, count by their order."""
+"""A state abstraction that replaces unbounded counters, such as ballots and terms, by ranks."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from happysim.worlds.rows import Numbering
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 
-# Code adds 1 to a counter, so it matters whether the next one is 1 away, or more.
+# Code adds 1 to a counter, so a gap of 1 must stay distinct from larger gaps.
 _GAP_MAX = 2
 
-# A value without its counters, as a number; and these.
+# The number of a value with its counters removed, and those counters.
 _Part = tuple[int, tuple[int, ...]]
 
 
@@ -61,11 +61,11 @@ class _ByRank:
         for low, high in pairwise([0, *above]):
             ranks[high] = ranks[low] + min(high - low, _GAP_MAX)
         seen = [(shape, *[ranks.get(each, each) for each in counters]) for shape, counters in parts]
-        # Inboxes are in order of text, in which 10 comes before 9.
+        # Inboxes are sorted by text, in which 10 comes before 9.
         return world.ledger, *(seen if tables.network.kind == "ordered" else sorted(seen))
 
     def parts_of(self, tables: Tables, slot: int, cell: int) -> list[_Part]:
-        """The local state of a cell, and each message in it."""
+        """Return the shape and counters of a cell's local state, and of each message in it."""
         number, inbox = tables.cells[slot].values[cell]
         state, process = tables.states[slot].values[number], tables.processes[slot]
         counters: list[int] = []
@@ -83,7 +83,7 @@ class _ByRank:
         return parts
 
     def shape(self, frozen: Any, counts: bool, counters: list[int]) -> Hashable:
-        """A frozen value without its counters, which are added to a list."""
+        """Return `frozen` without its counters, and append those to `counters`."""
         if type(frozen) is int and counts:
             counters.append(frozen)
             return int
@@ -99,7 +99,7 @@ class _ByRank:
 
 @cache
 def _names_of(kind: type) -> tuple[str, ...]:
-    """The names of what stands in a frozen value of a class, if it has any."""
+    """Return the field names of a frozen value of class `kind`, if it has any."""
     if hasattr(kind, "__freeze__"):
         return ()
     return field_names(kind) if dataclasses.is_dataclass(kind) else getattr(kind, "_fields", ())

@@ -1,9 +1,9 @@
-"""A property remembered by exactly what it read.
+"""Memoizes a property by exactly the parts of the world that it reads.
 
-What a property reads first is always the same part of the world; what it reads next depends only on
-what it found there. So its runs form a tree: a part of the world at each branching, a branch for
-each value found, the judgement at the leaf. A world that agrees with an earlier one on all that was
-read is judged by walking down the tree.
+A property always reads the same part first, and each later read depends only on the values found so
+far. So its calls form a decision tree: each inner node is a part of the world, each edge a value,
+and each leaf a result. A world that agrees with an earlier one on all parts that were read gets its
+result by a walk down the tree.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from happysim.spec.asked_again import STATELESS, AskedAgain
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
 
-# What is not a local state or the history. A judgement that read none of it is LOCAL.
+# The parts other than local states and the history. A result that read none of them is `local`.
 _WIDE = frozenset({"inbox", "ledger", "all"})
-# Parts of a world that are parts of one local state.
+# The parts of a world that belong to one local state.
 OF_STATES = frozenset({"state", "field", "status", "timers", "past"})
 
 
 class Judgement(NamedTuple):
-    """What a property said (None: all is well), and what it read to say so.
+    """A property's result (`wrong` is None for a pass), and the parts that it read.
 
-    `local` says that it read local states and the history only. A read is the place of the world
-    among the arguments, then the key of the part; see `World.read`.
+    `local` is true if it read only local states and the history. A read is the index of the world
+    among the arguments, followed by the key of the part; see `World.read`.
     """
 
     wrong: str | None
@@ -35,7 +35,7 @@ class Judgement(NamedTuple):
 
 
 def are_local(reads: Iterable[tuple[Any, ...]]) -> bool:
-    """True where nothing is read but local states and the history."""
+    """Return whether `reads` touch only local states and the history."""
     return _WIDE.isdisjoint([read[1] for read in reads])
 
 
@@ -43,10 +43,10 @@ _Keys = tuple[tuple[Any, ...], ...]
 
 
 class _Read(NamedTuple):
-    """A read at a branching, and all that was read up to it.
+    """The read at an inner node of the tree. `keys[:depth]` are the reads that lead up to it.
 
-    The commonest is that of a field of the first world: a slot, and the index of the field. Any
-    other is the place of a world, and the key of a part.
+    The most common read is a field of the first argument, stored as a slot and a field index. Any
+    other is stored as the index of a world and the key of a part.
     """
 
     place: int
@@ -55,7 +55,7 @@ class _Read(NamedTuple):
     depth: int
 
 
-# A read, and what is below it for each content found: a branching, or a judgement.
+# An inner node: a read, and for each value found a child, which is an inner node or a result.
 _Branching = tuple[_Read, dict[Any, Any]]
 
 
@@ -76,7 +76,7 @@ def _content(read: _Read, worlds: tuple[World, ...]) -> Any:
 
 
 def _descend(at: Any, worlds: tuple[World, ...]) -> tuple[Judgement | None, _Branching | None, Any]:
-    """The judgement, if any; the last branching on the way, and the content found there."""
+    """Walk down from `at`. Return the result or None, the last inner node, and the value read."""
     last, content = None, None
     fields, cells = worlds[0].tables.fields_by_cell, worlds[0].cells
     while type(at) is tuple:
@@ -91,7 +91,7 @@ _find = native_part("descend") or _descend
 
 
 class _Log:
-    """Receives what one of the worlds that a property is given reads."""
+    """Logs the reads of one of a property's two worlds, tagged with its index."""
 
     def __init__(self, which: int, reads: list[tuple[Any, ...]]) -> None:
         self.which, self.reads = which, reads
@@ -106,7 +106,7 @@ class Remembered:
     def __init__(self, name: str, judge: Callable[..., str | None]) -> None:
         self.name, self.judge = name, judge
         self.root: _Branching | Judgement | None = None
-        # Of what was read, as it was read: the judgement that all is well.
+        # One shared passing result for each raw sequence of reads.
         self._well: dict[tuple[tuple[Any, ...], ...], Judgement] = {}
         self._reads: dict[_Keys, list[_Read]] = {}
         self.evaluations = 0
@@ -115,13 +115,13 @@ class Remembered:
     @classmethod
     def of(cls, judged: Property) -> Remembered:
         parts = getattr(judged.function, "happysim_parts", ())
-        # `functools.wraps` gives them to a function that may say something else.
+        # `functools.wraps` copies the parts to a wrapper, which may return something else.
         if parts and cls is Remembered and not hasattr(judged.function, "__wrapped__"):
             return _Together(judged, parts)
         return cls(judged.name, judged.judge)
 
     def ask_again(self) -> None:
-        """Raise `PropertyError` where it does not say again what it said."""
+        """Repeat some earlier calls. Raises `PropertyError` if a result differs."""
         self.again.ask_at_end()
 
     def __call__(self, *worlds: World) -> Judgement:
@@ -154,7 +154,7 @@ class Remembered:
     def _insert(
         self, worlds: tuple[World, ...], made: Judgement, last: _Branching | None, content: Any
     ) -> None:
-        """Put a judgement where it was missing: below the last branching passed, if any."""
+        """Insert the result `made` below the inner node `last`, or at the root if that is None."""
         keys = made.reads
         _, _, before, depth = (0, 0, keys, 0) if last is None else last[0]
         if before is not keys and (before := before[:depth]) != keys[:depth]:
@@ -176,7 +176,7 @@ class Remembered:
 
 
 class _Together(Remembered):
-    """Of properties that are judged `together`, only those run that would read something new."""
+    """Memoizes each part of `together`, so that only the parts whose inputs changed are run."""
 
     def __init__(self, whole: Property, parts: Iterable[Property]) -> None:
         super().__init__(whole.name, whole.judge)
@@ -203,10 +203,10 @@ class _Together(Remembered):
 
 
 def _covers(keys: tuple[tuple[Any, ...], ...], before: tuple[tuple[Any, ...], ...]) -> bool:
-    """True where what was read holds all that was read before, if not part by part.
+    """Return whether the reads `keys` include all of `before`, possibly as larger parts.
 
-    So it is where a property caches what it finds out of a node, or of a world: it then reads the
-    whole of that to look it up, and no more.
+    This happens if a property keeps its own cache by node or by world. It then reads the whole node
+    or world to look it up, and nothing else.
     """
     whole = {(key[0], key[2]) for key in keys if key[1] == "state"}
     worlds = {key[0] for key in keys if key[1] == "all"}

@@ -1,4 +1,4 @@
-"""Report: what one search of one scenario found."""
+"""Report: the verdicts and statistics of one search of one scenario."""
 
 from __future__ import annotations
 
@@ -21,16 +21,7 @@ class Report:
     """The verdicts and statistics of one search. `report[prop]` is the verdict on a property.
 
     `worlds`, `generated` and `depth` are what TLC calls distinct states, states generated and
-    diameter. When you compare them with another tool, note that:
-
-    - the remaining fault budgets are part of a state, so use `unlimited` if the other tool does not
-      count faults;
-    - the insertion order of a dict is part of its value;
-    - the history is part of a state only if a property reads it, or with `history=True`;
-    - a step that leaves the state constraint `within` is not counted, although TLC counts it;
-    - a delivery that changes nothing is counted only on an ordered network, if a property is
-      `quiescent`, or on an unordered network if a property reads `World.in_flight`;
-    - a search ends once all its properties are decided, so check `complete`.
+    diameter. Before you compare them with another tool, read :doc:`/coming-from`.
 
     Attributes:
         scenario: The scenario that was searched.

@@ -31,7 +31,7 @@ class _Policy(Protocol):
 
 
 class Turn(float):
-    """The seconds of a turn of a search that has no time limit: not a budget to use up."""
+    """The seconds of one time slice of a search without a time limit. It is not a budget."""
 
 
 @dataclass(frozen=True)
@@ -125,10 +125,10 @@ class Scenario:
     function: Callable[..., World | Mapping[str, World]]
     arguments: tuple[tuple[str, Any], ...] = field(default=())
     loose: bool = False
-    # What handlers and properties do wrong ends a search with an error of ours. With a dict here it
-    # is a counterexample instead, and its reason a key: that of the error.
+    # A misbehaving handler or property normally ends the search with an error. If this is a dict,
+    # it yields a counterexample instead, and the dict maps its reason to the error.
     errors: dict[str, HappysimError] | None = field(default=None, compare=False, repr=False)
-    # How its programs become nodes, where a trace of an earlier version says so.
+    # How its programs become nodes, if a trace of an earlier version specifies that.
     form: str = field(default="", compare=False, repr=False)
     # By program: why its states may not be merged, once a search has found that.
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
@@ -149,7 +149,7 @@ class Scenario:
         vars(self).pop("worlds", None)
 
     def __getstate__(self) -> dict[str, Any]:
-        """Without its worlds: another process makes its own."""
+        """Pickle without the worlds, because another process creates its own."""
         return {name: each for name, each in vars(self).items() if name != "worlds"}
 
     def afresh(self) -> Scenario:
@@ -239,7 +239,7 @@ class Scenario:
         tables = loosened(first.tables) if self.loose else first.tables
         tables = with_pasts(tables, self.pasts)
         if tables.in_use:
-            # A world that was made earlier remembers steps of the code as it was then.
+            # A world that was created earlier has cached steps of code that may have changed.
             tables = with_faults(tables, tables.faults)
         tables.in_use = True
         tables.errors, tables.kept_apart = self.errors, self.kept_apart
@@ -255,7 +255,7 @@ ScenarioLike = Callable[..., World | Mapping[str, World]] | World | Scenario
 
 
 def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Scenario:
-    """A scenario from a function, a World, or a Scenario."""
+    """Return the scenario for `what`: a function, a `World` or a `Scenario`."""
     if isinstance(what, Scenario):
         if not arguments:
             return what
@@ -279,7 +279,7 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
                 "pass its arguments to the property: @always(scenario, key=value)"
             )
         made = Scenario(what, tuple(sorted((arguments or {}).items())))
-        # Those that are missing may come later: from `over`, `parametrize` or a swarm.
+        # Missing arguments may come later: from `over`, `parametrize` or a swarm.
         if made.arguments:
             made.check_arguments(more_may_come=True)
         return made
@@ -289,7 +289,7 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
 
 
 def load(name: str, arguments: Mapping[str, Any]) -> Scenario:
-    """The scenario that a trace names. Imports its module, and runs nothing else."""
+    """Return the scenario called `name` in a trace. Imports its module, and runs nothing else."""
     module_name, _, function_name = name.partition(":")
     try:
         module = importlib.import_module(module_name)

@@ -88,7 +88,7 @@ class _Finder:
             name = f"{record.owner}[{name}]" if record.owner else name
             if late := record.declaration.late_binding:
                 record.declaration.why_unchecked = f"it {late}"
-            # What a trace names is found by identity, so the original is preferred.
+            # A trace finds its property by identity, so the original is preferred.
             held = record.original()
             value = record.twin if held is None else held
             self._add(self._id(name, value), value, record.variable, is_held=held is not None)

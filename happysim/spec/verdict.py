@@ -1,4 +1,4 @@
-"""Verdict: Holds, Broken or Unknown. Three, never two."""
+"""Verdict: the three results of a check, which are Holds, Broken and Unknown."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Verdict:
 
     if TYPE_CHECKING:
         # `if verdict.broken` does not narrow a type, so the usual attributes of the subclasses are
-        # declared here. `| Any` stands for None where few callers can meet it, as in typeshed.
+        # declared here. `| Any` stands for None if few callers can get it, as in typeshed.
         @property
         def reason(self) -> str: ...
         @property
@@ -128,12 +128,12 @@ class Holds(Verdict):
 
 @dataclass(frozen=True)
 class Course:
-    """How a run in time would have gone on, had it not ended with a violation.
+    """How a simulated run would have continued if it had not ended with a violation.
 
-    It had until the nanosecond `until`. `ends` are the choices that would have ended the faults
-    still in force, and the deliveries of what was on its way. `calm` is when the last fault was
-    over, from where a demand had to come true. `is_free` says that faults came at random, and so
-    might have come at any other time.
+    `until` is its end time in nanoseconds. `ends` are the choices that would have ended the active
+    faults, and the deliveries of the messages in flight. `calm` is the start of the fault-free
+    period, in which a liveness goal had to be reached. `is_free` is true if the faults were random,
+    and so could have come at other times.
     """
 
     until: int
@@ -168,9 +168,7 @@ class Broken(Verdict):
     start: str = ""
     shortest: bool = False
     minimal: bool = False
-    # The bound that the search kept to; a shrinker keeps to it too.
     within: Callable[[World], bool] | None = field(default=None, compare=False)
-    # Of a run in time: how it would have gone on.
     course: Course | None = field(default=None, compare=False)
     cycle: int | None = None
     hot: int = 0

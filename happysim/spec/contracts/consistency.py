@@ -1,4 +1,4 @@
-"""Does a history keep a contract that is weaker than linearizability? Also as a property."""
+"""Checks a history against a consistency model weaker than linearizability; also as a property."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ from happysim.worlds.events import Events, HistoryError, without_collecting
 from happysim.worlds.history import Call, History
 from happysim.worlds.world import World
 
-_TRIES_A_CALL = 10  # configurations, to find that a history is linearizable, which implies all
+# The budget per call for trying linearizability first, which implies all of these models.
+_TRIES_A_CALL = 10
 _SHOWN = 12
 
 

@@ -1,4 +1,4 @@
-"""The contracts that are weaker than linearizability, by name; and what their checkers share."""
+"""The names of the weaker consistency models, and the result types that their checkers share."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ GUARANTEES = READ_YOUR_WRITES, MONOTONIC_READS, MONOTONIC_WRITES, WRITES_FOLLOW_
 
 
 class Contract(NamedTuple):
-    """Some session guarantees, or without any: sequential consistency."""
+    """A consistency model: some session guarantees, or sequential consistency if there are none."""
 
     guarantees: tuple[str, ...]
 
@@ -25,14 +25,14 @@ class Contract(NamedTuple):
         return " and ".join(self.guarantees) or "sequential consistency"
 
     def verdict(self, holds: bool) -> str:
-        """What is said of a history."""
+        """Return the verdict on a history in words."""
         if not self.guarantees:
             return "sequentially consistent" if holds else "not sequentially consistent"
         return f"{'satisfies' if holds else 'violates'} {self.name}"
 
 
 def contract_of(text: str) -> Contract:
-    """The contract of a name, or of guarantees with commas between. Raises `HistoryError`."""
+    """Parse a model's name, or a comma-separated list of guarantees. Raises `HistoryError`."""
     plain = str(text).lower().replace("-", " ").replace("_", " ").replace(" and ", ",")
     names = {each.strip() for each in plain.split(",")}
     if names <= {"sequential", "sequential consistency", "sequentially consistent"}:
@@ -48,21 +48,21 @@ def contract_of(text: str) -> Contract:
 
 
 class Reason(NamedTuple):
-    """A sentence about calls, which has `{0}` for the first of those rows, and so on."""
+    """A sentence about calls. `{0}` in `text` stands for `rows[0]`, and so on."""
 
     text: str
     rows: tuple[int, ...] = ()
 
     def said(self, name: Callable[[int], str]) -> str:
-        """The sentence, with a name for each call."""
+        """Return the sentence, with each call named by `name(row)`."""
         return self.text.format(*map(name, self.rows))
 
 
 class Finding(NamedTuple):
-    """What a checker found, in rows of the events. `holds` is None where a limit was reached.
+    """A checker's result, with calls as rows of the events. `holds` is None at a limit.
 
-    `order` is a witness; or, where the contract is broken by the `calls`, how far an order of them
-    goes. `wrong` are those of them that are to be marked.
+    If the model holds, `order` is a witness. Otherwise `calls` violate it, `order` is the longest
+    valid order of them, and `wrong` lists the ones to highlight.
     """
 
     holds: bool | None
@@ -73,7 +73,7 @@ class Finding(NamedTuple):
 
 
 def sessions_of(events: Events) -> list[str]:
-    """The client of each call, whichever of its lanes the call is in."""
+    """Return the client of each call. One client's calls may be spread over several lanes."""
     lanes, clients = {*events.clients}, dict[str, str]()
     for lane in lanes:
         client, (is_beside, number) = client_of(lane)
@@ -84,7 +84,7 @@ def sessions_of(events: Events) -> list[str]:
 
 
 def overlapping(events: Events) -> int:
-    """How many calls were invoked while their client waited for an answer that then came."""
+    """Count the calls invoked while their client had another one open, which later returned."""
     busy, count = dict[str, int](), 0
     for client, begin, end in zip(
         sessions_of(events), events.invoked, events.returned, strict=True

@@ -1,14 +1,16 @@
-"""The search for an interleaving of the clients' calls in which each gives its result.
+"""The search for an interleaving of the clients' calls that explains all of their results.
 
-It is depth first, and tries first the call that returned first. A configuration is how far each
-lane is, and the state of each part: unlike linearizability this cannot be judged part by part.
+It is depth first, and prefers the call that returned first. A configuration is the position in each
+lane and the state of each partition. Unlike linearizability, sequential consistency cannot be
+checked one partition at a time.
 
 These facts prune it:
-- A call that only observes, and is right now, can come first.
-- So can a write of a value that no read needs, over another such, on a part with nothing else.
-- A configuration is a dead end if a call needs a value that is gone, and that nobody writes again.
-- So it is if such a value is still there, but has to be overwritten before that call can come.
-- An optional call can wait until the next call on its part is due; of those alike one is tried.
+- A read-only call whose result is correct in the current state can come first.
+- So can a write that replaces one unread value by another, in a partition of only reads and writes.
+- A configuration is a dead end if a call needs a value that is gone and is never written again.
+- It is also a dead end if that value is still there, but must be overwritten before the call.
+- An optional call can wait until the next call on its partition is due. Of equal ones, one is
+  tried.
 """
 
 from __future__ import annotations
@@ -25,14 +27,14 @@ from happysim.spec.linearizability.numbering import numbered, rows_by_key
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.events import Events
 
-# A part, and the number of a value there.
+# A partition, and the number of a value in it.
 Value = tuple[int, int]
-_AHEAD = 1_000  # calls that are looked at to see that a value has to be overwritten
-_SLICE = 256  # configurations between two looks at the limits
+_AHEAD = 1_000  # calls to look ahead, to find that a value must be overwritten
+_SLICE = 256  # configurations between two checks of the limits
 
 
 class Entry(NamedTuple):
-    """A call as numbers: its `place` is that in its part, and an open one has no `result`."""
+    """An encoded call. `place` is its index in its partition. An open call has no `result`."""
 
     part: int
     place: int
@@ -44,14 +46,14 @@ class Entry(NamedTuple):
 
 
 class Entries:
-    """The calls of a history, `by_row`, and the `parts` that they are on."""
+    """The encoded calls of a history (`by_row`), and their partitions (`parts`)."""
 
     def __init__(self, events: Events, object: SequentialObject) -> None:
         self.events, self.clients = events, sessions_of(events)
         self.parts = [numbered(events, object, *each) for each in rows_by_key(events, object)]
         self.by_row: dict[int, Entry] = {}
         steps = [{step[0] for step in part.calls.steps} for part in self.parts]
-        # For each part: whether it is only read and written, and whether it is appended to.
+        # For each partition: whether it has only reads and writes, and whether it has appends.
         self.is_plain = [each <= {READ, WRITE} for each in steps]
         self.grows = [APPEND in each for each in steps]
         for part, (completed, opened, calls, _) in enumerate(self.parts):
@@ -67,7 +69,7 @@ class Entries:
                 self.by_row[row] = Entry(part, at, operations[at], result, observes, needs, gives)
 
     def after(self, entry: Entry, state: int) -> int | None:
-        """The state of its part after a call; None where it has another result."""
+        """Return the state after the call `entry`, or None if its result is wrong in `state`."""
         _, _, calls, judge = self.parts[entry.part]
         following, result = answer(calls, judge, state, entry.operation)
         if entry.result not in (result, None):
@@ -78,10 +80,11 @@ class Entries:
 
 
 class Interleaving:
-    """A search, a turn at a time, after which it `holds`, does not, or that is None still.
+    """A resumable search. `holds` is True, False, or None while it is undecided.
 
-    The `held` calls keep the order of their clients. Open ones may be left out, and `free` ones may
-    also come anywhere. Unless it `gives_up` at dead ends that it foresees, `longest` is longer.
+    The `held` calls keep the order of their clients. Open calls may be left out, and `free` calls
+    may also come anywhere. With `gives_up` false, it does not prune foreseeable dead ends, which
+    makes `longest` longer.
     """
 
     def __init__(
@@ -91,15 +94,15 @@ class Interleaving:
         self._by_row, events = entries.by_row, entries.events
         self._returned: Sequence[Any] = events.returned
         lanes: dict[str, list[int]] = defaultdict(list)
-        # By part, and what is alike; and a bit for each.
+        # The optional calls by partition, grouped by operation and result; and a bit for each.
         self._optional: dict[int, dict[Any, list[int]]] = defaultdict(lambda: defaultdict(list))
         self._bits: dict[int, int] = {}
-        # Of the calls that are left: how many need a value, and how many leave it.
+        # How many of the remaining calls need each value, and how many write it.
         self._needs, self._gives = Counter[Value | None](), Counter[Value | None]()
-        # By value: the last call of each lane that needs it, and the calls that leave it.
+        # By value: the last call of each lane that needs it, and the calls that write it.
         self._needers: dict[Value | None, dict[str, int]] = defaultdict(dict)
         self._givers: dict[Value | None, list[int]] = defaultdict(list)
-        # By a part that is appended to, and by lane: the calls that need a value.
+        # By partition with appends, and by lane: the calls that need a value.
         self._readers: dict[int, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
         for row in sorted([*held, *self._free]):
             entry = self._by_row[row]
@@ -114,7 +117,7 @@ class Interleaving:
             elif not entry.observes:
                 self._optional[entry.part][entry.operation, entry.result].append(row)
                 self._bits[row] = len(self._bits)
-        # The calls that are left of each lane, the next one last.
+        # The remaining calls of each lane, in reverse order.
         self._lanes = {lane: rows[::-1] for lane, rows in lanes.items()}
         self._of_client: dict[str, list[list[int]]] = defaultdict(list)
         for rows in self._lanes.values():
@@ -131,7 +134,7 @@ class Interleaving:
         self._enter()
 
     def advance(self, turn: int, limits: Limits) -> bool | None:
-        """Try so many calls, or fewer where a limit is reached; returns `holds`."""
+        """Try up to `turn` calls, stopping early at a limit, and return `holds`."""
         for tried in range(limits.room(turn)):
             if self.holds is not None or (tried % _SLICE == 0 and limits.over()):
                 break
@@ -174,7 +177,7 @@ class Interleaving:
             self._stack.append((length, [*self._choices(due)][::-1]))
 
     def _is_due(self, row: int) -> bool:
-        """Whether all is placed that had returned to the client of a call when it was invoked."""
+        """Return whether all calls that this client completed before invoking `row` are placed."""
         invoked = self.entries.events.invoked[row]
         for rows in self._of_client[self.entries.clients[row]]:
             if rows and self._returned[rows[-1]] < invoked:
@@ -182,7 +185,7 @@ class Interleaving:
         return True
 
     def _after_harmless(self, row: int) -> int | None:
-        """The state after a call that can come first without loss; None for any other."""
+        """Return the state after `row` if it is always safe to place it now, and else None."""
         entry, needs = self._by_row[row], self._needs
         state = self._states[entry.part]
         is_harmless = entry.observes or (
@@ -221,14 +224,14 @@ class Interleaving:
         return False
 
     def _is_last(self, value: Value) -> bool:
-        """Whether a call that is left needs a value, and none leaves it."""
+        """Return whether a remaining call needs `value`, and no remaining call writes it."""
         return bool(self._needs.get(value)) and not self._gives.get(value)
 
     def _is_overwritten(self, part: int) -> bool:
-        """Whether a write to a part has to come before one of the reads of its present value."""
+        """Return whether a write to `part` must precede one of the reads of its current value."""
         is_plain, clients = self.entries.is_plain, self.entries.events.clients
         pending, waiting = [*self._needers[part, self._states[part]].values()], {part}
-        # For each lane, how many of the calls that are left are not yet known to come first.
+        # For each lane: how many remaining calls are not yet known to precede those reads.
         unseen, looked = dict[str, int](), 0
         while pending:
             last = pending.pop()
@@ -252,7 +255,7 @@ class Interleaving:
         return False
 
     def _can_grow(self, state: int, into: Value) -> bool:
-        """Whether a value may come of appending to the state, or to one that is yet to be put."""
+        """Return whether appends can turn `state`, or a value still to be written, into `into`."""
         part, value = into
         grows = self.entries.parts[part].judge.grows
         if grows(state, value):

@@ -1,9 +1,9 @@
-"""Sequential consistency: one order of all calls that keeps the order of each client's own.
+"""Sequential consistency: one order of all calls that preserves each client's own order.
 
-To try every interleaving of a long history is out of reach, but most that are wrong have a few
-calls that are wrong by themselves: they have no order even if all others are *free* to take effect
-anywhere, or never. So whenever a turn of the search ends undecided, the calls around the place
-where it is stuck are tried alone. The same makes the explanation small.
+Trying every interleaving of a long history is infeasible. But most violations involve only a few
+calls, which have no valid order even if all other calls are *free* to take effect anywhere, or
+never. So whenever a round of the search ends undecided, the calls near its deepest point are
+checked alone. The same test shrinks the explanation.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.events import Events
 
-# Configurations for a question about some of the calls, and work for all that shorten a refutation.
+# Budgets in configurations: for checking one subset of the calls, and for all shrinking.
 _QUESTION, _SHRINKING = 2_000, 200_000
-_WIDTHS = 1, 3, 8, 24, 64  # calls of each lane on either side of where a search is stuck
+_WIDTHS = 1, 3, 8, 24, 64  # calls of each lane on either side of the deepest point
 
 
 def judge_sequential(events: Events, object: SequentialObject, limits: Limits) -> Finding:
-    """Whether the calls are sequentially consistent. May raise `LimitReached`."""
+    """Check whether `events` are sequentially consistent. May raise `LimitReached`."""
     entries = Entries(events, object)
     search, few = Interleaving(entries, entries.by_row), FewCalls(entries, limits)
     turn = first = _QUESTION + 4 * len(events.clients)
@@ -46,7 +46,7 @@ def judge_sequential(events: Events, object: SequentialObject, limits: Limits) -
 
 
 class FewCalls:
-    """Questions about some of the calls of a history."""
+    """Checks subsets of the calls of a history."""
 
     def __init__(self, entries: Entries, limits: Limits) -> None:
         self.entries, self.limits = entries, limits
@@ -66,7 +66,7 @@ class FewCalls:
                 self._changers[entry.part].append(row)
 
     def around(self, order: list[int]) -> Iterator[set[int]]:
-        """Ever more calls around the end of an order, with those that share their values."""
+        """Yield growing sets of calls near the end of `order`, with those that share a value."""
         events, by_row = self.entries.events, self.entries.by_row
         placed = {events.clients[row]: events.indexes[row] + 1 for row in order}
         for width in _WIDTHS:
@@ -80,19 +80,19 @@ class FewCalls:
             yield calls
 
     def _free(self, held: Collection[int]) -> list[int]:
-        """The other calls, as far as they may help."""
+        """Return the calls outside `held` that could help to explain its results."""
         by_row, is_plain = self.entries.by_row, self.entries.is_plain
         parts = {by_row[row].part for row in held}
         free = [row for part in parts if not is_plain[part] for row in self._changers[part]]
         for value in {by_row[row].needs for row in held}:
             if value and is_plain[value[0]]:
-                # A read needs one write at most, and those with a result give nothing.
+                # A read needs at most one write, and a write that returned a result is invalid.
                 results = self.entries.events.results
                 free += [row for row in self._givers[value] if results[row] is None][: len(held)]
         return [row for row in free if row not in held]
 
     def are_wrong(self, calls: Collection[int], turn: int = _QUESTION) -> bool:
-        """Whether calls are soon found to be wrong by themselves."""
+        """Return whether a search of `turn` configurations refutes `calls` on their own."""
         if self.limits.over():
             return False
         free = self._free(calls)
@@ -100,7 +100,7 @@ class FewCalls:
         return Interleaving(self.entries, calls, free).advance(turn, self.limits) is False
 
     def refutation(self, wrong: Collection[int]) -> Finding:
-        """As few of those calls as are found to be wrong still, and how far an order goes."""
+        """Shrink the violating calls `wrong`, and return them with their longest valid order."""
         calls, last = sorted(wrong), self.limits.entered + _SHRINKING
         size = len(calls)
         while size > 1:

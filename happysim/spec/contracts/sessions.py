@@ -1,12 +1,13 @@
-"""Session guarantees: what a client may count on where replicas lag.
+"""Session guarantees: the promises to one client of a store whose replicas lag.
 
-**Source**: Terry et al., "Session guarantees for weakly consistent replicated data", 1994. All
-writes have one order. A read sees some of those that were invoked by the time that it returns, and
-gives what they leave in that order. The guarantees say which it must see, and what the order keeps.
+**Source**: Terry et al., "Session guarantees for weakly consistent replicated data", 1994. There is
+one order of all writes. A read sees some of the writes that were invoked before it returned, and
+returns the result of applying them in that order. The guarantees constrain which writes it must
+see, and the order.
 
-Where a result tells which writes made it, `write_order` decides. Where it does not, the sources of
-reads are tried in turn; a conflict names the reads that it needs, and only these are changed
-(conflict-directed backjumping).
+If each result identifies the writes that produced it, `write_order` decides. Otherwise the possible
+sources of each read are tried in turn. A conflict names the reads involved, and only these are
+changed (conflict-directed backjumping).
 """
 
 from __future__ import annotations
@@ -22,12 +23,12 @@ _OTHERS = Reason("Other writes have the same values, but they lead to a conflict
 
 
 def judge_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
-    """Whether the calls keep all those guarantees at once. Raises `LimitReached`."""
+    """Check whether the calls satisfy all `guarantees` at once. Raises `LimitReached`."""
     found, seen, unsure = _of_sure_reads(sources, guarantees, sees_future=False)
     if not found.holds or not unsure:
         return found
     seen |= unsure
-    # Of the reads that have left their first source: those left, and the reads that ruled some out.
+    # For each read past its first source: its untried sources, and the reads that ruled others out.
     changed: dict[int, tuple[Iterator[Source], set[int]]] = {}
     while not (found := WriteOrder(sources, seen, guarantees).finding()).holds:
         conflict, source = unsure.keys() & found.calls, None
@@ -39,7 +40,7 @@ def judge_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
             left, blamed = changed.setdefault(read, (others, set()))
             blamed |= conflict - {read}
             conflict, source = blamed, next(left, None)
-        # What was ruled out because of a read that changes is open again.
+        # Sources that were ruled out because of a changed read become possible again.
         seen[read], moved = source, {read}
         for later in sorted(changed):
             if changed[later][1] & moved:
@@ -50,14 +51,17 @@ def judge_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
 
 
 def against_sequential(sources: Sources) -> Finding:
-    """Broken where the guarantees, which sequential consistency implies, show that it is."""
+    """Try to refute sequential consistency by the session guarantees, which it implies."""
     return _of_sure_reads(sources, GUARANTEES, sees_future=True)[0]
 
 
 def _of_sure_reads(
     sources: Sources, guarantees: Sequence[str], *, sees_future: bool
 ) -> tuple[Finding, dict[int, Source], dict[int, Source]]:
-    """The verdict on the reads that have one source; these; and the first source of the others."""
+    """Check only the reads that have a single possible source.
+
+    Returns the result, the sources of those reads, and the first source of each other read.
+    """
     seen, unsure, events = dict[int, Source](), dict[int, Source](), sources.events
     for write in sources.writes:
         if events.results[write] is not None:

@@ -1,4 +1,4 @@
-"""Which writes a read may have seen: one that put a whole value, and those that added to it."""
+"""Finds the writes that a read may have seen: one write of a whole value, then any appends."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ from happysim.spec.objects import (
 )
 from happysim.worlds.events import Events
 
-INITIAL = -1  # stands for the write of what was there at first
+INITIAL = -1  # the imaginary write of the initial value
 # Rows: the write of a whole value, then the appends in their order.
 Source = tuple[int, ...]
 _SEQUENCES = str, bytes, tuple
 
 
 def spend(limits: Limits, work: int) -> None:
-    """Count work that is about to be done. Raises `LimitReached`."""
+    """Charge `work` to `limits`. Raises `LimitReached` if they are already used up."""
     limits.check()
     limits.entered += work
 
 
 def obstacle(events: Events, object: SequentialObject) -> str:
-    """What keeps calls from being plain reads and writes, for people; empty where nothing does."""
+    """Describe the first thing that is not a plain read or write, or return "" if there is none."""
     takes = STEPS.get(type(object))
     if takes is None:
         return f"a {kind_of(object).__name__}"
@@ -47,14 +47,14 @@ def obstacle(events: Events, object: SequentialObject) -> str:
 
 
 class Sources:
-    """The `reads` that returned and the `writes` of a history, as rows, and the `keys` of all."""
+    """The rows of a history's completed `reads` and its `writes`, and the `keys` of all calls."""
 
     def __init__(self, events: Events, object: SequentialObject, limits: Limits) -> None:
         self.events, self.limits = events, limits
         initial = object.default if isinstance(object, KeyValue) else object.initial
         self.keys = [freeze(object.key(each)) for each in events.operations]
         self.reads, self.writes = list[int](), list[int]()
-        # By key and value, the rows that put it and that append it; by key, how long those are.
+        # By key and value: the rows that put it, and that append it. By key: the lengths appended.
         self._puts = defaultdict(list, {(key, freeze(initial)): [INITIAL] for key in {*self.keys}})
         self._appends: dict[tuple[Frozen, Frozen], list[int]] = defaultdict(list)
         self._lengths: dict[Frozen, dict[int, None]] = defaultdict(dict)
@@ -66,7 +66,7 @@ class Sources:
                 continue
             value = getattr(operation, "value", initial)
             if isinstance(operation, Append) and not value and events.results[row] is None:
-                continue  # no read can show it, or miss it
+                continue  # An empty append cannot affect any read.
             self.writes.append(row)
             if not isinstance(operation, Append):
                 self._puts[key, freeze(value)].append(row)
@@ -77,17 +77,17 @@ class Sources:
                 self._lengths[key][len(value)] = None
 
     def begun(self, read: int) -> int:
-        """How many calls were invoked when a read returned."""
+        """Return how many calls had been invoked when `read` returned."""
         return bisect_left(self.events.invoked, self.events.returned[read] or 0)
 
     def of(self, read: int, before: int) -> Iterator[Source]:
-        """Each way to the result of a read by the rows before that one, the likely ones first."""
+        """Yield each possible source of `read` among the rows below `before`, likely first."""
         key, result = self.keys[read], self.events.results[read]
         if key not in self._lengths or type(result) not in _SEQUENCES:
             puts = self._puts.get((key, self.events.result_contents[read]), [])
             yield from ((put,) for put in _nearest(puts, read, before))
             return
-        # The result is taken apart from its end: how much is left, and the appends so far.
+        # Parse the result from its end. An entry is the length left, and the appends so far.
         pending: list[tuple[int, Source]] = [(len(result), ())]
         while pending:
             left, appends = pending.pop()
@@ -108,7 +108,7 @@ class Sources:
 
 
 def _nearest(rows: list[int], near: int, before: int) -> Iterator[int]:
-    """The rows before one: the last before `near`, those after it, and then ever earlier ones."""
+    """Yield the `rows` below `before`: from the last one before `near` upwards, then downwards."""
     last = max(bisect_left(rows, near) - 1, 0)
     yield from (rows[at] for at in range(last, bisect_left(rows, before)))
     yield from (rows[at] for at in reversed(range(last)))

@@ -1,12 +1,13 @@
-"""Is there an order of all writes that keeps session guarantees, given what each read saw?
+"""Decides session guarantees, given the source of each read, by ordering the writes.
 
 A client has two *logs*, which grow as its calls return: the writes that it made, and those that it
-saw. Each guarantee says that a call depends on all that was in one of them when it was invoked. So
-what a call depends on, directly or not, is a length for each log: a vector clock.
+saw. Each guarantee says that a call depends on the writes that were in one of the logs when it was
+invoked. So a call's transitive dependencies are a length for each log: a vector clock.
 
-A write comes after what it depends on. What a read depends on and does not show was overwritten,
-so it comes before the write that the read does show. There is an order unless these form a cycle.
-Each beginning of a log is a node of that graph, so that a call takes an edge a log, not a write.
+A write comes after its dependencies. A dependency of a read that its result does not show was
+overwritten, so it comes before the write that the read does show. An order exists unless these
+edges form a cycle. Each prefix of a log is a node of the graph, so that a call needs one edge for
+each log, not for each write.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ from happysim.spec.contracts.contract import (
 )
 from happysim.spec.contracts.sources import INITIAL, Source, Sources, spend
 
-# Whether a guarantee binds reads, and whether to what was seen; and how that is said.
+# For each guarantee: whether it constrains reads, whether it uses the log of seen writes, and its
+# text.
 _RULES = {
     READ_YOUR_WRITES: (True, False, "{0} must see {1}, of the same client"),
     MONOTONIC_READS: (True, True, "{0} must see {1}, as {2} did"),
@@ -37,19 +39,20 @@ _RULES = {
     WRITES_FOLLOW_READS: (False, True, "{0} depends on {1}, which {2} saw"),
 }
 _ANY_KEY = object()
-_SLICE = 256  # events between two looks at the limits
+_SLICE = 256  # events between two checks of the limits
 
 Clock = dict["_Log", int]
 
 
 class _Log:
-    """Writes, each once, with the call that brought it; and the `clock` of all of them."""
+    """Distinct writes, each with the call that added it, and the vector `clock` of all of them."""
 
     def __init__(self) -> None:
         self.entries: list[tuple[int, int]] = []
         self.places: dict[int, int] = {}
         self.clock: Clock = {}
-        # By key: the places of its writes, and for each the node that follows all up to there.
+        # By key: the positions of its writes, and for each the graph node of the prefix ending
+        # there.
         self.by_key: dict[Any, tuple[list[int], list[int]]] = defaultdict(lambda: ([], []))
 
 
@@ -63,7 +66,7 @@ def _joined(clocks: Sequence[Clock]) -> Clock:
 
 
 class WriteOrder:
-    """The graph of the reads in `seen`, each with its source. Raises `LimitReached`."""
+    """The order constraints from `seen`, which maps reads to sources. Raises `LimitReached`."""
 
     def __init__(
         self, sources: Sources, seen: Mapping[int, Source], guarantees: Sequence[str]
@@ -72,8 +75,8 @@ class WriteOrder:
         events = sources.events
         self._rows, self._clients = len(events.clients), sessions_of(events)
         self._logs: dict[tuple[str, bool], _Log] = defaultdict(_Log)
-        # For each node: those that come before it, each with the call that says so. Writes are
-        # their rows, and the beginnings of logs have the numbers after these.
+        # For each node: its predecessors, each with the call that implies the edge. A write's node
+        # is its row, and the prefixes of logs have higher numbers.
         self._before: dict[int, dict[int, int]] = {row: {} for row in (INITIAL, *sources.writes)}
         self._clocks: dict[int, Clock] = {INITIAL: {}}
         self._bound: dict[int, list[tuple[str, _Log, int]]] = {}
@@ -123,7 +126,7 @@ class WriteOrder:
         log.clock = _joined([log.clock, self._clocks[write], {log: len(log.entries)}])
 
     def _overwritten(self, read: int, log: _Log, length: int) -> Iterator[int]:
-        """Nodes for the writes among the first of a log that a read of their key does not show."""
+        """Yield nodes for the writes to the key of `read`, in `log[:length]`, that it misses."""
         source, (places, nodes) = self.seen[read], log.by_key[self.sources.keys[read]]
         shown = {log.places[each] for each in source if each in log.places}
         whole, end = bisect_left(places, min([length, *shown])), bisect_left(places, length)
@@ -135,7 +138,7 @@ class WriteOrder:
             yield from (log.entries[at][0] for at in places[begin:end] if at not in shown)
 
     def finding(self) -> Finding:
-        """An order of the writes, or why there is none."""
+        """Return an order of the writes, or the reasons why there is none."""
         for node, read in self._before[INITIAL].items():
             write = node if node < self._rows else next(iter(self._before[node]))
             missed = Reason("But {0} does not show {1}.", (read, write))
@@ -157,7 +160,7 @@ class WriteOrder:
         return Finding(False, (), calls, (read,), [*dict.fromkeys(reasons)])
 
     def _cycle(self, start: int) -> list[tuple[int, int, int]]:
-        """A cycle through a write with the fewest others: calls, each with two that it orders."""
+        """Return a shortest cycle through the write `start`, as (call, earlier, later) edges."""
         following: dict[int, tuple[int, int]] = {}
         pending = deque([start])
         while start not in following:
@@ -174,7 +177,7 @@ class WriteOrder:
         return cycle
 
     def _reasons(self, call: int, first: int, second: int) -> list[Reason]:
-        """Why a call puts one write before another."""
+        """Explain why `call` orders the write `first` before `second`."""
         if call == second:
             return self._chain(call, first)
         rows = call, first, second
@@ -183,7 +186,7 @@ class WriteOrder:
         return [*self._chain(call, first), Reason("So {2}, which {0} shows, overwrote {1}.", rows)]
 
     def _chain(self, call: int, write: int) -> list[Reason]:
-        """Why a call depends on a write, in the fewest steps."""
+        """Explain why `call` depends on `write`, in the fewest steps."""
         source = [each for each in self.seen.get(call, ()) if each != INITIAL]
         reasons = {each: Reason("{0} shows {1}.", (call, each)) for each in source}
         pending, looked = deque([call, *source]), dict[_Log, int]()

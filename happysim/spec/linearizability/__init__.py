@@ -2,31 +2,31 @@
 
 **Source**: Herlihy and Wing, "Linearizability: a correctness condition for concurrent objects",
 1990. The search is that of Wing and Gong, "Testing and verifying concurrent objects", 1993, with
-the memory of visited configurations of Lowe, "Testing for linearizability", 2017.
+the cache of visited configurations of Lowe, "Testing for linearizability", 2017.
 
-The search puts calls in order one by one. A call may come next if it was invoked before any of the
-calls left over had returned. A configuration is the set of calls so far and the state of the
-object; `lineup.py` says how it is written in a few numbers, whatever the length of the
-history. A second way to a configuration is not followed. An open call may come anywhere after its
-invocation, or be left out.
+The search places calls in order, one by one. A call may come next if it was invoked before any
+remaining call had returned. A configuration is the set of placed calls and the state of the object;
+`lineup.py` encodes it in a few numbers, whatever the length of the history. No configuration is
+expanded twice. An open call may come anywhere after its invocation, or be left out.
 
 Seven facts prune it:
-- A call that only observes, and whose result is right now, can come first: no other call sees it.
-- Of calls with one operation and one result, the first to return can come first: swap the two. So
-  can the first to be invoked of open calls with one operation, and a completed call before those.
+- A read-only call whose result is correct in the current state can come first: no call observes it.
+- Among calls with equal operations and results, the first to return can come first, because they
+  can be swapped. Among open calls with equal operations, the first to be invoked can, and a
+  completed call can come before those.
 - An open call that would not change the state can be left out.
-- Of two ways to the same completed calls and state, one that used only open calls that the other
-  used too is as good.
-- A configuration is a dead end if a call that could come next by real time, but has another result,
-  stays wrong whatever comes before it. Only the object can tell: `SequentialObject.unreachable`.
-- So it is if that holds of the first read to return of those that cannot come next yet.
-- An open call can wait until one needs it that would be wrong without.
-The last two shorten the orders that are found, so they are used in long searches alone.
+- Of two paths to the same completed calls and state, one that used a subset of the other's open
+  calls is at least as good.
+- A configuration is a dead end if a call that could come next has a wrong result, and stays wrong
+  whatever precedes it. Only the model knows that: `SequentialObject.unreachable`.
+- The same holds for the first read to return among those that cannot come next yet.
+- An open call can wait until another call would be wrong without it.
+The last two shorten the orders that explanations show, so only long searches use them.
 
-Where each value of a register is written once, a long search gives way to what needs none, in
-`unique_values.py`. `search.py` is the search, and `kernel/native/src/order_search.rs`
-the same in Rust; what registers and maps do, both know without asking them. `patterns.py`
-refutes histories of queues and locks without a search.
+If each value of a register is written once, a long search is replaced by the direct check in
+`unique_values.py`. `search.py` is the search, and `kernel/native/src/order_search.rs` is its Rust
+twin. Both have the operations of registers and maps built in. `patterns.py` refutes histories of
+queues and locks without a search.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ from happysim.worlds.history import Call, History
 
 _set = object.__setattr__
 
-_FIRST_TURN = 256  # configurations that a part may enter before the next part has its turn
-_LONG_TURN = 1024  # before it, what needs no search is judged so
+_FIRST_TURN = 256  # configurations that a partition may visit before the next one runs
+_LONG_TURN = 1024  # the check for unique values runs before the turn of this size
 
 
 class Outcome(Enum):
@@ -63,7 +63,7 @@ class Outcome(Enum):
 
 
 class _Rows:
-    """The rows that an order is made of, once somebody asks for it."""
+    """Holds the data from which `order` is computed on demand."""
 
     __slots__ = ("_events", "_history", "_rows")
     _history: History
@@ -92,7 +92,7 @@ class Linearization(_Rows):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> Any:
-            """Of many calls an order takes longer to write down than to find."""
+            """Build `order` lazily: for a long history that takes longer than the search."""
             if name != "order":
                 raise AttributeError(f"a Linearization has no attribute {name!r}")
             lanes, events = dict(self._history.lanes), self._events
@@ -200,7 +200,7 @@ def linearize(
 
 
 def events_in(history: History) -> Events:
-    """The events of what was given as a history. Raises HistoryError where it is none."""
+    """Return the events of `history`. Raises `HistoryError` if it is not a `History`."""
     if not isinstance(history, History):
         raise HistoryError(
             f"a {type(history).__name__} is not a History; build one from recorded calls with "
@@ -212,7 +212,7 @@ def events_in(history: History) -> Events:
 def witness_within(
     events: Events, object: SequentialObject, limits: Limits, budget: int
 ) -> list[int] | None:
-    """The rows of a linearization, if one is found within `budget`, and half of the limits."""
+    """Return the rows of a linearization found within `budget` and half of `limits`, or None."""
     seconds = limits.seconds and limits.seconds / 2
     own = Limits(limits.room(2 * budget) // 2, seconds, limits.memory_mib)
     parts = _first_turns(parts_of(events, object), own)
@@ -222,7 +222,7 @@ def witness_within(
 
 
 def _first_turns(parts: Iterable[Part], limits: Limits) -> list[Part]:
-    """The parts after a turn each, up to the first that is refuted by then."""
+    """Give each partition one turn, and return them up to the first that is refuted."""
     made = []
     for part in parts:
         made.append(part)
@@ -233,7 +233,7 @@ def _first_turns(parts: Iterable[Part], limits: Limits) -> list[Part]:
 
 
 def _search(parts: Sequence[Part], limits: Limits) -> None:
-    """Give the parts more turns until one is refuted, all are done, or a limit is reached."""
+    """Search the partitions in turns until one is refuted, all are done, or a limit is hit."""
     turn = 2 * _FIRST_TURN
     unfinished = [part for part in parts if not part.done]
     while unfinished and not any(part.refuted for part in parts) and not limits.over():
@@ -248,7 +248,7 @@ def _search(parts: Sequence[Part], limits: Limits) -> None:
 
 
 def _merged(parts: Sequence[Part]) -> Callable[[], Iterable[int]]:
-    """What makes one witness from those of all parts."""
+    """Return a function that merges the witnesses of all partitions into one order."""
     # Of the next calls of all parts, the one invoked first can always come next: if a call left
     # over had returned by then, the next call of its part would have been invoked earlier still.
     # Rows are in order of invocation.

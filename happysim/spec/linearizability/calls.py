@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
-# What an operation does to a state that is one value, and with what result.
-READ = 0  # nothing; the value
-WRITE = 1  # the value is a; None
-CAS = 2  # the value is b if it was a; whether it was
-CAS_BLIND = 3  # the same, but nothing is concluded from a value that cannot come to be a
-APPEND = 4  # asked, and the value begins with what it was; None
-ASKED = 5  # asked
-# The numbers of these results, in every part.
+# Opcodes for a state that is a single value. Each comment gives the effect, then the result.
+READ = 0  # no change; the value
+WRITE = 1  # the value becomes a; None
+CAS = 2  # the value becomes b if it was a; whether it was
+CAS_BLIND = 3  # as CAS, but the search does not prune if the value can never be a
+APPEND = 4  # the model computes it, and the old value is a prefix of the new; None
+ASKED = 5  # the model computes both
+# The numbers of these results, in every partition.
 NONE, FALSE, TRUE = range(3)
 
-# How many returns ahead the next read is looked for.
+# How many returns ahead the search looks for the next read.
 AHEAD = 256
 
 Step = tuple[int, int, int]
 
 
 class Calls(NamedTuple):
-    """The calls on one part of an object.
+    """The calls on one partition of an object, as columns of numbers.
 
     The first columns have a row for each completed call, in order of return; the `open_` ones a row
     for each open call, in order of invocation.
@@ -32,48 +32,48 @@ class Calls(NamedTuple):
     returned: Sequence[int]
     operations: Sequence[int]
     results: Sequence[int]
-    # Whether a call leaves the state as it is, wherever its result is right; a byte for each.
+    # A byte for each call: whether it leaves the state unchanged whenever its result is correct.
     observers: bytes
     open_invoked: Sequence[int]
     open_operations: Sequence[int]
-    # For each operation: one of the numbers above, and a and b.
+    # For each operation: its opcode, and its operands a and b.
     steps: Sequence[Step]
     # The state to start from.
     initial: int
-    # For each open call: the completed and the open calls that come too late for it. Empty where no
-    # open call has an end.
+    # For each open call: the completed and the open calls that it must precede. Empty if no open
+    # call has a deadline.
     ends: Sequence[tuple[Sequence[int], Sequence[int]]] = ()
-    # Two rules shorten the orders that are found, so a short search shows more without them. After
-    # so many configurations, times open calls, an open call must help the next one.
+    # Two pruning rules shorten the orders in explanations, so short searches do without them. Once
+    # configurations times open calls exceeds this, an open call must enable the next call.
     helps_after: int = 2_000
-    # After so many configurations the next read is looked ahead to.
+    # After this many configurations, the search looks ahead to the next read.
     looks_ahead_after: int = 100
 
 
 class Judge(Protocol):
-    """Who is asked for what the numbers do not say."""
+    """The interface to the sequential specification, for operations without a built-in opcode."""
 
-    # Whether `rules_out` and `grows` are worth asking.
+    # Whether `rules_out` and `grows` can prune anything.
     can_rule_out: bool
 
     def ask(self, state: int, operation: int) -> tuple[int, int]:
-        """The next state and the result of an operation."""
+        """Return the next state and the result of `operation` in `state`."""
 
     def grows(self, value: int, into: int) -> bool:
-        """Whether appending may make one value of the other."""
+        """Return whether appends could turn `value` into `into`."""
 
     def rules_out(self, state: int, call: int, others: list[int]) -> bool:
-        """Whether a completed call stays wrong, whichever of these operations come before it."""
+        """Return whether `call` stays wrong, whichever of the operations `others` precede it."""
 
     def refuse_observer(self, state: int, call: int) -> None:
-        """Raise: this call is said to observe, and changes this state."""
+        """Raise an error because `call` is declared read-only, but changes `state`."""
 
 
 class DeadEnd(NamedTuple):
-    """A configuration that no call can follow, or none that helps the one that is `ruled_out`.
+    """A configuration that no call can follow, or in which the call `ruled_out` stays wrong.
 
-    `trail` is the order up to it: completed calls, and ~i for the open call i. `ruled_out` is -1
-    where there is none.
+    `trail` is the order that leads to it: completed calls, and ~i for the open call i. `ruled_out`
+    is -1 if there is no such call.
     """
 
     trail: list[int]
@@ -82,7 +82,7 @@ class DeadEnd(NamedTuple):
 
 
 def answer(calls: Calls, judge: Judge, state: int, operation: int) -> tuple[int, int]:
-    """The next state and the result of an operation."""
+    """Return the next state and the result of `operation` in `state`."""
     step, a, b = calls.steps[operation]
     if step == READ:
         return state, state

@@ -4,8 +4,8 @@ All attempts at one command become one call, from the first attempt to the first
 without a result stays open even if it was redirected, because a network may have duplicated it.
 
 A state machine may reject a command by raising. So the model's exceptions are results here: a
-`Rejected` call is linearizable only at a point where the model raises too, and any other only where
-it does not.
+`Rejected` call is linearizable only at a point where the model raises too, and any other only at a
+point where it does not.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from happysim.worlds.history import History
 
 @dataclass(frozen=True)
 class _AnyRejection:
-    """Stands for each `Rejected`: a model need not word its errors as the machine does."""
+    """Replaces each `Rejected`, because a model need not word its errors as the machine does."""
 
     def __repr__(self) -> str:
         return "rejected"

@@ -8,26 +8,26 @@ from happysim.content.freeze import Frozen, freeze, thaw
 
 
 class Contents:
-    """What has a number, and which. None, False and True are 0, 1 and 2."""
+    """A two-way table of values and their numbers. None, False and True are 0, 1 and 2."""
 
     def __init__(self) -> None:
         self.numbers: dict[Frozen, int] = {None: 0, freeze(False): 1, freeze(True): 2}
         self._in_order: list[Frozen] = []
-        # Of those that were kept, or asked for: a value, and its content.
+        # By number: a value and its frozen form, if it was kept or has been requested.
         self._kept: dict[int, tuple[Any, Frozen]] = {}
 
     def keep(self, value: Any, content: Frozen) -> int:
-        """The number of a value, of which the first with this content is kept."""
+        """Return the number of `value`, whose frozen form is `content`. Keep it if it is new."""
         number = self.numbers.setdefault(content, len(self.numbers))
         self._kept.setdefault(number, (value, content))
         return number
 
     def value(self, number: int) -> Any:
-        """The value that was kept of a number, or one with its content."""
+        """Return a value that has this `number`."""
         return self._of(number)[0]
 
     def content(self, number: int) -> Frozen:
-        """The content that has a number."""
+        """Return the frozen form of the value that has this `number`."""
         return self._of(number)[1]
 
     def _of(self, number: int) -> tuple[Any, Frozen]:

@@ -14,7 +14,7 @@ _WIDTH = 120  # characters of a call or state that are shown
 
 
 def refutation(part: Part) -> str:
-    """What a person reads of a part that has no order."""
+    """Explain why the partition `part` has no valid order."""
     if part.search.refuted:
         return _explained(part, "; the longest found has")
     few = part.of(part.wrong)
@@ -33,7 +33,7 @@ def violation_text(part: Part, violation: Violation) -> str:
 
 
 def progress(part: Part) -> str:
-    """How far the search of a part got."""
+    """Describe how far the search of `part` got."""
     placed = part.count(part.longest())
     return f"the longest order found has {placed} of {len(part.completed)} completed calls" + _of(
         part
@@ -71,7 +71,7 @@ def _explained(part: Part, found: str, whole: Part | None = None) -> str:
 
 
 def _ready(part: Part, end: DeadEnd, placed: bytearray) -> tuple[list[int], list[int]]:
-    """The completed and the open calls that real time lets follow a dead end."""
+    """Return the completed and the open calls that real-time order allows after `end`."""
     calls = part.calls
     first = placed.index(False)
     limit = calls.returned[first]
@@ -94,7 +94,7 @@ def _ready(part: Part, end: DeadEnd, placed: bytearray) -> tuple[list[int], list
 
 
 def _candidates(part: Part, end: DeadEnd, ready: list[int], opened: list[int]) -> Iterator[str]:
-    """The calls that real time lets follow, and why none does."""
+    """Yield a line for each call that could come next, with the reason why it fails."""
     calls, judge = part.calls, part.judge
     for at in ready:
         call = call_text(part.events, part.completed[at])
@@ -114,14 +114,14 @@ def _candidates(part: Part, end: DeadEnd, ready: list[int], opened: list[int]) -
 
 
 def call_text(events: Events, row: int) -> str:
-    """A call for people: who made it, what it asked and what it got."""
+    """Return the client, the operation and the result of the call in `row`, as text."""
     what = f"{events.operations[row]!r} "
     what += "(indeterminate)" if events.returned[row] is None else f"-> {events.results[row]!r}"
     return _short(f"{call_name(events, row)} {what}")
 
 
 def call_name(events: Events, row: int) -> str:
-    """Return `c[0]` for the first call of client c. A call that c gave up has a lane of its own."""
+    """Return `c[0]` for the first call of client c. A timed-out call has a lane of its own."""
     client, mark, number = events.clients[row].rpartition("~")
     if mark and number.isdecimal() and events.returned[row] is None:
         return f"{client}[timed out #{number}]"

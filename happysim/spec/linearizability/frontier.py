@@ -1,17 +1,17 @@
 """Incremental linearizability for the histories of a search, by a lazily built automaton.
 
-A *frontier* is every way in which the completed calls of a history can have taken effect: the state
-that they leave, and which open calls took effect too, with what result. A history is linearizable
-where its frontier is not empty. Frontiers grow event by event:
+A *frontier* is the set of *ways* in which the completed calls of a history can have taken effect. A
+way is the resulting state, and which open calls took effect too, with their results. A history is
+linearizable if its frontier is not empty. The frontier is updated at each event:
 
-- An invocation changes nothing: an open call takes effect once a completed one needs it.
-- A return keeps the ways in which the call has, or can yet be given, the result that it returned:
-  open calls may take effect before it, in any order, and it takes effect last.
+- An invocation changes nothing: an open call takes effect only when a completed one needs it.
+- A return keeps the ways in which the call has, or can still get, the result that it returned: open
+  calls may take effect before it, in any order, and it takes effect last.
 
 So this is the search of Wing and Gong, "Testing and verifying concurrent objects", 1993, breadth
 first over events, as "just-in-time" linearization does it (Lowe, "Testing for linearizability",
-2017). Many histories have the same frontier, and what an event makes of one is worked out once. It
-says yes or does not know; `linearizability` explains a no.
+2017). Many histories have the same frontier, so each transition is computed once. The answer is yes
+or unknown; `linearize` decides and explains the rest.
 """
 
 from __future__ import annotations
@@ -26,29 +26,29 @@ from happysim.spec.objects import SequentialObject
 from happysim.worlds.history import Call, History, Record, SharedRecord
 from happysim.worlds.rows import Numbering
 
-# Beyond these the search of `linearizability`, which follows one way at a time, is the better one.
+# Beyond these sizes, the depth-first search of `linearize` is faster.
 _CALLS_MAX = 24
 _WAYS_MAX = 512
-# Histories, events and ways that are kept; then all are forgotten.
+# The cache of histories, events and ways is cleared at this size.
 _KEPT_MAX = 500_000
 
-# States, operations and results are numbered by content. A way is the result of each open call, or
-# `_NOT_YET`, and last the state.
+# States, operations and results are interned as numbers. A way is the result of each open call, or
+# `_NOT_YET`, followed by the state.
 _Way = tuple[int, ...]
 _NOT_YET = -1
-# The number of the frontier that is empty, or too wide; nothing leads on from it.
+# The number of the frontier that is empty or too wide. It has no successors.
 _NONE = 0
 
 
 class Frontiers:
-    """The frontiers of the histories of one object, remembered."""
+    """A cache of the frontiers of histories, for one sequential specification."""
 
     def __init__(self, object: SequentialObject) -> None:
         self.object = object
         self._automaton: _Automaton | None = None
 
     def fit(self, history: History) -> bool:
-        """True where the history is linearizable; False where it is not, or not worth it."""
+        """Return True if `history` is linearizable, and False if it is not or is too large."""
         automaton = self._automaton
         if automaton is None or automaton.kept > _KEPT_MAX:
             automaton = self._automaton = _Automaton(self.object)
@@ -64,7 +64,7 @@ class Frontiers:
 
 
 class _Automaton:
-    """Frontiers by number: the clients of the open calls, their operations, and the ways."""
+    """Numbered frontiers. Each has its open calls, by client and operation, and its ways."""
 
     def __init__(self, object: SequentialObject) -> None:
         self.kept = 0
@@ -73,7 +73,7 @@ class _Automaton:
         self._contents = Numbering(freeze(object.initial, "the state"))
         self._states: dict[int, Any] = {0: object.initial}
         self._asked = Answers(object)
-        # Of a state and an operation: the next state and the result.
+        # By state and operation: the next state and the result.
         self._answers: dict[tuple[int, int], tuple[int, int]] = {}
         self._returns: dict[tuple[Any, ...], dict[int, frozenset[_Way]]] = {}
         has_choice = isinstance(object, NondeterministicObject)
@@ -81,7 +81,7 @@ class _Automaton:
         self._known = {History(): self.first}
 
     def of(self, history: History) -> int:
-        """The frontier of a history, from that of the longest known one that it began with."""
+        """Return the frontier of `history`, starting from its longest cached prefix."""
         known, longer, shorter = self._known, list[tuple[History, Record]](), history
         while (at := known.get(shorter)) is None:
             before = _without_last(shorter)
@@ -95,19 +95,19 @@ class _Automaton:
         return at
 
     def after(self, frontier: int, record: Record) -> int:
-        """The frontier after an event."""
+        """Return the frontier that follows `frontier` after the event `record`."""
         self.kept += 1
         if frontier == _NONE:
             return _NONE
         what, client, frozen = record
         clients, operations, ways = self._frontiers.values[frontier]
         if what == "abandon":
-            # Its call stays open, and is nobody's.
+            # The call stays open, but no longer belongs to a client.
             nameless = tuple([None if each == client else each for each in clients])
             return self._number(nameless, operations, ways)
         content = self._contents.number(frozen)
         if what == "invoke":
-            # In order of operation, so that it makes little difference who was first.
+            # Sorted by operation, so that the order of invocations rarely makes a new frontier.
             at = bisect(operations, content)
             self.kept += len(ways)
             return self._number(
@@ -132,7 +132,7 @@ class _Automaton:
     def _return(
         self, operations: tuple[int, ...], ways: frozenset[_Way], returning: int
     ) -> dict[int, frozenset[_Way]]:
-        """The ways that go on once an open call returns, by its result; none where too many do."""
+        """Return the ways after the call `returning` returns, by result; none if too many."""
         tried, pending, found = set(ways), sorted(ways), dict[int, set[_Way]]()
         while pending:
             way = pending.pop()
@@ -153,7 +153,7 @@ class _Automaton:
         return {result: frozenset(left) for result, left in found.items()}
 
     def _ask(self, state: int, operation: int) -> tuple[int, int]:
-        """What an operation does in a state: the next state and the result."""
+        """Return the next state and the result of `operation` in `state`, and cache them."""
         contents = self._contents
         content: Frozen = contents.values[state]
         made = self._asked.ask(self._states[state], content, thaw(contents.values[operation]))
@@ -164,10 +164,10 @@ class _Automaton:
 
 
 def _without_last(history: History) -> tuple[History, Record] | None:
-    """The history before an event that can have been the last, and that; None: there is none.
+    """Split off a possible last event: return the shorter history and that event, or None.
 
-    That is a return which no invocation comes after, or the invocation of an open call that comes
-    after every return.
+    Such an event is a return that precedes no invocation, or the invocation of an open call that
+    follows every return.
     """
     lanes = history.lanes
     for at, (client, calls) in enumerate(lanes):
@@ -189,7 +189,7 @@ def _without_last(history: History) -> tuple[History, Record] | None:
 
 
 def _seen(lanes: Any, client: str, index: int) -> bool:
-    """True where a call of another client was invoked after that one had returned."""
+    """Return whether another client invoked a call after call `index` of `client` returned."""
     for other, calls in lanes:
         if other != client:
             for name, last in calls[-1].after:

@@ -31,7 +31,7 @@ from happysim.spec.objects import (
     may_grow,
 )
 
-# For each object, the step of each of its operations, with the places of a and b in its content.
+# For each model: the opcode of each operation, and the indexes of a and b in its frozen form.
 _REGISTER: dict[object, Step] = {Read: (search.READ, 0, 0), Write: (search.WRITE, 1, 0)}
 STEPS: dict[type, dict[object, Step]] = {
     Register: _REGISTER,
@@ -47,7 +47,7 @@ STEPS: dict[type, dict[object, Step]] = {
 
 
 class ObjectJudge:
-    """Asks any object. `operations` are those of a part by number, `calls` its completed ones."""
+    """Evaluates any model on one partition, given its `operations` and completed `calls`."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class ObjectJudge:
         self._answers: dict[tuple[int, int], tuple[int, int]] = {}
 
     def ask(self, state: int, operation: int) -> tuple[int, int]:
-        """The next state and the result of an operation."""
+        """Return the next state and the result of `operation` in `state`."""
         known = self._answers.get((state, operation))
         if known is None:
             contents = self.contents
@@ -77,16 +77,16 @@ class ObjectJudge:
         return known
 
     def rules_out(self, state: int, call: int, others: list[int]) -> bool:
-        """Whether a completed call stays wrong, whichever of these operations come before it."""
+        """Return whether `call` stays wrong, whichever of the operations `others` precede it."""
         given = [self.operations[other] for other in others]
         return bool(self.object.unreachable(self.contents.value(state), *self.calls[call], given))
 
     def grows(self, value: int, into: int) -> bool:
-        """Nobody asks: this is about values that are appended to."""
+        """Never called, because only built-in models have the APPEND opcode."""
         raise NotImplementedError
 
     def refuse_observer(self, state: int, call: int) -> None:
-        """Raise `ObjectError`: this call is said to observe, and changes this state."""
+        """Raise `ObjectError` because `call` is declared read-only, but changes `state`."""
         operation, result = self.calls[call]
         value, _ = self.object.apply(self.contents.value(state), operation)
         raise ObjectError(
@@ -95,12 +95,12 @@ class ObjectJudge:
         )
 
     def shown(self, state: int) -> Any:
-        """The state, for people."""
+        """Return `state` as a value to show in an explanation."""
         return self.contents.value(state)
 
 
 class ValueJudge:
-    """Knows registers, and a key of a map. `operations` are those of a part, as content."""
+    """Evaluates a register, or one key of a map. `operations` are a partition's, frozen."""
 
     can_rule_out = True
 
@@ -113,36 +113,37 @@ class ValueJudge:
         self.initial = contents.keep(first, freeze(first, "the state"))
 
     def ask(self, state: int, operation: int) -> tuple[int, int]:
-        """The value after something was appended to it."""
+        """Return the next state and the result of the append `operation`."""
         tail = thaw(self._operations[operation][2])  # type: ignore[index]
         value = joined(self.contents.value(state), tail, self.key)
         return self.contents.keep(value, freeze(value, "the state")), search.NONE
 
     def texts(self) -> tuple[list[Frozen], list[Frozen]]:
-        """The values that have a number, and the operations, as content.
+        """Return the numbered values and the operations, in frozen form.
 
-        Where they are texts the native search joins them itself, and has the judge `learn` one.
+        If they are strings, the native search concatenates them itself, and numbers them by
+        `learn`.
         """
         return [*self.contents.numbers], self._operations
 
     def learn(self, text: str) -> int:
-        """The number that a value has here."""
+        """Return the number of the string `text`."""
         return self.contents.keep(text, text)
 
     def grows(self, value: int, into: int) -> bool:
-        """Whether appending may make one value of the other."""
+        """Return whether appends could turn `value` into `into`."""
         return may_grow(self.contents.value(value), self.contents.value(into))
 
     def rules_out(self, state: int, call: int, others: list[int]) -> bool:
-        """Nobody asks: it is known what each operation leaves."""
+        """Never called, because the search knows the effect of each built-in opcode."""
         raise NotImplementedError
 
     def refuse_observer(self, state: int, call: int) -> None:
-        """Nobody asks: what observes a value changes none."""
+        """Never called, because built-in reads change nothing."""
         raise NotImplementedError
 
     def shown(self, state: int) -> Any:
-        """The state, for people."""
+        """Return `state` as a value to show in an explanation."""
         if not isinstance(self.object, KeyValue):
             return self.contents.value(state)
         first = state == self.initial

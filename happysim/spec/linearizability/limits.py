@@ -39,7 +39,7 @@ class Limits:
         self._began = time.perf_counter()
 
     def room(self, wanted: int) -> int:
-        """How many of so many configurations may still be entered."""
+        """Return how many of `wanted` configurations the budget still allows."""
         if self.configurations is None:
             return wanted
         return min(wanted, self.configurations - self.entered)

@@ -10,11 +10,11 @@ from happysim.spec.linearizability.calls import AHEAD, APPEND, CAS, CAS_BLIND, R
 
 
 class Configuration(NamedTuple):
-    """How far an order is: completed calls are numbered by return.
+    """A point in the search. Completed calls are numbered in order of return.
 
-    `first` is the first call that is not placed yet. Every other one that is placed and returned
-    after it was invoked before it returned, so it was open at that moment, and there each client
-    had one call at most. So the others take a bit for each *slot*, which is a client at a time.
+    `first` is the first call that is not placed yet. Any later call that is placed was open when
+    `first` returned, and at that moment each client had at most one open call. So those calls need
+    only one bit for each *slot*, which holds one call at a time.
     """
 
     first: int
@@ -25,17 +25,17 @@ class Configuration(NamedTuple):
 
 
 class Lineup:
-    """The calls on one part, and what follows from their times."""
+    """The calls on one partition, with indexes derived from their times."""
 
     def __init__(self, calls: Calls) -> None:
         self.calls = calls
         self.count = len(calls.invoked)
         self.bits = _slots(calls)
-        # While `first` is left over: the completed calls that may come next, in order of return,
-        # and how many of the open ones were invoked in time.
+        # For each value of `first`: the completed calls that may come next, in order of return, and
+        # how many open calls were invoked early enough to come next.
         self.ready = _ready(calls)
         self.open_ready = [bisect_left(calls.open_invoked, end) for end in calls.returned]
-        # Who leaves a value, or appends: completed and open calls.
+        # The completed and the open calls that write each value, or that append.
         self.givers: dict[int, list[int]] = {}
         for call, operation in enumerate(calls.operations):
             self.givers.setdefault(self.given(operation), []).append(call)
@@ -45,14 +45,14 @@ class Lineup:
         self.next_read = _next_reads(calls)
 
     def given(self, operation: int) -> int:
-        """The value that an operation leaves, where it is known; ~APPEND for one that appends."""
+        """Return the value that `operation` writes, or else ~opcode, such as ~APPEND."""
         step, a, b = self.calls.steps[operation]
         if step == WRITE:
             return a
         return b if step in (CAS, CAS_BLIND) else ~step
 
     def placed(self, here: Configuration, call: int) -> Configuration:
-        """The same with a completed call that may come next."""
+        """Return the configuration `here` with the completed `call` placed next."""
         first, slots, used, state = here
         bits = self.bits
         if call != first:
@@ -64,16 +64,16 @@ class Lineup:
         return Configuration(first, slots, used, state)
 
     def is_placed(self, here: Configuration, call: int) -> bool:
-        """Whether a completed call has its place."""
+        """Return whether the completed `call` is placed in `here`."""
         first = here.first
         if call <= first:
             return call < first
-        # A slot tells of the calls that were invoked in time; no later one is placed.
+        # A slot applies only to calls invoked before `first` returned. No later one is placed.
         in_time = self.calls.invoked[call] < self.calls.returned[first]
         return in_time and here.slots & self.bits[call] != 0
 
     def left(self, here: Configuration, call: int) -> list[int]:
-        """The operations of those that are left over and may come before a completed call."""
+        """Return the operations of the unplaced calls that may precede the completed `call`."""
         calls = self.calls
         others = [*range(here.first, call), *self.ready[call]]
         made = [
@@ -87,7 +87,7 @@ class Lineup:
         return made
 
     def is_left(self, here: Configuration, call: int, value: int) -> bool:
-        """Whether one of those leaves a value; or ~APPEND: whether one appends."""
+        """Return whether an unplaced call that may precede `call` writes `value` (or APPENDED)."""
         givers = self.givers.get(value, [])
         for index in range(bisect_left(givers, here.first), len(givers)):
             if givers[index] >= call:
@@ -103,7 +103,7 @@ class Lineup:
         return any(other < self.open_ready[call] and not here.used >> other & 1 for other in opened)
 
     def is_too_late(self, here: Configuration, call: int) -> bool:
-        """Whether a call that ends the time of an open one has come."""
+        """Return whether a call that the open `call` must precede is already placed."""
         completed, opened = self.calls.ends[call]
         return any(self.is_placed(here, other) for other in completed) or any(
             here.used >> other & 1 for other in opened
@@ -124,7 +124,7 @@ def _ready(calls: Calls) -> list[tuple[int, ...]]:
 
 
 def _next_reads(calls: Calls) -> list[int]:
-    """For each completed call: the first read to return of those invoked after it; or -1."""
+    """Return for each completed call the first read to return of those invoked after it, or -1."""
     found, read, count = list[int](), 0, len(calls.returned)
     for call, end in enumerate(calls.returned):
         while read < count and (
@@ -136,7 +136,7 @@ def _next_reads(calls: Calls) -> list[int]:
 
 
 def _slots(calls: Calls) -> list[int]:
-    """A bit for each completed call: calls that are open at one moment have different ones."""
+    """Assign a bit to each completed call, so that overlapping calls have different bits."""
     bits, free, slots, done = [0] * len(calls.invoked), list[int](), 0, 0
     for call in sorted(range(len(bits)), key=calls.invoked.__getitem__):
         while calls.returned[done] < calls.invoked[call]:
@@ -150,5 +150,5 @@ def _slots(calls: Calls) -> list[int]:
     return bits
 
 
-# What appends is looked up as a value of its own.
+# Appends are indexed under this pseudo-value.
 APPENDED = ~APPEND

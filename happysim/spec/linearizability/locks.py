@@ -37,7 +37,7 @@ def lock_violation(calls: Sequence[Interval], lock: Lock) -> Violation | None:
 
 
 def _that_did(calls: Sequence[Interval], kind: type) -> list[int]:
-    """The calls of a kind that may have done what they were to do, in order of invocation."""
+    """Return the calls of class `kind` that may have succeeded, in order of invocation."""
     found = [
         at
         for at, call in enumerate(calls)

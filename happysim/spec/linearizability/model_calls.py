@@ -14,7 +14,7 @@ from happysim.spec.objects import ObjectError, SequentialObject, answer, kind_of
 
 
 class Answer(NamedTuple):
-    """The next state and the result, as values and as content."""
+    """The next state and the result, as values and in frozen form."""
 
     state: Any
     result: Any
@@ -23,16 +23,16 @@ class Answer(NamedTuple):
 
 
 class Answers:
-    """Asks one object. Raises `ObjectError` where it does not keep its contract."""
+    """Calls one model. Raises `ObjectError` if it is not a pure function."""
 
     def __init__(self, object: SequentialObject) -> None:
         self.object = object
-        # Ours are known to change nothing, and are asked most.
+        # Built-in models are known to be pure, and are called most often.
         self._is_ours = kind_of(object).__module__.startswith("happysim.")
         self._asked: list[tuple[Frozen, Any, Answer]] = []
 
     def ask(self, state: Any, content: Frozen, operation: Any) -> Answer:
-        """What `operation` does in a state, given as a value and as content."""
+        """Apply `operation` to `state`, whose frozen form is `content`."""
         if self._is_ours:
             return self._ask(state, operation)
         made = self._ask(thaw(content), operation)
@@ -45,7 +45,7 @@ class Answers:
         return Answer(value, result, freeze(value, "the state"), freeze(result))
 
     def _ask_again(self, number: int) -> None:
-        """Raise `ObjectError` where an earlier question has another answer now."""
+        """Repeat the earlier call `number`. Raises `ObjectError` if its answer differs."""
         content, operation, before = self._asked[number]
         now = self._ask(thaw(content), operation)
         if now[2:] != before[2:]:

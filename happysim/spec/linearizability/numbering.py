@@ -20,7 +20,7 @@ from happysim.worlds.events import Events
 
 
 class Numbered(NamedTuple):
-    """The calls on one part: their rows, in order of return and of invocation, and as numbers."""
+    """One partition: the rows of its completed and open calls, and their numeric encoding."""
 
     completed: Sequence[int]
     opened: Sequence[int]
@@ -29,7 +29,7 @@ class Numbered(NamedTuple):
 
 
 def rows_by_key(events: Events, object: SequentialObject) -> list[tuple[Any, Sequence[int]]]:
-    """The key of each part of an object that a history has calls on, and the rows of these."""
+    """Partition `events` by `object.key`. Return each key with the rows of its calls."""
     if type(object).key is SequentialObject.key:
         return [(None, range(len(events.clients)))] if events.clients else []
     key_of = attrgetter("key") if type(object) is KeyValue else object.key
@@ -56,7 +56,7 @@ def _group_rows(
 
 
 def numbered(events: Events, object: SequentialObject, key: Any, rows: Sequence[int]) -> Numbered:
-    """The calls in those rows, which are on the part of that key."""
+    """Encode the calls in `rows`, which are the partition of `key`."""
     contents = Contents()
     default = freeze(object.default) if isinstance(object, KeyValue) else None
     number_calls = native_part("number_calls") or _number_calls
@@ -88,7 +88,10 @@ def _number_calls(
     table: Mapping[Any, Step],
     default: Frozen,
 ) -> tuple[list[list[int]], list[Frozen], list[Step] | None, bytes]:
-    """Columns, and the operations by number; where `table` has all of them, steps and observers."""
+    """Return the columns, the operations by number, and their opcodes and read-only flags.
+
+    The opcodes are None unless `table` covers every operation.
+    """
     returned: Sequence[Any] = events.returned
     completed = sorted([row for row in rows if returned[row] is not None], key=returned.__getitem__)
     opened = [row for row in rows if returned[row] is None]

@@ -16,24 +16,25 @@ from happysim.spec.linearizability.search import OrderSearch
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.events import Events
 
-# Of the row of an open call: which of other completed and open ones, by place, come too late.
+# Takes the row of an open call, and completed and open rows. Returns the indexes of those that the
+# call must precede.
 Ends = Callable[[int, Sequence[int], Sequence[int]], tuple[Sequence[int], Sequence[int]]]
 
-_SLICE = 4096  # configurations that are entered without a look at what else wants to run
-# To explain what is known to be wrong: configurations that may be entered, times clients.
+_SLICE = 4096  # configurations between two checks of limits and interrupts
+# The budget for explaining a known violation: configurations times clients.
 _EXPLAINED = 50_000
 
 
 def parts_of(events: Events, object: SequentialObject, ends: Ends | None = None) -> Iterator[Part]:
-    """The parts of an object that a history has calls on, each made when it is needed."""
+    """Yield the partitions of `events`, creating each one lazily."""
     return (Part(object, key, events, rows, ends) for key, rows in rows_by_key(events, object))
 
 
 class Part:
-    """The calls on one part. `completed` and `opened` are rows of the events of the history.
+    """The calls on one partition. `completed` and `opened` are rows of the history's events.
 
-    They are in order of return, and of invocation; a search gives the places in them. A part ends
-    up `done`, with an order that is a witness, or `refuted`.
+    The former are in order of return and the latter in order of invocation. The search refers to
+    calls by their indexes in these lists. A partition ends up `done`, with a witness, or `refuted`.
     """
 
     def __init__(
@@ -51,59 +52,59 @@ class Part:
             self.calls = self.calls._replace(ends=late)
         self.search = _search(self.calls, self.judge)
         self.done, self.refuted = self.search.done, self.search.refuted
-        # What was found out without a search: calls that are wrong by themselves, or an order.
+        # The result of the check for unique values: a few violating calls, or a valid order.
         self.wrong, self._order = list[int](), list[int]()
 
     def judge_unique_values(self, limits: Limits) -> None:
-        """Find out without a search, where that can be."""
+        """Decide without a search, if this is a register whose writes are unique."""
         self.wrong, self._order = self.search.unique_values() or ([], [])
         self.done = bool(self._order)
         if self.wrong:
-            # An order that is as long as can be says more, if it is soon found.
+            # A longest valid order explains more, so search briefly for one.
             clients = {self.events.clients[row] for row in self.completed}
             self.advance(_EXPLAINED // len(clients), limits)
             self.refuted = True
 
     def advance(self, turn: int, limits: Limits) -> None:
-        """Enter so many configurations, or fewer where a limit is reached."""
+        """Visit up to `turn` configurations, stopping early at a limit."""
         last = limits.entered + limits.room(turn)
         while not self.done and not self.refuted and limits.entered < last and not limits.over():
-            # Between two slices Python may end the search.
+            # Between two slices, Python can handle an interrupt.
             limits.entered += self.search.advance(min(last - limits.entered, _SLICE))
             self.done, self.refuted = self.search.done, self.search.refuted
 
     def witness(self) -> Callable[[], list[int]]:
-        """What makes the rows of an order of all calls, once there is one."""
+        """Return a function that gives the rows of the witness. The partition must be `done`."""
         trail = self._order or self.search.trail
-        # Nothing else of the search is kept for it.
+        # The function must not keep the whole search alive.
         return partial(_rows, trail, self.completed, self.opened)
 
     def dead_end(self) -> Callable[[], list[int]]:
-        """What makes the rows of the longest order found that no call can follow."""
+        """Return a function that gives the rows of the longest order that ended in a dead end."""
         return partial(_rows, array("i", self.search.dead_end()[0]), self.completed, self.opened)
 
     def longest(self) -> list[int]:
-        """The rows of the longest order so far."""
+        """Return the rows of the longest order so far."""
         ended = self.dead_end()()
         return max(ended, self.rows(self.search.trail), key=self.count)
 
     def count(self, rows: Sequence[int]) -> int:
-        """How many of the calls have returned."""
+        """Return how many of the calls in `rows` have returned."""
         returned = self.events.returned
         return sum(returned[row] is not None for row in rows)
 
     def left(self) -> int:
-        """How many completed calls the longest order so far lacks."""
+        """Return how many completed calls the longest order so far lacks."""
         return len(self.completed) - self.count(self.longest())
 
     def of(self, calls: Sequence[int]) -> Part:
-        """Some of the calls as a part, judged: there is no order of them."""
+        """Return a searched partition of only `calls`, which are known to have no valid order."""
         made = Part(self.object, self.key, self.events, sorted(self.rows(calls)))
         made.advance(_EXPLAINED, Limits(None, None, None))
         return made
 
     def rows(self, trail: Sequence[int]) -> list[int]:
-        """The rows of the calls of a search."""
+        """Convert the search's call numbers in `trail` to rows."""
         return _rows(trail, self.completed, self.opened)
 
 
@@ -112,7 +113,7 @@ def _rows(trail: Sequence[int], completed: Sequence[int], opened: Sequence[int])
 
 
 def _search(calls: Calls, judge: ObjectJudge | ValueJudge) -> Any:
-    """The search in the native library, where there is one and the calls are not too wide."""
+    """Return the native search, or the Python one if that is missing or too many calls overlap."""
     native = native_part("OrderSearch")
     if native is not None:
         try:

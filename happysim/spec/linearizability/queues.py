@@ -20,13 +20,13 @@ from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
 
 
 class _Value(NamedTuple):
-    """When a value was added, from `added` on surely, and until when it was surely there."""
+    """A value's life: its enqueue ran from `begun` to `added`, and it stayed until `taken`."""
 
     begun: float
     added: float
-    taken: float  # the invocation of the call that took it
-    gone: float  # and its return
-    calls: tuple[int, ...]  # that which added it, and that which took it
+    taken: float  # when its dequeue was invoked
+    gone: float  # when its dequeue returned
+    calls: tuple[int, ...]  # its enqueue, and its dequeue if it has one
 
 
 def queue_violation(calls: Sequence[Interval], queue: Queue) -> Violation | None:
@@ -48,7 +48,7 @@ def queue_violation(calls: Sequence[Interval], queue: Queue) -> Violation | None
             return Violation((at,), "a value was dequeued that was never enqueued")
         if calls[at].end < calls[adds[value]].invoked:
             return Violation((at, adds[value]), "a value was dequeued before it was enqueued")
-    # A call that took a value and has not returned may have taken any that nobody else took.
+    # An open dequeue may have taken any value that no completed dequeue returned.
     lost = min((call.invoked for call in calls if _is_open_dequeue(call)), default=inf)
     values = [
         _Value(
@@ -83,7 +83,7 @@ def _is_open_dequeue(call: Interval) -> bool:
 
 
 def _overtaken(values: Iterable[_Value]) -> Violation | None:
-    """A value that was added after another, and taken before it."""
+    """Find a value that was enqueued after another, but dequeued before it."""
     earlier = sorted(values, key=lambda value: value.added)
     last: _Value | None = None
     at = 0
@@ -104,10 +104,10 @@ def _longer(one: _Value, other: _Value) -> _Value:
 def _never_empty(
     calls: Sequence[Interval], empty: Iterable[int], values: Iterable[_Value]
 ) -> Violation | None:
-    """A call that found the queue empty, while there was always some value in it."""
+    """Find a dequeue that reported an empty queue although it held a value throughout."""
     there = sorted((each for each in values if each.added < each.taken), key=lambda v: v.added)
     added = [each.added for each in there]
-    # Of the values added by then, the one that was there longest.
+    # For each prefix of `there`: the value that stayed in the queue until latest.
     longest = list(accumulate(there, _longer))
     for at in empty:
         reached, needed = float(calls[at].invoked), list[int]()

@@ -22,14 +22,14 @@ from happysim.spec.linearizability.calls import (
 from happysim.spec.linearizability.lineup import APPENDED, Configuration, Lineup
 from happysim.spec.linearizability.unique_values import unique_values
 
-# Stands for every value but the present one.
+# Stands for every value except the current one.
 TO_ANY = -1
-# A call that may come next (~i for the open call i), and the state then.
+# A call that may come next (~i for the open call i), and the state after it.
 Choice = tuple[int, int]
 
 
 class OrderSearch:
-    """A depth-first search, a turn at a time. It is `done` or `refuted` at last."""
+    """A resumable depth-first search for a linearization. It ends up `done` or `refuted`."""
 
     def __init__(self, calls: Calls, judge: Judge) -> None:
         self.calls, self.judge, self.lineup = calls, judge, Lineup(calls)
@@ -39,34 +39,34 @@ class OrderSearch:
         self._are_values = is_known and not calls.ends
         # The order so far: completed calls, and ~i for the open call i.
         self.trail: list[int] = []
-        # The dead end with the most calls placed, how many those are, and how many calls of its
-        # trail begin the present one too.
+        # The dead end with the most placed calls, their number, and the length of the prefix that
+        # its trail shares with the current one.
         self._best, self._best_placed, self._shared = DeadEnd([], calls.initial, -1), -1, 0
-        # The calls that end the time of an open one: they come no earlier than they must.
+        # The calls that are the deadline of an open call. They are never placed eagerly.
         self._ending = {call for completed, _ in calls.ends for call in completed}
-        # The open call before each that is like it.
+        # For each open call: the previous open call with the same operation, or -1.
         last = dict[int, int]()
         self._twins = list[int]()
         for call, operation in enumerate(calls.open_operations):
             self._twins.append(-1 if calls.ends else last.get(operation, -1))
             last[operation] = call
-        # For completed calls placed, and a state: the sets of open calls that were used then.
+        # By placed completed calls and state: the sets of open calls that earlier visits had used.
         self._visited: dict[tuple[int, int, int], tuple[int, ...]] = {}
-        # Where something is still to be tried, and how long the trail is there.
+        # The configurations with untried choices, each with the length of its trail.
         self._stack: list[tuple[Configuration, list[Choice], int]] = []
         self._enter(Configuration(0, 0, 0, calls.initial))
         self._backtrack()
 
     def dead_end(self) -> DeadEnd:
-        """Where the longest order ended that no call could follow."""
+        """Return the dead end with the most placed calls."""
         return self._best
 
     def unique_values(self) -> tuple[list[int], list[int]] | None:
-        """What is known without a search: calls that are wrong by themselves, or else an order."""
+        """Check unique register writes without a search: return violating calls, or an order."""
         return unique_values(self.calls)
 
     def advance(self, limit: int) -> int:
-        """Enter at most `limit` configurations; returns how many."""
+        """Visit at most `limit` configurations, and return how many were visited."""
         for entered in range(limit):
             if self.done or self.refuted:
                 return entered
@@ -84,7 +84,7 @@ class OrderSearch:
         return limit
 
     def _backtrack(self) -> None:
-        """Go back to the last configuration in which a call is still to be tried."""
+        """Go back to the last configuration that has an untried call."""
         while not self.done and not (self._stack and self._stack[-1][1]):
             if not self._stack:
                 self.refuted = True
@@ -92,7 +92,7 @@ class OrderSearch:
             self._stack.pop()
 
     def _enter(self, here: Configuration) -> None:
-        """Let observers come first; then, if the configuration is new, find what may be next."""
+        """Place read-only calls eagerly; then, if the configuration is new, push its choices."""
         self._entered += 1
         while True:
             if here.first == self.lineup.count:
@@ -115,7 +115,7 @@ class OrderSearch:
             self._stack.append((here, choices, len(self.trail)))
 
     def _look(self, here: Configuration) -> tuple[list[Choice], list[int], list[int]]:
-        """The calls that may come next: right here, right and observing alone, and wrong."""
+        """Split the candidate calls into correct ones, correct read-only ones, and wrong ones."""
         calls, judge, bits = self.calls, self.judge, self.lineup.bits
         fits, observed, wrong = list[Choice](), list[int](), list[int]()
         for call in self.lineup.ready[here.first]:
@@ -135,7 +135,7 @@ class OrderSearch:
         return fits, observed, wrong
 
     def _visit(self, here: Configuration) -> bool:
-        """Remember a configuration; False if one as good was visited before."""
+        """Mark `here` as visited. Return False if one at least as good was visited before."""
         key, used = (here.first, here.slots, here.state), here.used
         seen = self._visited.get(key, ())
         for less in seen:
@@ -145,7 +145,7 @@ class OrderSearch:
         return True
 
     def _choices(self, here: Configuration, fits: list[Choice], wrong: list[int]) -> list[Choice]:
-        """What may come next, and the state then: of calls that are alike, the first alone."""
+        """Return the calls to try next, with their states. Of equal calls only the first counts."""
         calls, lineup = self.calls, self.lineup
         tried, choices = set[int](), list[Choice]()
         for call, after in fits:
@@ -173,9 +173,9 @@ class OrderSearch:
         return choices
 
     def _values_that_help(self, here: Configuration, wrong: list[int]) -> set[int]:
-        """The values that let a call be right, or an open one have an effect, that is not so here.
+        """Return the values that would make a `wrong` call correct, or an open CAS succeed.
 
-        It holds `TO_ANY` where every other value does.
+        The set holds `TO_ANY` if any other value would do.
         """
         calls, values = self.calls, set[int]()
         for call in wrong:
@@ -199,7 +199,7 @@ class OrderSearch:
             self._best_placed, self._shared = placed, len(trail)
 
     def _ruled_out(self, here: Configuration, wrong: list[int]) -> int:
-        """The first that is known to stay wrong, of the wrong calls and the next read; or -1."""
+        """Return a call that must stay wrong, among `wrong` and the next read, or else -1."""
         calls = self.calls
         for call in wrong:
             step, value, _ = calls.steps[calls.operations[call]]
@@ -218,7 +218,7 @@ class OrderSearch:
         return -1
 
     def _can_be_found(self, here: Configuration, call: int, value: int) -> bool:
-        """Whether some calls that may come before `call` leave that value."""
+        """Return whether calls that may precede `call` can produce `value`."""
         lineup, grows = self.lineup, self.judge.grows
         if lineup.is_left(here, call, value):
             return True

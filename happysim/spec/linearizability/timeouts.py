@@ -12,12 +12,12 @@ from typing import Any
 
 from happysim.worlds.history import Call, History, Span
 
-# A call: its lane, and its place there.
+# A call: its lane, and its index in that lane.
 Key = tuple[str, int]
 
 
 class LastMoments:
-    """For each call that its client gave up and went on: which calls come too late for it."""
+    """For each timed-out call whose client made a later call: the calls that it must precede."""
 
     def __init__(self, history: History) -> None:
         self._next: dict[Key, tuple[int, frozenset[Key]]] = {}
@@ -40,7 +40,7 @@ class LastMoments:
     def ends(
         self, spans: Sequence[Span]
     ) -> Callable[[int, Sequence[int], Sequence[int]], tuple[list[int], list[int]]]:
-        """The same for calls and others that are named by their places in all spans."""
+        """Return `too_late` as a function that takes indexes into `spans`."""
 
         def ends(call: int, *others: Sequence[int]) -> Any:
             span = spans[call]
@@ -49,7 +49,7 @@ class LastMoments:
         return ends
 
     def too_late(self, span: Span, others: Sequence[Span]) -> list[int]:
-        """The places of those among the others that cannot come before an open call."""
+        """Return the indexes of the `others` that cannot precede the open call `span`."""
         known = self._next.get((span.call.client, span.index))
         return [] if known is None else [*_after(others, *known)]
 
@@ -62,15 +62,15 @@ def _after(spans: Sequence[Span], returned: int, later: Collection[Key]) -> Iter
 
 
 def _returned_before(call: Call, index: int) -> int:
-    """How many calls had returned when this one was invoked."""
+    """Return how many calls had returned when `call`, number `index` in its lane, was invoked."""
     return index + sum(last + 1 for _, last in call.after)
 
 
 def client_of(lane: str) -> tuple[str, tuple[int, int]]:
-    """Whose calls a lane holds, and the order of its lanes where no call returned in between.
+    """Return the client of `lane`, and a sort key for its lanes if no return orders them.
 
-    A search puts a call that was given up in a lane `c~1`, and a recorded history the call after
-    it in a lane `c/2`.
+    A search moves a timed-out call to a lane `c~1`. A recorded history instead puts the next call
+    in a lane `c/2`.
     """
     for place, mark in enumerate("~/"):
         client, _, number = lane.rpartition(mark)

@@ -1,12 +1,12 @@
 """Checks a register history with unique writes by sorting, without a search.
 
-**Source**: Gibbons and Korach, "Testing shared memories", 1997, section 4. Whoever reads a value
-tells which write it comes after, so a value has a *cluster*: its write and its reads. They take
-effect next to each other, and the time that they must cover, from the first return to the last
-invocation of a cluster, is its *zone*. Where the last invocation is the earlier one, all calls of
-the cluster are open in between, and they may take effect at any moment of that. So there is an
-order where no two zones of the first sort overlap, and none of the second lies within one of them.
-It takes as long as sorting, however many calls are open at once.
+**Source**: Gibbons and Korach, "Testing shared memories", 1997, section 4. Each read identifies its
+write, so each value has a *cluster*: its write and its reads, which take effect consecutively. The
+cluster's *zone* is the interval between its first return and its last invocation. In a forward zone
+the return is earlier, and the cluster must cover the whole interval. In a backward zone all of its
+calls are open, and may take effect at any moment. An order exists if no two forward zones overlap,
+and no backward zone lies within a forward one. This costs as much as sorting, however many calls
+overlap.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _BEFORE_ALL = -1
 
 
 class _Cluster(NamedTuple):
-    """A value's calls: when the first returned and the last was invoked, and which those are."""
+    """A value's first return and last invocation, and the calls that determine them."""
 
     returned: int
     invoked: int
@@ -30,8 +30,7 @@ class _Cluster(NamedTuple):
 
 
 class _UniqueValues:
-    """The verdict: `wrong` are a few calls that are wrong by themselves; where there are none, all
-    have an `order`.
+    """The result: `wrong` holds a few violating calls. If it is empty, `order` is a witness.
 
     Completed calls are named by their numbers, and the open call i as ~i. `writers` has the call
     that writes each value.
@@ -40,19 +39,19 @@ class _UniqueValues:
     def __init__(self, calls: Calls, writers: dict[int, int]) -> None:
         self.calls, self._writers = calls, writers
         steps = [calls.steps[operation] for operation in calls.operations]
-        # What each completed call wrote or read.
+        # The value that each completed call wrote or read.
         self._values = [
             result if step[0] == READ else step[1]
             for step, result in zip(steps, calls.results, strict=True)
         ]
-        # For each value: the first of them to return, and the last to be invoked.
+        # For each value: its first call to return, and its last call to be invoked.
         self._firsts, self._lasts = dict[int, int](), dict[int, int]()
         for call, value in enumerate(self._values):
             if value not in self._firsts:
                 self._firsts[value] = self._lasts[value] = call
             elif calls.invoked[self._lasts[value]] < calls.invoked[call]:
                 self._lasts[value] = call
-        # Where the calls of a value have their place in the order.
+        # For each value: the time at which its cluster takes effect.
         self._places = dict[int, int]()
         self.wrong = next(self._misread(), ()) or self._place()
 
@@ -60,7 +59,7 @@ class _UniqueValues:
         return self.calls.invoked[call] if call >= 0 else self.calls.open_invoked[~call]
 
     def _misread(self) -> Iterator[tuple[int, ...]]:
-        """Reads of what nobody wrote, or before anybody did."""
+        """Yield the reads of a value that was never written, or was written only later."""
         for value, first in self._firsts.items():
             writer = self._writers.get(value)
             if writer is None and value != self.calls.initial:
@@ -70,7 +69,7 @@ class _UniqueValues:
 
     def _cluster(self, value: int) -> _Cluster:
         first, last, writer = self._firsts[value], self._lasts[value], self._writers.get(value)
-        if writer is None:  # the value that was there from the start
+        if writer is None:  # the initial value
             return _Cluster(_BEFORE_ALL, self.calls.invoked[last], (last,))
         if self._invoked(writer) > self.calls.invoked[last]:
             last = writer
@@ -78,7 +77,7 @@ class _UniqueValues:
         return _Cluster(self.calls.returned[first], self._invoked(last), own)
 
     def _place(self) -> tuple[int, ...]:
-        """Give each value a place; or return the calls of two that cannot both have one."""
+        """Give each cluster a time, or return the calls of two clusters that conflict."""
         clusters = {value: self._cluster(value) for value in self._firsts}
         zones = [(each.returned, value) for value, each in clusters.items() if each[0] < each[1]]
         zones.sort()
@@ -99,7 +98,7 @@ class _UniqueValues:
         return ()
 
     def order(self) -> list[int]:
-        """All completed calls, and the open ones that were read: by value, the write first."""
+        """Return the completed calls and the open writes that were read, cluster by cluster."""
         places, writers = self._places, self._writers
         calls = [
             (places[value], value, writers.get(value) != call, call)
@@ -112,9 +111,9 @@ class _UniqueValues:
 
 
 def unique_values(calls: Calls) -> tuple[list[int], list[int]] | None:
-    """Calls that are wrong by themselves, or else an order of all.
+    """Return a few violating calls, or else a valid order of all calls.
 
-    None where a value is written twice, or something else is done than read and write.
+    Returns None if a value is written twice, or if there are operations besides reads and writes.
     """
     if calls.ends or any(step[0] not in (READ, WRITE) for step in calls.steps):
         return None

@@ -1,4 +1,4 @@
-"""What is wrong with a history of transactions, by the name that the literature has for it."""
+"""Isolation anomalies, under the names that the literature gives them."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from happysim.content.freeze import thaw
 
 _SHOWN = 60  # characters of a value that a sentence shows
 
-# What is wrong without any cycle. {0} and {1} are transactions.
+# Messages for the anomalies that need no cycle. {0} and {1} are transactions.
 WORDS = {
     "internal inconsistency": "{0} read {key} = {value} after it had written {wrote} there",
     "unrepeatable read": "{0} read {key} = {before}, and later {value}, which it had not written",
@@ -46,7 +46,7 @@ class Anomaly:
 
 
 def shown(content: Any) -> str:
-    """A value in a sentence, given as its content; of a long list its end, where the news is."""
+    """Return a frozen value as short text. Of a long list, only the newest elements are shown."""
     if isinstance(content, list):
         items = [shown(each) for each in content]
         left_out = 0

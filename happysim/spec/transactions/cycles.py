@@ -1,13 +1,12 @@
-"""Puts transactions in an order that follows all arrows, or finds a short cycle in them.
+"""Sorts the dependency graph of transactions topologically, or finds a short cycle in it.
 
-Real time needs no arrows. Of intervals it holds that where A ended before B began and C before D, A
-ended before D began or C before B. So a cycle with two steps in real time has a shorter one in it
-that has one, and it is enough to look whether arrows lead from a transaction to one that had ended
-before it began.
+Real-time order needs no edges. If A ended before B began and C before D, then A ended before D
+began or C before B. So a cycle with two real-time steps contains a shorter one with a single such
+step, and it is enough to look for a path from a transaction to one that ended before it began.
 
-In snapshot isolation two anti-dependencies may follow each other. There each transaction is two
-nodes, as one is come to by an anti-dependency or by another arrow, and only from the latter does an
-anti-dependency lead on.
+Snapshot isolation allows cycles with two consecutive anti-dependencies. For that level each
+transaction has two nodes: one entered by anti-dependencies, and one by all other edges. Only the
+latter has outgoing anti-dependencies.
 """
 
 from __future__ import annotations
@@ -21,21 +20,21 @@ from typing import NamedTuple
 from happysim.spec.transactions.dependencies import ON, REAL, RW, Arrows, kind_of, turned
 from happysim.spec.transactions.transaction import Transaction
 
-_EFFORT = 2_000_000  # arrows that the search for a shorter cycle follows
+_EFFORT = 2_000_000  # edges to follow in the search for a shorter cycle
 
 
 class Step(NamedTuple):
-    """A transaction of a cycle, and the arrow to the next one."""
+    """A transaction in a cycle, and the edge to the next one."""
 
     transaction: int
     arrow: int
 
 
 class Times:
-    """When transactions began and ended, by number."""
+    """The start and end time of each transaction, by number."""
 
     def __init__(self, transactions: Sequence[Transaction], counts: bool) -> None:
-        """`counts` says whether who ended before another began comes before it."""
+        """`counts` says whether real-time order constrains the transactions."""
         self.counts = counts
         self.began = [-math.inf if each.invoked is None else each.invoked for each in transactions]
         self.ended = [math.inf if each.returned is None else each.returned for each in transactions]
@@ -44,7 +43,7 @@ class Times:
 
 
 class Graph:
-    """Arrows between transactions, the first nodes, and nodes where some of these meet."""
+    """The dependency graph. Transactions are its first nodes, followed by junction nodes."""
 
     def __init__(self, arrows: Arrows, times: Times, is_snapshot: bool) -> None:
         self.transactions, self.times = len(times.began), times
@@ -52,9 +51,9 @@ class Graph:
         self.arrows = _twice(arrows) if is_snapshot else arrows
 
     def arrange(self) -> tuple[list[int], list[int]]:
-        """Transactions in an order that follows the arrows, and the nodes that have no place in it.
+        """Sort topologically. Return the sorted transactions, and the nodes that are left over.
 
-        Those that began first come first where the arrows allow it.
+        If the edges allow it, transactions that began first come first.
         """
         arrows, times, copies = self.arrows, self.times, self.copies
         waits = self._waits()
@@ -63,7 +62,7 @@ class Graph:
         heapify(ready)
         order: list[int] = []
         is_placed = bytearray(len(arrows))
-        first = 0  # the first to end of those that are not placed, in `by_end`
+        first = 0  # the index in `by_end` of the first unplaced transaction
         while ready:
             start, node = heappop(ready)
             if times.counts and start != -math.inf:
@@ -84,14 +83,14 @@ class Graph:
         return order, [node for node, placed in enumerate(is_placed) if not placed]
 
     def _waits(self) -> list[int]:
-        """How many arrows lead to each node."""
+        """Return the in-degree of each node."""
         waits = [0] * len(self.arrows)
         for arrow in chain.from_iterable(self.arrows):
             waits[arrow >> 32] += 1
         return waits
 
     def _began(self) -> list[float]:
-        """When each node began. Those without a time of their own are to be taken at once."""
+        """Return the start time of each node: -inf if it has none, so that it is placed at once."""
         began = [-math.inf] * len(self.arrows)
         began[: self.transactions * self.copies : self.copies] = self.times.began
         return began
@@ -101,7 +100,7 @@ class Graph:
         return all(is_placed[at : at + self.copies])
 
     def cycle(self, left: Sequence[int]) -> list[Step]:
-        """A short cycle among the nodes that have no place in an order."""
+        """Return a short cycle among `left`, the nodes that the sort could not place."""
         inside = bytearray(len(self.arrows))
         for node in left:
             inside[node] = 1
@@ -122,7 +121,7 @@ class Graph:
         return found
 
     def _some_cycle(self, left: Sequence[int], inside: bytearray) -> list[int]:
-        """The nodes of some cycle: who has no place waits for another that has none."""
+        """Return the nodes of some cycle. Each unplaced node waits for another unplaced one."""
         waits_for: dict[int, int] = {}
         for node in left:
             for arrow in self.arrows[node]:
@@ -140,7 +139,7 @@ class Graph:
         return [each for each, place in seen.items() if place >= seen[node]]
 
     def _cycle_through(self, start: int, inside: bytearray, limit: int) -> tuple[list[Step], int]:
-        """The shortest cycle through a node, where it has less than so many steps; and its cost."""
+        """Return the shortest cycle through `start` below `limit` steps, and the search cost."""
         arrows, times, copies = self.arrows, self.times, self.copies
         began = times.began[start // copies] if times.counts and start % copies == 0 else -math.inf
         came: dict[int, tuple[int, int]] = {start: (start, 0)}
@@ -157,7 +156,7 @@ class Graph:
                         continue
                     came[target] = node, arrow
                     if target >= self.transactions * copies:
-                        level.append(target)  # no step of its own
+                        level.append(target)  # A junction does not count as a step.
                         continue
                     following.append(target)
                     if steps + 1 < limit and times.ended[target // copies] < began:
@@ -166,12 +165,12 @@ class Graph:
         return [], cost
 
     def _steps(self, came: dict[int, tuple[int, int]], node: int, arrow: int) -> list[Step]:
-        """The cycle that ends with an arrow from a node, as `came` says how that was come to."""
+        """Return the cycle that ends with the given edge out of `node`, following `came` back."""
         path = [(node, arrow)]
         while came[node][0] != node:
             path.append(came[node])
             node = came[node][0]
-        # An arrow to where others meet tells all of the one that leads on from there.
+        # The edge into a junction already has the kind and key of the whole dependency.
         return [
             Step(node // self.copies, arrow)
             for node, arrow in reversed(path)
@@ -180,7 +179,7 @@ class Graph:
 
 
 def _twice(arrows: Arrows) -> Arrows:
-    """Each node as two: come to by any arrow but an anti-dependency, and come to by one."""
+    """Split each node in two. Anti-dependencies enter the second, and other edges the first."""
     twice: Arrows = []
     for each in arrows:
         first, second = [], []

@@ -1,11 +1,11 @@
-"""Who must come before whom: a graph of transactions, with an arrow for each dependency.
+"""The dependency graph of transactions: Adya's direct serialization graph.
 
-An arrow is one number: where it leads, the key that it is about, and its kind. Where all of some
-transactions come before all of some others, they meet in a node of their own, so that the graph
-stays as small as the history.
+An edge is packed into one integer: its target, its key and its kind. If every transaction of one
+set precedes every one of another, the edges go through a junction node, so that the graph stays
+linear in the size of the history.
 
-What no read decides is the order of some writes. Those of one key that are known to follow each
-other are a block, and an order of blocks is a choice.
+Reads may leave the order of some writes open. The writes to a key that are known to be consecutive
+form a block, and the order of the blocks is a choice.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from happysim.spec.transactions.level import Level, Order, Rules
 from happysim.spec.transactions.observed import INITIAL, Observed, Versions
 from happysim.spec.transactions.transaction import COMMITTED
 
-# Kinds of arrows: a write before the next write, before its read, a read before the next write; one
-# transaction of a client before the next; out of a node where others meet; in real time.
+# Kinds of edges: write-write, write-read and read-write (anti-dependency); consecutive transactions
+# of a client; out of a junction; real-time order.
 WW, WR, RW, CLIENT, ON, REAL = range(6)
 _KIND, _CHOSEN, _KEY, _TARGET = 7, 8, 4, 32
 
@@ -30,27 +30,27 @@ Choice = tuple[int, int, int]  # a key, and the first writers of two of its bloc
 
 
 def turned(arrow: int, target: int) -> int:
-    """The same arrow, to another node."""
+    """Return the same edge, redirected to the node `target`."""
     return arrow & (1 << _TARGET) - 1 | target << _TARGET
 
 
 def kind_of(arrow: int) -> int:
-    """What kind of dependency an arrow is."""
+    """Return the kind of an edge, such as `WW`."""
     return arrow & _KIND
 
 
 def key_of(arrow: int) -> int:
-    """The key that an arrow is about, as its place in `Observed.versions`."""
+    """Return the key of an edge, as an index into `Observed.versions`."""
     return (arrow & (1 << _TARGET) - 1) >> _KEY
 
 
 class Dependencies:
-    """The dependencies that every order of the writes has, and the blocks whose order is open."""
+    """The edges that hold in every order of the writes, and the blocks whose order is open."""
 
     def __init__(self, seen: Observed, level: Level) -> None:
         self.seen, self.level = seen, level
         self.arrows: Arrows = [[] for _ in seen.transactions]
-        # By key: its blocks but for the first, by the first writer of each.
+        # By key: its blocks except the first, each under its first writer.
         self.blocks: dict[int, dict[int, list[int]]] = {}
         for key, versions in enumerate(seen.versions):
             self._add_key(key, versions)
@@ -74,8 +74,8 @@ class Dependencies:
             self.arrows.append([])
             self._follow(self.arrows, key, first[-1], meeting)
             self._lead(meeting, (block[0] for block in others), key, ON)
-            # Where nobody read what came later, any order will do that all else allows. Only in
-            # snapshot isolation may a pair that wrote one key not overlap.
+            # If no later version was read, any order that the other edges allow will do. Only
+            # snapshot isolation also forbids two writers of one key to overlap.
             is_open = any(writer in versions.readers for writer in versions.later)
             if rules is Rules.SNAPSHOT or (rules is Rules.SERIAL and is_open):
                 self.blocks[key] = {block[0]: block for block in others}
@@ -83,10 +83,11 @@ class Dependencies:
                     self._add_real_time(key, versions, others)
 
     def _add_real_time(self, key: int, versions: Versions, blocks: list[list[int]]) -> None:
-        """Who wrote or read one version had ended before somebody began who did another.
+        """Order the `blocks` of `key` by real time.
 
-        So the one version came first. Blocks meet by when the first of each ended, which leaves
-        some out where they overlap.
+        If a writer or reader of one block ended before one of another block began, its block comes
+        first. The junctions are chained by each block's earliest end, which omits some edges if
+        blocks overlap.
         """
         timed = []
         for block in blocks:
@@ -114,7 +115,7 @@ class Dependencies:
     def _follow(
         self, arrows: Arrows, key: int, writer: int, following: int, chosen: int = 0
     ) -> None:
-        """A version is followed by another: so is its writer, and so are its readers."""
+        """Add edges to `following` from `writer`, and from the readers of its version."""
         arrow = following << _TARGET | key << _KEY | chosen
         if writer not in (INITIAL, following):
             arrows[writer].append(arrow | WW)
@@ -124,11 +125,11 @@ class Dependencies:
                     arrows[reader].append(arrow | RW)
 
     def _blocks(self, versions: Versions) -> list[list[int]]:
-        """Writers in blocks of known order. The first block begins with the first version."""
+        """Group the writers into blocks of known order. The first starts at the initial version."""
         first = [INITIAL, *versions.order]
         if self.level.rules < Rules.SNAPSHOT:
             return [first, *([each] for each in versions.later)]
-        # Who reads a version and writes the key is next. Two of them have lost an update.
+        # A transaction that reads a version and writes the key is next. Two such are a lost update.
         waiting = dict.fromkeys(versions.later)
         readers = versions.readers
         begin = len(first) - 1
@@ -158,11 +159,11 @@ class Dependencies:
                     block.append(reader)
 
     def _add_clients(self) -> None:
-        """Lead from each transaction to the next of its client, or next ones where some overlap."""
+        """Add edges from each transaction to its client's next one, or several if they overlap."""
         spans: dict[object, list[tuple[float, float, int]]] = {}
         for at, each in enumerate(self.seen.transactions):
             if self.seen.happened[at]:
-                # Without times they ran as they are listed.
+                # Without times, they ran in the order listed.
                 began = at if each.invoked is None else each.invoked
                 ended = math.inf if each.returned is None else each.returned
                 if each.invoked is None and each.status == COMMITTED:
@@ -172,7 +173,7 @@ class Dependencies:
             recent: list[tuple[float, float, int]] = []
             for span in sorted(own):
                 over = [each for each in recent if each[1] <= span[0]]
-                # Who ended before another of these began comes before that one already.
+                # One that ended before another of these began already has a path through that one.
                 latest = max((began for began, _, _ in over), default=-math.inf)
                 last = [each for each in over if each[1] > latest or each[0] == latest]
                 for _, _, at in last:
@@ -180,7 +181,7 @@ class Dependencies:
                 recent = [*last, *(each for each in recent if each[1] > span[0]), span]
 
     def with_order(self, choices: Sequence[Choice], places: Sequence[int] | None = None) -> Arrows:
-        """The arrows with those of some choices; with `places`, all blocks follow each other so."""
+        """Return the edges with those of `choices`. With `places`, also order all blocks by it."""
         arrows = [[*each] for each in self.arrows]
         for key, before, after in choices:
             self._follow(arrows, key, self.blocks[key][before][-1], after, _CHOSEN)
@@ -195,7 +196,7 @@ class Dependencies:
         return arrows
 
     def choices_of(self, cycle: Sequence[tuple[int, int]]) -> Iterator[Choice]:
-        """The choices that made arrows of a cycle, given as transactions and their arrows."""
+        """Yield the choices behind the edges of `cycle`, a list of transactions with edges."""
         for at, (source, arrow) in enumerate(cycle):
             if arrow & _CHOSEN:
                 key, after = key_of(arrow), cycle[(at + 1) % len(cycle)][0]
@@ -212,7 +213,7 @@ class Dependencies:
 
 
 def _reordered(order: list[int], pairs: Sequence[tuple[int, int]]) -> list[int]:
-    """The same, but that the first of each pair comes before the second."""
+    """Return `order`, changed so that the first of each of `pairs` precedes the second."""
     left, found = dict.fromkeys(order), []
     while left:
         following = next(
@@ -224,7 +225,7 @@ def _reordered(order: list[int], pairs: Sequence[tuple[int, int]]) -> list[int]:
 
 
 def _growing(block: list[int], begin: int) -> Iterator[int]:
-    """Its items, also those that are added meanwhile."""
+    """Yield the items of `block` from index `begin`, including those appended meanwhile."""
     at = begin
     while at < len(block):
         yield block[at]

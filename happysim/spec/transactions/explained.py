@@ -1,4 +1,4 @@
-"""A cycle of dependencies in words, drawn as one."""
+"""Explains a dependency cycle as a diagram with a sentence for each edge."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from happysim.spec.transactions.dependencies import CLIENT, REAL, RW, WR, WW, ke
 from happysim.spec.transactions.observed import Observed, Versions
 from happysim.spec.transactions.transaction import APPEND, COMMITTED, READ, content, contents
 
-_OPERATIONS = 6  # that are shown of one transaction
+_OPERATIONS = 6  # operations shown for one transaction
 _OF_TIME = (CLIENT, REAL)
 
 
 def explained(seen: Observed, cycle: Sequence[Step]) -> Anomaly:
-    """The anomaly that a cycle is."""
+    """Return the anomaly for `cycle`, with its name and its diagram."""
     numbers = tuple(step.transaction for step in cycle)
     about = [seen.versions[key_of(s.arrow)] for s in cycle if kind_of(s.arrow) not in _OF_TIME]
     keys = {versions.key: versions.is_list for versions in about}
@@ -33,7 +33,7 @@ def explained(seen: Observed, cycle: Sequence[Step]) -> Anomaly:
 
 
 def _name(cycle: Sequence[Step]) -> str:
-    """What Adya (1999) and, with an order of time, Elle (2020) call a cycle with these arrows."""
+    """Return the name of `cycle` in Adya (1999) or, with time edges, in Elle (2020)."""
     kinds = [kind_of(step.arrow) for step in cycle]
     time = "-realtime" if REAL in kinds else "-process" if CLIENT in kinds else ""
     skips = kinds.count(RW)
@@ -51,7 +51,7 @@ def _name(cycle: Sequence[Step]) -> str:
 
 
 def _transaction(seen: Observed, number: int, keys: dict[Frozen, bool]) -> str:
-    """What a transaction did to some keys, given with whether each has a list."""
+    """Describe the operations of transaction `number` on `keys`, which say if each is a list."""
     given = seen.transactions[number]
     told = [each for each in given.operations if content(each[1]) in keys][:_OPERATIONS]
     is_known = given.status == COMMITTED
@@ -73,7 +73,7 @@ def _operation(operation: tuple[str, Any, Any], is_list: bool, is_known: bool) -
 
 
 def _reason(seen: Observed, step: Step, following: int) -> str:
-    """Why a transaction of a cycle comes before the next."""
+    """Explain why the transaction of `step` precedes the transaction `following`."""
     kind, before, after = kind_of(step.arrow), seen.names[step.transaction], seen.names[following]
     if kind == REAL:
         return f"{before} had returned before {after} was invoked"
@@ -98,7 +98,7 @@ def _reason(seen: Observed, step: Step, following: int) -> str:
 
 
 def _known(seen: Observed, versions: Versions, writer: int, following: int) -> str:
-    """How it is known that one write came after another."""
+    """Explain how it is known that the write of `following` came after that of `writer`."""
     if following in versions.order:
         return f", as {seen.names[versions.witness]} read"
     if following in versions.readers.get(writer, ()):
@@ -109,7 +109,7 @@ def _known(seen: Observed, versions: Versions, writer: int, following: int) -> s
 
 
 def _read(seen: Observed, number: int, versions: Versions) -> Frozen:
-    """What a transaction first read from a key."""
+    """Return the first value that transaction `number` read from the key of `versions`."""
     return next(
         content(value)
         for kind, name, value in seen.transactions[number].operations

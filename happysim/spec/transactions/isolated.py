@@ -37,7 +37,7 @@ class Aborted:
 
 
 def transactions_of(history: History) -> list[Transaction]:
-    """Each `Transact` of a history, as it went. Raises `HistoryError` where no call is one."""
+    """Return the `Transact` calls of `history`. Raises `HistoryError` if it has only others."""
     spans = history.spans()
     found = [_transaction(span) for span in spans if isinstance(span.call.operation, Transact)]
     if spans and not found:

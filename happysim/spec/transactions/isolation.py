@@ -1,8 +1,8 @@
-"""Were transactions isolated from each other, as a level of isolation promises?
+"""Checks transactions against an isolation level.
 
-They were if their dependencies form no cycle that the level rules out. Reads tell most of these
-dependencies. Where they leave the order of some writes open, orders are tried: one without a cycle
-is enough, and where each has one, the level is broken.
+The level holds if the dependency graph has no cycle that it forbids. The reads determine most
+edges. If they leave the order of some writes open, the possible orders are tried. One without such
+a cycle is enough, and if every order has one, the level is violated.
 """
 
 from __future__ import annotations
@@ -140,7 +140,7 @@ def _judged(seen: Observed, asked: Level, budget: int | None, limits: Limits) ->
             f"{budget} orders ran out; give a larger one, or let transactions read what they write"
         )
         return Isolation(asked.name, (), (), (), why)
-    # The worst that is wrong breaks the weakest level.
+    # Report the worst anomaly, which is the one that violates the weakest level.
     held: list[Level] = []
     for weaker in asked.weaker:
         other = _search(seen, weaker, budget, limits)
@@ -164,7 +164,7 @@ def _broken(name: str, anomalies: tuple[Anomaly, ...], held: list[Level]) -> Iso
 
 
 def _implied(held: list[Level]) -> tuple[str, ...]:
-    """The names of levels that hold where these do."""
+    """Return the names of the levels that the levels `held` imply."""
     return tuple(
         each.name for each in LEVELS if any(other is each or other > each for other in held)
     )
@@ -181,7 +181,7 @@ def _check_times(history: list[Transaction], asked: Level) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _Found:
-    """Whether a level holds, in which order of the transactions, or what breaks it."""
+    """The result of a search: a valid order of the transactions, or an anomaly, or neither."""
 
     holds: bool
     order: tuple[int, ...] = ()
@@ -222,7 +222,7 @@ def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) ->
             return _Found(True, tuple(order))
         found = graph.cycle(left)
         cycle = cycle or found
-        # In any order without this cycle one of these choices is another.
+        # Any order without this cycle must reverse one of these choices.
         for key, before, after in known.choices_of(found):
             if (key, before, after) not in choices:
                 waiting.append((*choices, (key, after, before)))

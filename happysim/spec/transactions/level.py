@@ -1,10 +1,10 @@
-"""Levels of isolation, each by the cycles of dependencies that it rules out.
+"""Isolation levels, each defined by the dependency cycles that it forbids.
 
 **Source**: Adya, Liskov and O'Neil, "Generalized Isolation Level Definitions", 2000. For snapshot
 isolation Cerone and Gotsman, "Analysing Snapshot Isolation", 2016: it rules out each cycle in which
-no two anti-dependencies follow each other. That order in real time, or of one client, counts as
-well, is what makes a level strict, or strong: Daudjee and Salem, "Lazy Database Replication with
-Snapshot Isolation", 2006.
+no two anti-dependencies follow each other. A strict or strong level also respects real-time order,
+or the order of each client: Daudjee and Salem, "Lazy Database Replication with Snapshot Isolation",
+2006.
 """
 
 from __future__ import annotations
@@ -16,37 +16,37 @@ from happysim.worlds.events import HistoryError
 
 
 class Rules(enum.IntEnum):
-    """Which dependencies may form no cycle. Each rules out all that the one before does."""
+    """The edges that may not form a cycle. Each member forbids more than the one before it."""
 
-    WRITES = 0  # those between writes
-    COMMITTED = 1  # those, and between a write and its reads
-    SNAPSHOT = 2  # and between a read and the next write, but for two of these in a row
+    WRITES = 0  # ww
+    COMMITTED = 1  # ww and wr
+    SNAPSHOT = 2  # ww, wr and rw, unless two rw edges are consecutive
     SERIAL = 3  # all
 
 
 class Order(enum.IntEnum):
-    """Which order of time counts as a dependency."""
+    """The temporal order that counts as a dependency."""
 
     NONE = 0
-    CLIENT = 1  # that of the transactions of one client
-    REAL = 2  # that of transactions which did not overlap
+    CLIENT = 1  # among the transactions of one client
+    REAL = 2  # among transactions that did not overlap
 
 
 @dataclass(frozen=True, slots=True)
 class Level:
-    """A level of isolation."""
+    """An isolation level."""
 
     name: str
     rules: Rules
     order: Order = Order.NONE
 
     def __gt__(self, other: Level) -> bool:
-        """Whether this holds only where the other does, and is not the same."""
+        """Return whether this is a different level that implies `other`."""
         return self is not other and self.rules >= other.rules and self.order >= other.order
 
     @property
     def weaker(self) -> tuple[Level, ...]:
-        """Levels that have to hold where this one does, the weakest first."""
+        """The levels that this one implies, the weakest first."""
         return tuple(
             each
             for each in (_WRITES, *LEVELS)

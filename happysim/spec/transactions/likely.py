@@ -1,10 +1,11 @@
-"""An order in which transactions may well have run, where reads leave that of some writes open.
+"""Guesses a serial order of transactions, if the reads leave the order of some writes open.
 
-They run on one copy, each once what it read is there, and who writes over that waits for all who
-read it. Where none can run, the last few steps are tried in other orders; where that does not help
-either, the one that ended first runs all the same, as one that read an old version did.
+The transactions are replayed on one copy of the data. Each runs once the versions that it read are
+current, and a writer waits for all readers of the version that it overwrites. If none can run, the
+last few steps are retried in other orders. If that fails too, the transaction that ended first runs
+anyway, as if it had read a stale version.
 
-An order that is found so is a guess, and whoever uses it checks it.
+The result is only a guess, which the caller must verify.
 """
 
 from __future__ import annotations
@@ -16,27 +17,27 @@ from itertools import accumulate
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.observed import INITIAL, Observed, Versions
 
-_NEAR = 50  # transactions without times are taken to overlap with so many after them
-_BACK, _TRIES = 100, 300  # how many steps are taken back, and how many orders of these are tried
+_NEAR = 50  # a transaction without times is assumed to overlap this many later ones
+_BACK, _TRIES = 100, 300  # how many steps to backtrack, and how many orders of them to try
 _CHECKED_EVERY = 256  # transactions between two checks of the limits
-_SHARE = 10  # of all transactions one in so many may be tried again
+_SHARE = 10  # the total budget is one retry for this many transactions
 
 
-Readers = dict[int, list[int]]  # by the writer of what they read
+Readers = dict[int, list[int]]  # by the writer of the version that they read
 
 
 class _Copy:
-    """One copy of the data. A version is named by who wrote it."""
+    """One copy of the data. A version is identified by its writer."""
 
     def __init__(self, seen: Observed, readers: list[Readers]) -> None:
         count = len(seen.transactions)
         self.read: list[list[tuple[int, int]]] = [[] for _ in range(count)]  # keys and versions
-        # Keys, each with the place of the new version in the known order, or 0 after all these.
+        # Keys, each with the new version's position in the known order, or 0 if it follows that.
         self.write: list[list[tuple[int, int]]] = [[] for _ in range(count)]
         self.readers = readers
         self.known = [len(versions.order) for versions in seen.versions]
         self.is_done = bytearray(count)
-        # Of each key the present version, its place, and how many have yet to read it.
+        # For each key: the current version, its position, and how many readers still need it.
         self.now = [INITIAL] * len(seen.versions)
         self.place = [0] * len(seen.versions)
         self.waiting = [len(each.get(INITIAL, ())) for each in self.readers]
@@ -72,7 +73,7 @@ class _Copy:
                 waiting[key] -= 1
         for key, place in self.write[each]:
             if 0 < place <= places[key]:
-                continue  # too late: another has run first that came after it
+                continue  # A later version has already been written.
             undo.append((key, now[key], places[key], waiting[key]))
             now[key], places[key] = each, place or places[key]
             readers = self.readers[key].get(each, ())
@@ -80,7 +81,7 @@ class _Copy:
         self._undo.append((each, undo))
 
     def take_back(self) -> None:
-        """Take the last transaction back."""
+        """Undo the last transaction."""
         each, undo = self._undo.pop()
         self.is_done[each] = 0
         for key, now, place, waiting in reversed(undo):
@@ -88,7 +89,7 @@ class _Copy:
 
 
 class _Run:
-    """Transactions that run one by one. Who ended before another began runs before it."""
+    """Replays transactions one by one, in an order that respects real time."""
 
     def __init__(self, seen: Observed) -> None:
         given = seen.transactions
@@ -109,19 +110,19 @@ class _Run:
         for rank, each in enumerate(self.by_end):
             self.rank[each] = rank
         self.next_start = self.first_end = 0
-        self.begun: list[int] = []  # and not done
+        self.begun: list[int] = []  # begun, but not yet run
         self.order: list[int] = []
-        self.others: list[list[int]] = []  # what else could have run, at each step
+        self.others: list[list[int]] = []  # the untried alternatives at each step
 
     def _in_time(self, versions: Versions) -> Readers:
-        """Who read each version, but for those who began when a later one had long been there.
+        """Return the readers of each version, except those that began after it was overwritten.
 
-        No order has a place for them that is true to time, so nobody is to wait for them.
+        No order that respects real time can place these, so no writer should wait for them.
         """
         began, ended = self.began, self.ended
         writers = sorted((*versions.order, *versions.later), key=began.__getitem__)
         starts = [began[each] for each in writers]
-        # For each writer when the first of those that began no earlier had ended.
+        # For each writer: the earliest end among it and the writers that began after it.
         ends = accumulate((ended[each] for each in reversed(writers)), min)
         over = [*reversed([*ends]), math.inf]
         return {
@@ -135,10 +136,10 @@ class _Run:
         }
 
     def all(self, limits: Limits) -> list[int]:
-        """Run all; returns their order."""
+        """Run all transactions, and return their order."""
         floor = tries = farthest = 0
         left = _TRIES + self.count // _SHARE
-        stuck: list[int] = []  # what had run since `floor` when no other could
+        stuck: list[int] = []  # the order since `floor` at the first dead end
         while len(self.order) < self.count:
             if len(self.order) % _CHECKED_EVERY == 0:
                 limits.check()
@@ -165,7 +166,7 @@ class _Run:
         return self.order
 
     def _able(self) -> list[int]:
-        """The transactions that can run now, the likeliest last."""
+        """Return the transactions that can run now, the likeliest last."""
         if len(self.order) == self.count:
             return []
         copy, by_end, by_start = self.copy, self.by_end, self.by_start
@@ -179,7 +180,7 @@ class _Run:
         for each in self.begun:
             if self.began[each] <= now and copy.can_run(each):
                 if not copy.write[each]:
-                    return [each]  # nobody sees it, so it may as well run first
+                    return [each]  # It is read-only, so it can always run first.
                 able.append(each)
         able.sort(key=lambda each: -self.began[each] - self.ended[each])
         return able
@@ -191,7 +192,7 @@ class _Run:
         self.others.append(others)
 
     def _try_another(self, floor: int) -> bool:
-        """Go back to the last step at which another could have run, and run that."""
+        """Backtrack to the last step with an alternative and run that, if there is one."""
         while len(self.order) > floor:
             others = self._take_back()
             if others:
@@ -200,7 +201,7 @@ class _Run:
         return False
 
     def _take_back(self) -> list[int]:
-        """Take the last transaction back; returns what else could have run."""
+        """Undo the last transaction, and return the alternatives to it."""
         each = self.order.pop()
         self.copy.take_back()
         self.begun.append(each)
@@ -209,7 +210,7 @@ class _Run:
 
 
 def likely_places(seen: Observed, limits: Limits) -> list[int]:
-    """The place of each transaction in an order in which all may well have run."""
+    """Return the position of each transaction in a plausible serial order."""
     places = [0] * len(seen.transactions)
     for place, each in enumerate(_Run(seen).all(limits)):
         places[each] = place

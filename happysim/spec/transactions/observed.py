@@ -1,11 +1,11 @@
-"""What reads say about the versions of each key: who wrote them, in which order, and who saw them.
+"""Infers the versions of each key from the reads: their writers, order and readers.
 
 **Source**: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental
-Observations", 2020. Each value is written to a key once, so a read says whose write it saw. A list
-that is only appended to says more: the order of all writes before.
+Observations", 2020. Each value is written to a key once, so a read identifies its writer. A read of
+an append-only list also reveals the order of all earlier writes.
 
-What can be wrong without any cycle is found here as well: reads of what was aborted, overwritten in
-its own transaction, or never written, and lists that no one order of appends makes.
+The anomalies that need no cycle are found here too: aborted, intermediate and garbage reads, and
+lists that fit no single order of appends.
 """
 
 from __future__ import annotations
@@ -28,15 +28,16 @@ from happysim.spec.transactions.transaction import (
 )
 from happysim.worlds.events import HistoryError
 
-INITIAL = -1  # who wrote the first version of a key
+INITIAL = -1  # the writer of a key's initial version
 
 
 class Versions:
     """The versions of one key.
 
-    A version is named by the number of the transaction that wrote it. `order` has those that reads
-    put in order, and `later` those that came after these, in an order that no read shows. `readers`
-    says who read each. Of a list, `witness` is the transaction that read the longest.
+    A version is identified by the number of the transaction that wrote it. `order` holds the
+    versions whose order the reads show, and `later` those that follow in an unknown order.
+    `readers` lists the readers of each. For a list, `witness` is the transaction that read the
+    longest value.
     """
 
     __slots__ = ("is_list", "key", "later", "order", "readers", "witness")
@@ -50,40 +51,40 @@ class Versions:
 
 
 class _Key:
-    """What transactions did to one key."""
+    """The reads and writes of one key."""
 
     __slots__ = ("aborted", "again", "kind", "name", "passed", "reads", "seen", "writers")
 
     def __init__(self, name: Frozen) -> None:
         self.name = name
-        self.kind = ""  # that of its writes: "append" or "w"
+        self.kind = ""  # the kind of its writes: "append" or "w"
         self.writers: dict[Frozen, int] = {}
-        self.again: dict[Frozen, int] = {}  # who else wrote a value
+        self.again: dict[Frozen, int] = {}  # a second writer of the same value
         self.aborted: dict[Frozen, int] = {}
-        self.passed: set[Frozen] = set()  # values that their own transaction wrote over
-        # Who read, what, and of a list how much was there before the reader's own appends.
+        self.passed: set[Frozen] = set()  # values overwritten by their own transaction
+        # The reader, the value, and for a list its length before the reader's own appends.
         self.reads: list[tuple[int, Any, int]] = []
-        self.seen: set[Frozen] = set()  # values that are in the order of versions
+        self.seen: set[Frozen] = set()  # values whose position in the version order is known
 
 
 class _Held:
-    """What a key must hold within one transaction: what it read there, and what it then wrote."""
+    """A key's expected value within one transaction: its last read, and its writes since."""
 
     __slots__ = ("found", "is_known", "own", "since")
 
     def __init__(self) -> None:
         self.found: Any = None
         self.is_known = False
-        self.own: list[Frozen] = []  # all that it wrote
-        self.since = 0  # how much of that it had written when it last read
+        self.own: list[Frozen] = []  # all values that it wrote
+        self.since = 0  # how many of them it had written at its last read
 
 
 class Observed:
     """All keys of a history.
 
-    `anomalies` has the first of each name, and any of them breaks every level of isolation, but for
-    an `unrepeatable` read, which breaks the levels that have a transaction read from one state.
-    `happened` says which transactions took effect, as far as anybody saw.
+    `anomalies` has the first anomaly of each name, and each violates every isolation level. An
+    `unrepeatable` read violates only the levels in which a transaction reads from one snapshot.
+    `happened` says which transactions are known to have taken effect.
     """
 
     def __init__(
@@ -184,7 +185,7 @@ class Observed:
         key.reads.append((number, found, size))
 
     def _note_register(self, number: int, key: _Key, value: Any, held: _Held) -> None:
-        # Nobody changed a key without a kind, so it may hold a list as well.
+        # A key without a kind was never written, so it may also be read as an empty list.
         found = None if not key.kind and value in ([], ()) else content(value)
         if self._dirty:
             if found is not None and found not in key.writers and found not in key.aborted:
@@ -210,7 +211,7 @@ class Observed:
             self._anomalies[name] = Anomaly(name, transactions, said)
 
     def _writer(self, key: _Key, value: Frozen, reader: int) -> int | None:
-        """Who wrote a value that was read, or None, reported, where nobody did who took effect."""
+        """Return the writer of `value`. If it is aborted or unknown, report it and return None."""
         writer = key.writers.get(value)
         if writer is None:
             if value in key.aborted:
@@ -230,14 +231,14 @@ class Observed:
     def _note_reader(
         self, versions: Versions, key: _Key, reader: int, value: Frozen, writer: int
     ) -> None:
-        """Note who read a version, which ends with a value, or report that it is none."""
+        """Record that `reader` read the version of `writer` ending in `value`, or an anomaly."""
         if writer == reader:
             self._report("future read", key, (reader,), value=value)
         elif value in key.passed and writer != INITIAL:
             self._report("intermediate read (G1b)", key, (reader, writer), value=value)
         else:
             readers = versions.readers.setdefault(writer, [])
-            if not readers or readers[-1] != reader:  # who reads twice is noted once
+            if not readers or readers[-1] != reader:  # A repeated read is recorded once.
                 readers.append(reader)
 
     def _versions_of_register(self, key: _Key) -> Versions:
@@ -267,7 +268,7 @@ class Observed:
         return versions
 
     def _writers_of_list(self, key: _Key, longest: list[Frozen], versions: Versions) -> list[int]:
-        """Who wrote the version that has so many values, for each number from 0."""
+        """Return the last writer of each prefix of `longest`, by the length of the prefix."""
         writers, aborted, witness = [INITIAL], INITIAL, versions.witness
         for value in longest:
             if value in key.seen:

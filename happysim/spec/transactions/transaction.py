@@ -1,4 +1,4 @@
-"""One transaction as its client saw it: all that a judgement of isolation may look at."""
+"""One transaction as its client observed it: the input of the isolation checker."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Transaction(NamedTuple):
 
 
 def checked(transactions: Iterable[Any]) -> list[Transaction]:
-    """The transactions, each with its status. Raises `HistoryError` for what is none."""
+    """Validate `transactions` and fill in each status. May raise `HistoryError`."""
     return [_checked(each, number) for number, each in enumerate(transactions)]
 
 
@@ -78,25 +78,25 @@ def _checked(given: Any, number: int) -> Transaction:
             raise HistoryError(
                 f"transaction {number}: {each!r:.80} is not an operation; write {_EXAMPLE}"
             )
-    # What nobody knows the end of may take effect after it was given up.
+    # An indeterminate transaction may take effect after its timeout, so it has no end time.
     return Transaction(
         client, operations, invoked, returned if status == COMMITTED else None, status
     )
 
 
 def content(value: Any) -> Frozen:
-    """A value as what it is compared by: 1 is neither True nor 1.0."""
+    """Return the canonical form of `value`, in which 1 is neither True nor 1.0."""
     return value if type(value) in _PLAIN else freeze(value)
 
 
 def contents(values: Iterable[Any]) -> list[Frozen]:
-    """The values of a list that was read, each as its content."""
+    """Return the canonical form of each of `values`."""
     found = list(values)
     return found if _PLAIN.issuperset(map(type, found)) else [content(each) for each in found]
 
 
 def names(transactions: Sequence[Transaction]) -> list[str]:
-    """`c1[0]` for the first transaction of client c1, and so on, by order of invocation."""
+    """Name each transaction: `c1[0]` is the first that client c1 invoked, and so on."""
     numbers: dict[str, int] = {}
     found = [""] * len(transactions)
     invoked = [-math.inf if each.invoked is None else each.invoked for each in transactions]
