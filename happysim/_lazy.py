@@ -17,7 +17,7 @@ from happysim.sandbox.intercept import surrounded
 
 
 class Package(ModuleType):
-    """A package whose modules can be named without being imported before."""
+    """A package whose submodules are imported when they are first accessed."""
 
     def __getattr__(self, name: str) -> Any:
         module = f"{self.__name__}.{name}"
@@ -26,7 +26,7 @@ class Package(ModuleType):
         return _imported(module)
 
     def __setattr__(self, name: str, value: object) -> None:
-        # So the import system binds a module in its package.
+        # The import system calls this to bind a submodule in its package.
         if type(value) is ModuleType and hasattr(value, "__path__"):
             value.__class__ = Package
         super().__setattr__(name, value)
@@ -43,7 +43,8 @@ class PublicNames(Package):
         value = getattr(_imported(self._homes[name]), name)
         namesake = f"{self.__name__}.{name}"
         if isinstance(value, FunctionType) and find_spec(namesake) is not None:
-            # The function stands where the package would: `import happysim.smt.quorums` finds it.
+            # The function shadows a package of the same name, so it must expose the package's
+            # attributes for `import happysim.smt.quorums`.
             value.__dict__ = vars(_imported(namesake))
         self.__dict__[name] = value
         return value
@@ -51,7 +52,7 @@ class PublicNames(Package):
     def __setattr__(self, name: str, value: object) -> None:
         super().__setattr__(name, value)
         if isinstance(value, ModuleType):
-            # Found when it is asked for, unless a public name is the same.
+            # `__getattr__` finds the submodule again, unless a public name shadows it.
             del self.__dict__[name]
 
     def __dir__(self) -> list[str]:
@@ -73,5 +74,5 @@ class PublicNames(Package):
 
 
 def _imported(module: str) -> ModuleType:
-    """A module. A handler that is the first to use it does not import it: the package does."""
+    """Import `module` outside any sandbox, in case a handler is the first to use it."""
     return surrounded(None, importlib.import_module, module)

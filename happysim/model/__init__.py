@@ -1,4 +1,4 @@
-"""What users write a protocol with: nodes, messages, the host, client scripts and fault budgets.
+"""The API for writing a protocol: nodes, messages, the host, client scripts and fault budgets.
 
 It also has the models of networks, links and disks that searches and simulations share.
 """

@@ -1,8 +1,8 @@
 """`adopt`: any object as a field of a node, such as the state machine of a sans-I/O library.
 
-Between handlers the object is a snapshot, and the next handler that touches it gets a copy. Of an
-object that holds a generator, or something written in C that does not tell its content, no copy can
-be made: it is made again by repeating the calls that led to it, so all calls are noted.
+Between handlers the object is a snapshot, and the next handler that uses it gets a copy. An object
+that holds a generator, or an opaque C object, cannot be copied. It is rebuilt by replaying its
+calls, so all calls are recorded.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _BY_CALL = "use its methods, or adopt.call(object, function)"
 
 
 class _Call(NamedTuple):
-    """A function with its arguments (None: they have no copy), and what it met outside."""
+    """A recorded call: its function and arguments (None if uncopyable), its clock and its draws."""
 
     given: Snapshot | None
     outside: Outside
@@ -48,7 +48,7 @@ class _Call(NamedTuple):
 
 
 class _Held:
-    """An adopted object: a snapshot, and once it is touched the object with the calls since."""
+    """An adopted object: a snapshot and, once it is used, a live copy with its recent calls."""
 
     def __init__(self, snapshot: Snapshot, outside: Outside) -> None:
         self.snapshot, self.outside = snapshot, outside
@@ -77,9 +77,9 @@ class _Held:
         return made
 
     def run(self, target: tuple[Any, ...], function: Any, arguments: Any, keywords: Any) -> Any:
-        """Call a function in the object's surroundings, and note the call."""
+        """Call `function` with the object's virtual clock and randomness, and record the call."""
         given = None
-        with suppress(FreezeError):  # `now` says so, if the call has to be repeated
+        with suppress(FreezeError):  # `now` reports this if the call has to be replayed.
             given = Snapshot.of((function, arguments, keywords), leaves=(Snapshot,))
         given = None if given is None or given.uncopied else given
         around, has_raised = AdoptedSurroundings(self.outside, "" if target else given), True
@@ -95,7 +95,7 @@ class _Held:
         return self.given_out(self.run((self.object,), function, arguments, keywords))
 
     def given_out(self, value: Any) -> Any:
-        """A value for the handler; not one whose changes nobody could see."""
+        """Return `value`. Raises `ProtocolError` if changes to it could not be tracked."""
         may_be_opaque = self.snapshot.is_opaque or self.calls
         if may_be_opaque and _is_opaque(value) and (now := self.now()).is_opaque:
             raise ProtocolError(
@@ -106,7 +106,7 @@ class _Held:
         return value
 
     def now(self) -> Snapshot:
-        """What the object holds now."""
+        """Return a snapshot of the object's current state."""
         if self._object is _ABSENT:
             return self.snapshot
         return _snapshot(self._object, (*(self.snapshot.history or [self.snapshot]), *self.calls))
@@ -118,7 +118,7 @@ class _Held:
 
 
 def _is_opaque(value: Any) -> bool:
-    with suppress(FreezeError):  # if the object holds it, that is refused after the handler
+    with suppress(FreezeError):  # If the object holds it, it is rejected after the handler.
         return type(value) not in EXACT_ATOMS and Snapshot.of(value).is_opaque
     return False
 
@@ -154,7 +154,7 @@ def _passed_on(function: Callable[..., Any]) -> Any:
 
 
 class Adopted:
-    """Stands for an adopted object: its attributes, methods and items are those of the object."""
+    """A proxy for an adopted object, which forwards attributes, methods and items."""
 
     __slots__ = ("_happysim",)
     __hash__ = None  # type: ignore[assignment]
@@ -192,7 +192,7 @@ class Adopted:
         return self if isinstance(held.object, Iterator) else iter(held.call(list))
 
     def __eq__(self, other: object) -> bool:
-        """As the class of the object says; where it says nothing, by content."""
+        """Compare by the object's own `__eq__` if it has one, and otherwise by value."""
         mine = self._happysim
         if not isinstance(other, Adopted):
             return bool(mine.object == other)
@@ -221,13 +221,13 @@ class Adopted:
 
     @classmethod
     def happysim_parts(cls, frozen: Frozen) -> dict[str, str]:
-        """The texts of its attributes, by path: what diagrams and errors compare."""
+        """Return the text of each attribute by its path, for diagrams and errors."""
         held = cls.__thaw__(thaw(frozen))._happysim
         clock = {".(clock)": repr(held.outside.now_ns / NS_PER_S)}
         return Texts(held.snapshot.tree).by_path | clock
 
     def happysim_settled(self) -> Adopted:
-        """For a node that lives on after a handler: the next finds what it would in a search."""
+        """Reset a live node's object to a snapshot between handlers, as a search does."""
         self._happysim.settle()
         return self
 
@@ -240,7 +240,7 @@ class Saved(NamedTuple):
 
     @classmethod
     def of(cls, adopted: Adopted) -> Saved:
-        """Return the present content of `adopted`."""
+        """Return the current state of `adopted`."""
         return cls(adopted._happysim.now(), adopted._happysim.outside)
 
     def adopted(self) -> Adopted:
@@ -267,7 +267,7 @@ class Saved(NamedTuple):
 
 
 def assumed_of(frozen: Frozen) -> Iterator[str]:
-    """What was not varied when the adopted objects in frozen values were made."""
+    """Yield the assumptions that were made when the adopted objects in `frozen` were created."""
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and thaw(frozen)._happysim.outside.draws:
             yield CHANCE_ASSUMED

@@ -24,7 +24,7 @@ PID_ASSUMED = "all adopted objects had the same process id"
 
 
 class Outside(NamedTuple):
-    """What an object's surroundings remember: its clock, and how many fixed draws it has had."""
+    """The virtual environment of an object: its clock, and its number of fixed draws."""
 
     now_ns: int = 0
     draws: int = 0
@@ -33,10 +33,10 @@ class Outside(NamedTuple):
 
 
 class AdoptedSurroundings(VirtualSystem, Surroundings):
-    """Answers clocks and chance for one call; all else is left to the handler's surroundings.
+    """Emulates clocks and randomness for one call, and leaves the rest to the handler's sandbox.
 
-    `drawn` are the outcomes of its draws. Where a call is repeated, they are given as `repeated`.
-    `seed` tells apart objects that draw before they belong to a node.
+    `drawn` records the outcomes of its draws. To replay a call, pass them as `repeated`. `seed`
+    distinguishes objects that draw before they belong to a node.
     """
 
     monotonic_start_ns = WALL_START_NS
@@ -58,7 +58,7 @@ class AdoptedSurroundings(VirtualSystem, Surroundings):
 
     @cached_property
     def _host(self) -> Host | None:
-        """That of the handler which calls, found by its frame: no other step pays for it."""
+        """The calling handler's host. It is found on the stack, so other steps pay nothing."""
         frame = self._caller
         while frame is not None:
             code = frame.f_code
@@ -74,7 +74,7 @@ class AdoptedSurroundings(VirtualSystem, Surroundings):
             self._outer.permit(reach)
 
     def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        # Two frames up, behind the gate, is who calls.
+        # The caller is two frames up, above the interceptor.
         caller = sys._getframe(2)
         if is_free(caller):
             return real(*args, **kwargs)
@@ -109,7 +109,7 @@ class AdoptedSurroundings(VirtualSystem, Surroundings):
             super().seed(a, version)
 
     def pid(self) -> int:
-        """An object is made before it has a node, and a changing id would look like a fork."""
+        """Return a fixed id. An object predates its node, and a new id would look like a fork."""
         self._assume(PID_ASSUMED)
         return FIRST_PID
 

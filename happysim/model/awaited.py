@@ -10,12 +10,12 @@ from weakref import WeakKeyDictionary
 from happysim.errors import ProtocolError
 
 _T = TypeVar("_T")
-# By real event loop: what makes requests there, the innermost `spawn` last.
+# By real event loop: the active `spawn` contexts that can send requests, innermost last.
 SPAWNED: WeakKeyDictionary[Any, list[Any]] = WeakKeyDictionary()
 
 
 class Awaited:
-    """What a script yields, a coroutine may await."""
+    """The base of requests, which a script yields and a coroutine awaits."""
 
     def __await__(self) -> Generator[Any, Any, Any]:
         asyncio = sys.modules.get("asyncio")

@@ -1,12 +1,12 @@
-"""Byzantine nodes: a node that follows its protocol but for some lies, each of them a choice.
+"""Byzantine nodes: they follow their protocol, except for a bounded number of deviations.
 
 `byzantine(RaftNode, equivocates=1)` makes a class whose nodes run the handlers of `RaftNode` and
 deviate in what they send. Each deviation is drawn by `host.choose`: in a search it is a branch, in
 a simulation a draw, and a trace says which was taken. Budgets keep a search finite.
 
-Such a node sends only when its protocol sends, and only what that or its `mutate` gives it: it is
-weaker than an arbitrary adversary. Source of the model: Lamport, Shostak and Pease 1982 ("The
-Byzantine Generals Problem").
+Such a node sends only when its protocol sends, and only messages from the protocol or from
+`mutate`, so it is weaker than an arbitrary adversary. Source of the model: Lamport, Shostak and
+Pease 1982 ("The Byzantine Generals Problem").
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from happysim.model.host import Host, listed
 from happysim.model.node import Node
 
 _N = TypeVar("_N", bound=Node)
-# Makes of an honest message (and its receiver's name) another one, or several.
+# Takes an honest message and its receiver's name. Returns an altered message, or several.
 Mutate = Callable[[Any, str], Any]
 
 HONEST, SILENT, ALONE = "honest", "silent", "nothing more"
@@ -68,13 +68,13 @@ def byzantine(
             )
     if not any(budgets):
         raise ProtocolError(f"byzantine({kind.__name__}): give it a budget, such as equivocates=1")
-    make: Any = _class_of  # a cache does not take classes for hashable
+    make: Any = _class_of  # mypy does not accept a class as a hashable cache key.
     made: type[_N] = make(kind, budgets, mutate or corrupt_one_field)
     return made
 
 
 def corrupt_one_field(message: Any, to: str) -> Any:
-    """The message with the last field changed that can be; None where none can."""
+    """Return `message` with its last changeable field corrupted, or None if it has none."""
     other = corrupted(freeze(message))
     return None if other is None else thaw(other)
 
@@ -82,7 +82,7 @@ def corrupt_one_field(message: Any, to: str) -> Any:
 @cache
 def _class_of(kind: type[Node], budgets: tuple[int, ...], mutate: Mutate) -> Any:
     fields: dict[str, Any] = {f"{name}_left": n for name, n in zip(BUDGETS, budgets, strict=True)}
-    # What was sent, each message once: what there is to replay.
+    # The distinct messages sent so far, which may be replayed.
     fields["sent_before"] = ()
     for name in fields.keys() & set(kind.happysim_fields):
         raise ProtocolError(
@@ -113,7 +113,7 @@ def _deviating(honest: Callable[..., Any], mutate: Mutate) -> Callable[..., Any]
 
 
 class DeviantHost:
-    """The host of a Byzantine node: deviates in what is sent, and is a `Host` in all else."""
+    """Wraps the `Host` of a Byzantine node, and injects deviations into its sends."""
 
     def __init__(self, node: Any, host: Host, mutate: Mutate) -> None:
         self._node, self._host, self._mutate = node, host, mutate
@@ -121,10 +121,10 @@ class DeviantHost:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._host, name)
 
-    # -- what is sent ----------------------------------------------------------------------------
+    # -- sending ---------------------------------------------------------------------------------
 
     def send(self, to: str, message: Any) -> None:
-        """Send a message, or something else, or nothing; and perhaps something besides."""
+        """Send `message`, an altered one or nothing, and then possibly a forgery or a replay."""
         node, host = self._node, self._host
         others = self._others(message, to)
         sent = self._choose({HONEST: ("", (message,)), **self._instead(others)})
@@ -141,7 +141,7 @@ class DeviantHost:
             node.sent_before = (*node.sent_before, (to, message))
 
     def _choose(self, ways: dict[str, tuple[str, Any]]) -> Any:
-        """One of several ways, by what a trace calls it; each says which budget pays for what."""
+        """Choose one of `ways`, which maps trace texts to (budget, value), and pay its budget."""
         budget, what = ways[self._host.choose(list(ways))]
         if budget:
             left = getattr(self._node, f"{budget}_left")
@@ -149,7 +149,7 @@ class DeviantHost:
         return what
 
     def _instead(self, others: list[Any]) -> dict[str, tuple[str, Any]]:
-        """What may be sent instead, as a tuple of one; None for nothing."""
+        """Return the alternatives to an honest send: a message in a tuple, or None for none."""
         node = self._node
         ways: dict[str, tuple[str, Any]] = {}
         if node.equivocates_left:
@@ -160,7 +160,7 @@ class DeviantHost:
         return ways
 
     def _besides(self, to: str, contents: list[Any]) -> dict[str, tuple[str, Any]]:
-        """What may follow a message: its sender, receiver and content."""
+        """Return the extra messages that may follow a send, as (sender, receiver, message)."""
         node, host = self._node, self._host
         ways: dict[str, tuple[str, Any]] = {}
         if node.forges_left and to != host.name:
@@ -182,22 +182,22 @@ class DeviantHost:
         return [each for each in others if each is not None and each != message]
 
     def broadcast(self, message: Any, to: Iterable[str] | None = None) -> None:
-        """Send a message to each of `to`, by default all peers: to each as it likes."""
+        """Send `message` to each of `to`, by default all peers, deviating separately for each."""
         for name in self._host.peers if to is None else listed(to):
             self.send(name, message)
 
     def reply(self, message: Any) -> None:
-        """Send a message to the sender of the one being handled."""
+        """Send `message` to the sender of the message being handled."""
         sender = self._host._sender
         if sender is None:
-            self._host.reply(message)  # says that there is nobody to reply to
+            self._host.reply(message)  # raises, because no message is being handled
         elif self._host._site.receivers[sender] is None:
             self.respond(message)
         else:
             self.send(sender, message)
 
     def respond(self, value: Any, to: Any = None) -> None:
-        """Answer a client, with another value, or not at all."""
+        """Respond to a client with `value`, with a corrupted value, or not at all."""
         other = corrupted(freeze(value))
         others = [] if other is None else [thaw(other)]
         ways = {HONEST: ("", (value,)), **self._instead(others)}

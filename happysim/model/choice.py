@@ -1,4 +1,4 @@
-"""Choice: one thing that may happen next. Deliveries, timers and faults are one kind of thing."""
+"""Choice: one transition, such as a delivery, a timer or a fault; and the fault budgets."""
 
 from __future__ import annotations
 
@@ -42,8 +42,8 @@ class Kind(enum.StrEnum):
     HEAL = "heal"
     FILL = "fill"
     FREE = "free"
-    # What exists only where time passes. A search needs none of it: there, not choosing a step is
-    # its delay, and any message may be lost by never being delivered.
+    # These occur only in simulations. A search does not need them: it delays a step by not choosing
+    # it, and loses a message by never delivering it.
     PAUSE = "pause"
     RESUME = "resume"
     SLOW = "slow"
@@ -66,9 +66,8 @@ class Kind(enum.StrEnum):
         return self in BUDGET_OF
 
 
-# The budgets of `Faults`, in order, each with the kind of choice that it pays for. Where there are
-# several of a kind, the first pays for every choice of it, and another besides for those in which
-# that befalls the disk too.
+# The budgets of `Faults`, in order, each with the kind of choice that uses it. If a kind has
+# several, every such choice uses the first, and one with an additional fault uses that budget too.
 BUDGETS = {
     "drops": Kind.DROP,
     "duplicates": Kind.DUPLICATE,
@@ -87,15 +86,15 @@ BUDGETS = {
     "partial_sends": Kind.CRASH,
 }
 BUDGET_OF = {kind: name for name, kind in reversed(BUDGETS.items())}
-# What befalls a disk, with the budget of the crash or the restart in which it does.
+# Each disk fault, with the budget of the crash or restart during which it is injected.
 DISK_BUDGETS = {
     name: BUDGET_OF[kind]
     for name, kind in BUDGETS.items()
     if name not in (BUDGET_OF[kind], "partial_sends")
 }
-# Budgets that a world shows by name, where it has any of them.
+# Budgets that a world's text lists by name, if it has any of them.
 NAMED_BUDGETS = frozenset({*DISK_BUDGETS, "fills", "frees", "partial_sends"})
-# Kinds whose text is about a message between two processes, and those that name one process.
+# The kinds that are about a message between two processes.
 OF_MESSAGES = frozenset({Kind.DELIVER, Kind.DROP, Kind.DUPLICATE})
 # Kinds in which a node runs a handler.
 OF_HANDLERS = frozenset({Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART})
@@ -104,7 +103,7 @@ _FAULTS_OF_PROCESSES = frozenset({Kind.CRASH, Kind.RESTART, Kind.FILL, Kind.FREE
 _OF_PROCESSES = _TIMED_AT_A_PROCESS | _FAULTS_OF_PROCESSES | {Kind.FIRE, Kind.ACT, Kind.START}
 _TIMED = _TIMED_AT_A_PROCESS | {Kind.CUT, Kind.MEND, Kind.CLOG, Kind.RELEASE, Kind.LINK}
 _KINDS = {kind.value: kind for kind in Kind}
-# What stands at the end of a text. Text in quotes is passed over: a message may hold anything.
+# Patterns for the suffixes of a choice's text. They skip string literals, which may hold anything.
 _QUOTED = r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\""
 _READING = re.compile(_QUOTED + r"| reading (?P<text>(?:-?\d+|full)(?:, (?:-?\d+|full))*)$")
 _CRASHING = re.compile(_QUOTED + rf"| crashing (?P<text>{PATTERN})$")
@@ -209,7 +208,7 @@ class Choice:
         return f"<{self}>"
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
-        """What Hypothesis and IPython print, which else go through the fields of a dataclass."""
+        """Print as `repr` in Hypothesis and IPython, which would otherwise list the fields."""
         printer.text(repr(self))
 
     @cached_property
@@ -228,7 +227,7 @@ class Choice:
 
 
 def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
-    """A text up to a mark that stands in no quotes, and what the mark says."""
+    """Split `text` at the first `mark` outside quotes. Return the head and the mark's value."""
     found = next((each for each in mark.finditer(text) if each["text"] is not None), None)
     return (text, "") if found is None else (text[: found.start()], found["text"])
 
@@ -389,7 +388,7 @@ class Faults:
     def tracks_writes(self) -> bool:
         """For the engine.
 
-        True where a crash may lose writes that were not synced, in whole or in part.
+        True if a crash may lose unsynced writes, in whole or in part.
         """
         return self.unsynced_loss or self.tears > 0
 
@@ -406,5 +405,5 @@ class Faults:
 
     @property
     def damages(self) -> bool:
-        """For the engine: true where records may be damaged."""
+        """For the engine: true if a fault can damage records."""
         return self.tears > 0 or self.rots > 0 or self.misdirects > 0

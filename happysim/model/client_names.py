@@ -1,4 +1,4 @@
-"""Generated client names, which tell a server when it may forget a client's session.
+"""Generated client names, which show a server when it may forget a client's session.
 
 A process runs its clients in *slots*, one after the other. A name holds the slot and the time at
 which the client started. So a later client in a slot shows that the earlier ones have ended.

@@ -10,9 +10,9 @@ A handler's syncs divide it into parts. The writes of one part are one write (se
    so this is more than a prefix of the sends, and it treats symmetric nodes alike.
 3. On an ordered network every crash breaks links, so each receiver gets a prefix in any case.
 
-Only crashes with a new outcome are explored. A crash is not new if it leaves the same as a crash
-before the handler, or the same disk as a crash later in or after the handler: those differ only in
-messages, and the network may never deliver them.
+Only crashes with a new outcome are explored. A crash is not new if it leaves the same state as a
+crash before the handler, or the same disk as a crash later in or after the handler: those differ
+only in messages, and the network may never deliver them.
 
 Searches and simulations both use this module. Each describes its disks in its own values.
 """
@@ -35,7 +35,7 @@ PATTERN = (
 )
 _TEXT = re.compile(PATTERN)
 
-# What each way to crash leaves on a disk, by the text of its `DiskFault`.
+# The disk contents after each possible crash, by the text of its `DiskFault`.
 Disks = Mapping[str, Hashable]
 # Given the numbers of the sends to each receiver, returns sets of sends that do not arrive.
 Omissions = Callable[[Sequence[Sequence[int]]], Iterable[tuple[int, ...]]]
@@ -74,13 +74,13 @@ class CrashPoint(NamedTuple):
 
     @property
     def budgets(self) -> tuple[str, ...]:
-        """The names of the budgets that pay for it."""
+        """The names of the budgets that this crash uses."""
         is_partial = bool(self.unsent) and not self.severs
         return tuple(filter(None, ("crashes", budget_of(self.disk), "partial_sends" * is_partial)))
 
 
 class Stop(NamedTuple):
-    """How far a handler had come at a sync or at its return, and what a crash there may leave.
+    """A handler's progress at a sync or at its return, and the disks that a crash may leave.
 
     `has_effects` is true if it had done something visible other than its `sends` first sends.
     """
@@ -93,7 +93,8 @@ class Stop(NamedTuple):
 class HandlerRun(NamedTuple):
     """One run of a handler of the node `name`. `stops` are its syncs, then its return.
 
-    `before` is what a crash before the handler may leave. `receivers` has one name for each send.
+    `before` has the disks that a crash before the handler may leave. `receivers` has one name for
+    each send.
     """
 
     name: str

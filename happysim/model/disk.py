@@ -1,28 +1,29 @@
-"""A node's disk as content: what lies on it, what a crash may take, and what may be damaged.
+"""The disk model: a node's durable records, and the crashes and corruption that affect them.
 
 The model:
 
-1. The disk holds records: of a durable field that is a list, one for each element (`log[3]`); of
-   any other durable field, one (`term`). Each record has a checksum, and knows its own address.
+1. The disk holds records: one for each element of a durable list (`log[3]`), and one for each other
+   durable field (`term`). Each record has a checksum, and knows its own address.
 2. The writes of a handler up to its next sync, or to its end, are one write. It touches the records
-   whose content it changes, in order: fields as declared, a list from its front. `host.sync()`
-   confirms all writes so far, unless the node crashes there (`crash_point.py`).
-3. *Loss*: a crash loses the last so many writes that were not synced.
-4. *A torn write*: of the first write lost, some records are there, up to the one that was being
-   written. Where that is an element of a list, it is there and damaged. A record outside of a list
-   fits a sector and is written beside the old one: it is there or it is not.
-5. *A lying sync*: a crash also loses what was synced last, and what was written after it.
-6. *Bit rot*: a record has another content. *A misdirected write*: a record that was synced last has
-   landed on another one of its list. That one is damaged, and reads as the record that landed
-   there; the intended one still holds its older content, and passes its checksum.
-7. *A wiped disk* holds what the node was made with, *a stale* one what it held before the last sync
-   that changed anything.
-8. A damaged record reads as some other value. Its checksum shows that, until it is written again:
-   `host.torn` names records of a write that was cut short, and so never confirmed (leaving it out
-   harms nobody), `host.damaged` those that were whole once.
+   that it changes, in order: fields as declared, and a list from its front. `host.sync()` confirms
+   all writes so far, unless the node crashes there (`crash_point.py`).
+3. *Loss*: a crash loses a suffix of the unsynced writes.
+4. *A torn write*: the first lost write is applied up to the record that was being written. If that
+   record is a list element, it is present but damaged. Any other record fits in a sector and is
+   written beside the old one, so it is written atomically.
+5. *A lying sync*: a crash also loses the last synced write, and everything after it.
+6. *Bit rot*: a record's value changes. *A misdirected write*: a record of the last sync has
+   overwritten another element of its list. That element is damaged, and reads as the misdirected
+   record. The intended one still holds its old value, and passes its checksum.
+7. *A wiped disk* holds the values that the node was constructed with. *A stale disk* holds those
+   from before the last sync that changed anything.
+8. A damaged record reads as some other value, and fails its checksum until it is rewritten.
+   `host.torn` names the records of an interrupted write, which was never confirmed and so is safe
+   to discard. `host.damaged` names those that were once intact.
 
 Source: Ganesan et al. 2017 ("Redundancy does not imply fault tolerance") and Alagappan et al. 2018
-("Protocol-aware recovery for consensus-based storage") for the faults and what may be told apart.
+("Protocol-aware recovery for consensus-based storage") for the faults and which of them can be
+distinguished.
 """
 
 from __future__ import annotations
@@ -36,26 +37,26 @@ from happysim.content.freeze import Frozen
 from happysim.errors import ScenarioError
 
 TORN, DAMAGED = "torn", "damaged"
-# How many syncs may have been lies, at the most.
+# The most syncs that a lying disk can roll back.
 LIES_KEPT = 3
 
 
 class BadRecord(NamedTuple):
-    """A record whose checksum fails: of a write cut short (TORN), or once whole (DAMAGED)."""
+    """A record that fails its checksum. `what` is TORN, or DAMAGED if it was once intact."""
 
     address: str
     what: str
 
 
 class Image(NamedTuple):
-    """All that one disk holds: the durable fields in order of declaration, and what is damaged."""
+    """The contents of a disk: the durable fields in order of declaration, and the bad records."""
 
     values: tuple[Frozen, ...]
     bad_records: tuple[BadRecord, ...] = ()
 
 
 class DiskFault(NamedTuple):
-    """What befalls a disk in a crash or a restart. `budget` is the field of `Faults` that pays."""
+    """A disk fault during a crash or a restart. `budget` is the field of `Faults` that it uses."""
 
     budget: str
     losing: int = 0
@@ -64,7 +65,7 @@ class DiskFault(NamedTuple):
 
     @property
     def text(self) -> str:
-        """As a choice shows it, behind the name of the node."""
+        """The text that follows the node's name in a choice."""
         return {
             "crashes": f"losing {self.losing}" if self.losing else "",
             "tears": f"losing {self.losing} tearing {self.address}",
@@ -77,9 +78,9 @@ class DiskFault(NamedTuple):
 
 
 def budget_of(what: str) -> str:
-    """The budget that pays for what befalls a disk, as a choice shows it; empty where nothing does.
+    """Return the budget that the disk fault with the text `what` uses, or "" if it uses none.
 
-    To lose writes that were not synced costs no more than the crash.
+    Losing unsynced writes costs nothing beyond the crash.
     """
     word = what.split(" ", 1)[0]
     if word == "losing":
@@ -127,18 +128,18 @@ class Atlas:
 
 
 def place_of(address: str) -> tuple[str, int]:
-    """The field of an address, and the index in its list (-1: it is no list)."""
+    """Return the field of `address` and its list index, which is -1 for other fields."""
     name, _, index = address.partition("[")
     return name, int(index[:-1]) if index else -1
 
 
 def is_list(value: Frozen) -> bool:
-    """True for the content of a list."""
+    """Return whether `value` is a frozen list."""
     return type(value) is tuple and value[0] is list
 
 
 def addresses(names: Sequence[str], values: Sequence[Frozen]) -> list[str]:
-    """The addresses of all records, in order."""
+    """Return the addresses of all records, in order."""
     found = []
     for name, value in zip(names, values, strict=True):
         if is_list(value):
@@ -149,7 +150,7 @@ def addresses(names: Sequence[str], values: Sequence[Frozen]) -> list[str]:
 
 
 def changed(names: Sequence[str], old: Sequence[Frozen], new: Sequence[Frozen]) -> list[str]:
-    """The addresses of the records that a write has touched, in order."""
+    """Return the addresses of the records that differ between `old` and `new`, in order."""
     found = []
     for name, was, now in zip(names, old, new, strict=True):
         if was is now or was == now:
@@ -168,7 +169,7 @@ def changed(names: Sequence[str], old: Sequence[Frozen], new: Sequence[Frozen]) 
 
 
 def _record(names: Sequence[str], values: Sequence[Frozen], address: str) -> tuple[Frozen, ...]:
-    """A record, as a tuple of one; empty where there is none of that address."""
+    """Return the record at `address` as a 1-tuple, or an empty tuple if there is none."""
     name, index = place_of(address)
     value: Any = values[names.index(name)]
     if index < 0:
@@ -179,7 +180,7 @@ def _record(names: Sequence[str], values: Sequence[Frozen], address: str) -> tup
 def still_bad(
     names: Sequence[str], image: Image, values: Sequence[Frozen]
 ) -> tuple[BadRecord, ...]:
-    """The records that are still bad once a handler has left these values: those not rewritten."""
+    """Return the bad records of `image` that a handler has not rewritten in `values`."""
     if not image.bad_records:
         return ()
     return tuple(
@@ -192,7 +193,7 @@ def still_bad(
 def _in_order(
     names: Sequence[str], bad_records: Iterator[BadRecord] | list[BadRecord]
 ) -> tuple[BadRecord, ...]:
-    """One an address, the last one given, in order of the records."""
+    """Sort `bad_records` by address, keeping only the last one for each address."""
     last = {bad.address: bad for bad in bad_records}
     places = {address: place_of(address) for address in last}
     return tuple(
@@ -201,25 +202,26 @@ def _in_order(
     )
 
 
-# -- what a disk remembers -----------------------------------------------------------------------
+# -- older images --------------------------------------------------------------------------------
 
 
 def unsynced_after(
     unsynced: tuple[Image, ...], before: Image, synced: Sequence[Image], now: Image
 ) -> tuple[Image, ...]:
-    """The older images that a crash may fall back to, the oldest first, once a handler is done.
+    """Return the images that a crash after a handler may fall back to, oldest first.
 
-    `before` is what it found, `synced` what it confirmed. What is there now is none of them.
+    `before` is the image at the handler's start, and `synced` has the images that it synced. The
+    current image `now` is never included.
     """
     older = (synced[-1],) if synced else (*unsynced, before)
-    # What is kept was there before, and left this list when it was; so none is kept twice.
+    # There are no duplicates, because an image leaves this list whenever it is the current one.
     return tuple(image for image in older if image != now)
 
 
 def synced_after(
     known: tuple[Image, ...], synced: Sequence[Image], keeps: int
 ) -> tuple[Image, ...]:
-    """The images that were synced, the latest last, and at most `keeps` older ones."""
+    """Append `synced` to the `known` synced images, keeping the latest and `keeps` older ones."""
     for image in synced:
         if not known or image != known[-1]:
             known = (*known, image)[-keeps - 1 :]
@@ -229,28 +231,28 @@ def synced_after(
 def synced_after_restart(
     known: tuple[Image, ...], image: Image, fault: DiskFault
 ) -> tuple[Image, ...]:
-    """The images that were synced, once a disk is found to be other than a crash has left it."""
+    """Return the synced images after `fault` has changed the disk to `image` at a restart."""
     if fault.budget == "wipes":
         return (image,)
     return known[:-1] if fault.budget == "stales" else (*known[:-1], image)
 
 
-# -- what may befall it --------------------------------------------------------------------------
+# -- faults --------------------------------------------------------------------------------------
 
 
 def tears(names: Sequence[str], unsynced: tuple[Image, ...], now: Image) -> Iterator[DiskFault]:
-    """Each way in which a crash may cut an unsynced write short."""
+    """Yield each way in which a crash may tear an unsynced write."""
     for losing in range(1, len(unsynced) + 1):
         older = unsynced[-losing]
         newer = unsynced[1 - losing] if losing > 1 else now
         for number, address in enumerate(changed(names, older.values, newer.values)):
-            # To stop before the first record, where it stays as it was, is to lose the write.
+            # Tearing at the first record is just a lost write, if that record is atomic.
             if number or place_of(address)[1] >= 0:
                 yield DiskFault("tears", losing, address)
 
 
 def lies(synced: tuple[Image, ...]) -> Iterator[DiskFault]:
-    """Each way in which a crash may lose what was synced."""
+    """Yield each way in which a crash may lose synced writes."""
     for losing in range(1, len(synced)):
         yield DiskFault("lies", losing)
 
@@ -262,7 +264,7 @@ def crashed(
     now: Image,
     fault: DiskFault,
 ) -> Image:
-    """What is on the disk after a crash."""
+    """Return the disk's image after a crash with `fault`."""
     if fault.budget == "lies":
         return synced[-1 - fault.losing]
     if fault.budget == "tears":
@@ -302,7 +304,7 @@ def restarts(
     made: Image,
     budgets: Collection[str],
 ) -> Iterator[DiskFault]:
-    """Each way, of some kinds, in which a disk may be other at a restart than at the crash."""
+    """Yield each disk fault of the kinds in `budgets` that can occur at a restart."""
     if "wipes" in budgets and now != made:
         yield DiskFault("wipes")
     if "stales" in budgets and len(synced) > 1:
@@ -317,14 +319,14 @@ def restarts(
 
 
 def _misdirects(names: Sequence[str], older: Image, now: Image) -> Iterator[DiskFault]:
-    """A record of a list that was synced last, and the older one that it may have landed on."""
+    """Yield each way in which a list element of the last sync may overwrite an older one."""
     for address in changed(names, older.values, now.values):
         name, index = place_of(address)
         if index < 0:
             continue
         old, new = (image.values[names.index(name)] for image in (older, now))
         before = len(old) - 1 if is_list(old) else 0  # type: ignore[arg-type]
-        # A record that has no older content is missing: that leaves no gap at the end of a list.
+        # A new element would be missing, which is possible only at the end of its list.
         if index >= before and index != len(new) - 2:  # type: ignore[arg-type]
             continue
         for other in range(min(before, len(new) - 1)):  # type: ignore[arg-type]
@@ -335,7 +337,7 @@ def _misdirects(names: Sequence[str], older: Image, now: Image) -> Iterator[Disk
 def restarted(
     names: Sequence[str], synced: tuple[Image, ...], now: Image, made: Image, fault: DiskFault
 ) -> Image:
-    """What is on the disk at a restart."""
+    """Return the disk's image after a restart with `fault`."""
     if fault.budget == "wipes":
         return made
     if fault.budget == "stales":

@@ -11,14 +11,14 @@ from typing import Any, Protocol
 class ExternalControl(Protocol):
     """The cached steps of one external node."""
 
-    # Whether some state was reached by two histories, so that a verdict rests on keys.
+    # Whether some state was reached by two histories, so that a verdict depends on the state keys.
     has_merged: bool
 
     def audit(self) -> None:
         """Test the cached steps and the state keys on a new process. Raises `RunsDiffer`."""
 
     def recording(self) -> AbstractContextManager[dict[str, list[Any]]]:
-        """Collect the exchanges of each handler run, by the text of what it chose."""
+        """Collect the exchanges of each handler run, by the text of its picks."""
 
     def confirm(self, exchanges: Sequence[Any]) -> None:
         """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""

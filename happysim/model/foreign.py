@@ -1,4 +1,4 @@
-"""Messages of a library's own, which are no dataclasses: dicts, bytes, instances of any class."""
+"""Foreign messages: a library's dicts, bytes or other objects, which are not dataclasses."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from happysim.errors import FreezeError, ProtocolError
 
 @dataclass(frozen=True)
 class Foreign:
-    """What travels for an object that is sent to a node with an `@on.foreign` handler."""
+    """The wrapper for an object that is sent to a node with an `@on.foreign` handler."""
 
     content: Snapshot
 
     @classmethod
     def of(cls, sent: Any, where: str) -> Foreign:
-        """The object as it is now. Raises `ProtocolError` where no copy of it can be made."""
+        """Take a snapshot of `sent`. Raises `ProtocolError` if it cannot be copied."""
         try:
             content = Snapshot.of(sent)
         except FreezeError as error:
@@ -33,7 +33,7 @@ class Foreign:
 
     @property
     def value(self) -> Any:
-        """A copy of what was sent."""
+        """A copy of the object that was sent."""
         return self.content.copy()
 
     def __freeze__(self) -> Snapshot:
@@ -45,7 +45,7 @@ class Foreign:
 
 
 def unwrapping(handler: Callable[..., Any]) -> Callable[..., Any]:
-    """A handler that is given what was sent. An override may call it with that, by `super()`."""
+    """Wrap `handler` to unwrap a `Foreign`. A plain object, as from `super()`, passes through."""
 
     @wraps(handler)
     def unwrap(node: Any, host: Any, sender: str, sent: Any) -> Any:

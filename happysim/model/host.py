@@ -1,7 +1,7 @@
-"""Host: all that a handler can reach outside its own node.
+"""Host: a handler's interface to everything outside its own node.
 
-One Host serves one run of one handler. It collects effects (messages, timers, answers) and supplies
-chance; the engine turns what it collected into a step once the handler has returned.
+One Host serves one run of one handler. It collects effects (messages, timers, responses) and
+supplies nondeterministic choices. The engine turns them into a step after the handler has returned.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from happysim.model.timer import DataTimer, named
 
 _T = TypeVar("_T")
 Delay = float | tuple[float, float]
-# What a handler reads, instead of a time, of a disk that is full.
+# The reading that a handler gets from a full disk, in place of a time.
 FULL = "full"
 
 
 def _nothing() -> None:
-    """What there is to sync where nobody looks at the disk."""
+    """Do nothing: the default action of `sync`, if the disk is not tracked."""
 
 
 class Host:
@@ -56,7 +56,7 @@ class Host:
         "_timers",
         "_where",
     )
-    # True where the node runs on real sockets.
+    # True if the node runs on real sockets.
     _is_real = False
 
     def __init__(
@@ -79,7 +79,7 @@ class Host:
         self._operation = operation
         self._sends: list[tuple[str, Frozen, Operation | None]] = []
         self._events: tuple[tuple[str, str, Frozen], ...] = ()
-        # What it finds when it looks: times of its clock, and "full" of a full disk.
+        # The recorded readings to replay: clock values, and "full" for a full disk.
         self._readings: tuple[int | str, ...] = ()
         self._disk_is_full = False
         self._bad_records: tuple[BadRecord, ...] = ()
@@ -91,7 +91,7 @@ class Host:
         # An assertion that fails may show it, and must read the same in two equal runs.
         return f"<host of {self._site.name}>"
 
-    # -- who is there ----------------------------------------------------------------------------
+    # -- names -----------------------------------------------------------------------------------
 
     @property
     def name(self) -> str:
@@ -125,7 +125,7 @@ class Host:
             if frozen is not NotImplemented and type(message) in handlers.messages:
                 self._sends.append((to, frozen, None))
                 return
-        # With a look at everything that may be wrong.
+        # The slow path, which reports every possible error.
         where = self._use("send")
         message = self._site.wrapped(to, message, self._where)
         frozen = freeze_message(message, where)
@@ -133,7 +133,7 @@ class Host:
         self._sends.append((to, frozen, None))
 
     def _request(self, to: str, message: Any, operation: Operation | None) -> None:
-        """For programs: send a message that may ask for an operation."""
+        """For programs: send `message` to `to`, as the request of `operation` if there is one."""
         self._site.check_receiver(to, message, self._where)
         self._sends.append((to, freeze(message), operation))
 
@@ -195,7 +195,7 @@ class Host:
         self._sends.append((process_of(target), frozen, None))
 
     def _respond_to(self, to: Operation | None, where: str) -> Operation | None:
-        """The operation to answer, whose client is known; None where nobody awaits an answer."""
+        """Return the operation to respond to, or None if no client awaits a response."""
         target = self._operation if to is None else to
         if target is None and self.is_posted:
             return None
@@ -227,7 +227,7 @@ class Host:
         self._events += (("complete", self._site.name, freeze(result, where)),)
 
     def _record_for(self, what: str, client: str, value: Any) -> None:
-        """For programs: one of them invokes, completes or abandons a call."""
+        """For programs: record that `client` invokes, completes or abandons a call."""
         self._events += ((what, client, freeze(value, self._where)),)
 
     # -- timers ----------------------------------------------------------------------------------
@@ -261,7 +261,7 @@ class Host:
         """
         where = self._use("set_timer")
         if seconds is ...:
-            # The second of two arguments is the delay, as it always was.
+            # With two arguments, the second is the delay.
             seconds, data = 1.0 if data is ... else data, ...
         self._check_timer(name, where)
         timer = name if data is ... else self._timer_with(name, data, where)
@@ -279,7 +279,7 @@ class Host:
     )
 
     def _timer_with(self, name: str, data: Any, where: str) -> str:
-        """The timer of that name with this data."""
+        """Return the timer called `name` that carries `data`."""
         timer = DataTimer(name, freeze(data, f"{where}: the data"))
         if timer in self._site.timers:
             raise ProtocolError(f"{where}: there is a timer {str(timer)!r} without data; rename it")
@@ -342,7 +342,7 @@ class Host:
             "search fires at every possible step, or run a simulation"
         )
 
-    # -- chance ----------------------------------------------------------------------------------
+    # -- nondeterminism --------------------------------------------------------------------------
 
     def choose(self, options: Iterable[_T]) -> _T:
         """Return one of `options`, chosen nondeterministically.
@@ -372,7 +372,7 @@ class Host:
             self._picks.append(0)
 
     def _distinct(self, options: Iterable[_T], where: str) -> tuple[list[_T], list[Frozen]]:
-        """The options that differ in content, and their contents, in order."""
+        """Return the distinct `options` and their frozen forms, in order."""
         about, distinct = f"{where}: an option", dict[Frozen, _T]()
         for option in listed(options):
             distinct.setdefault(freeze(option, about), option)
@@ -442,7 +442,7 @@ class Host:
 
 
 def process_of(operation: Operation) -> str:
-    """Where an answer goes: to a script, or to the program whose task has asked."""
+    """Return the process that gets the response: a script, or the calling task's program."""
     client = operation.client
     return client.partition("~")[0] if "~" in client else client
 
@@ -451,7 +451,7 @@ _NUMBERS = (int, float)
 
 
 def seconds_pair(seconds: Any, where: str) -> tuple[float, float]:
-    """A delay, or a range of delays, as a range. Raises `ProtocolError` where it is neither."""
+    """Return the delay or range `seconds` as a range. Raises `ProtocolError` if it is invalid."""
     delay = seconds if isinstance(seconds, tuple) else (seconds, seconds)
     numbers = len(delay) == 2 and isinstance(delay[0], _NUMBERS) and isinstance(delay[1], _NUMBERS)
     if not numbers or not 0 <= delay[0] <= delay[1] < float("inf"):
@@ -465,7 +465,7 @@ def seconds_pair(seconds: Any, where: str) -> tuple[float, float]:
 
 
 def check_immutable(value: object, what: str) -> None:
-    """Raise `ProtocolError` for a value that could still be changed after it was given away."""
+    """Raise `ProtocolError` if `value` is mutable. `what` names it in the message."""
     try:
         hash(value)
     except TypeError:
@@ -476,7 +476,7 @@ def check_immutable(value: object, what: str) -> None:
 
 
 def listed(options: Iterable[_T]) -> list[_T]:
-    """The options in their order; those of a set, which has none, in order of content."""
+    """Return `options` as a list. The elements of a set come in canonical order."""
     if isinstance(options, set | frozenset):
         return in_order(options, lambda option: describe(freeze(option)))
     return list(options)
@@ -522,6 +522,6 @@ UNNAMED = "\0unnamed"
 
 
 def picks_text(options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> str:
-    """What was chosen, as text: empty where nothing was."""
+    """Return the chosen `options` as text, which is empty if there were no choices."""
     picked = (each[pick] for each, pick in zip(options, picks, strict=True))
     return ", ".join(describe(each) for each in picked if each != UNNAMED)

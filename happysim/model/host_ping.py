@@ -1,6 +1,4 @@
-"""To find out whether a node is up, whatever protocol it follows: as the host of a process answers
-an ICMP echo request, every node answers a `HostPing`.
-"""
+"""A liveness probe: every node answers a `HostPing`, as a host answers an ICMP echo request."""
 
 from __future__ import annotations
 
@@ -9,7 +7,7 @@ from happysim.model.message import message
 
 @message
 class HostPing:
-    """Are you up? `origin` is who wants to know; its number of the question is `sequence`."""
+    """Asks whether a node is up, on behalf of `origin`, which numbers its probes by `sequence`."""
 
     sequence: int
     origin: str
@@ -17,7 +15,7 @@ class HostPing:
 
 @message
 class HostPong:
-    """The node is up, or was a while ago. Goes to who sent the ping."""
+    """The reply to the sender of a `HostPing`: the node was up when the ping arrived."""
 
     sequence: int
     origin: str

@@ -1,12 +1,12 @@
-"""How long a message travels: distributions of delay, each a piecewise linear quantile function.
+"""Message latency distributions, each stored as a piecewise linear quantile function.
 
-A delay is drawn by inversion: the quantile function applied to one number in [0, 1). One class
-serves all distributions; what differs is where its breakpoints lie. Seconds come in, integer
-nanoseconds go out.
+A delay is drawn by inverse transform sampling: the quantile function is applied to one number in
+[0, 1). One class serves all distributions, which differ only in their breakpoints. Arguments are in
+seconds, and results in integer nanoseconds.
 
-A draw is the same on every machine. Only +, -, * and / of floats are used, which IEEE 754 rounds in
-one way, and exp from `decimal`, which rounds correctly; no exp or log of the C library, whose last
-bits differ.
+A draw is the same on every machine. It uses only +, -, * and / on floats, which IEEE 754 defines
+exactly, and the correctly rounded exp of `decimal`. The C library's exp and log are avoided,
+because their last bits vary.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ NS_PER_S = 1_000_000_000
 _EXPONENTIAL_STEPS, _EXPONENTIAL_MAX = 800, 12.5
 _NORMAL_STEPS, _NORMAL_MAX = 450, 4.5
 _SIGMA_MAX = 5
-# A draw finds its piece by the first bits of its number. A power of two, so that this is exact.
+# A draw finds its piece by the leading bits of its number. A power of two, so that this is exact.
 _BUCKETS = 4096
-# Each run of a simulation asks for the same few distributions, of some 150 KiB each.
+# The cache size. Each simulated run asks for the same few distributions, of about 150 KiB each.
 _KEPT = 128
 _DECIMAL = Context(prec=24)
 
@@ -53,8 +53,8 @@ class Latency:
     shares: tuple[float, ...]
     ns: tuple[int, ...]
     _slopes: tuple[float, ...] = field(init=False, compare=False)
-    # What a draw looks up: for each piece the shares at its ends, the delay at its beginning, and
-    # its slope. One place for nothing at the front, so that bisect's answer fits.
+    # For each linear piece: the probabilities at its ends, its first delay, and its slope. A dummy
+    # entry at the front lets the result of bisect be used as the index.
     _pieces: tuple[tuple[float, float, int, float], ...] = field(init=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -93,9 +93,9 @@ class Latency:
     def sampler(self, random_float: Callable[[], float]) -> Callable[[], int]:
         """For the engine.
 
-        A function that draws a delay: `ns_at` of the next of `random_float`, made fast.
+        Return a function that draws a delay: an optimized `ns_at(random_float())`.
 
-        `random_float` returns numbers in [0, 1). A constant delay draws none.
+        `random_float` returns numbers in [0, 1). It is not called for a constant delay.
         """
         shares, ns, slopes = self.shares, self.ns, self._slopes
         low = ns[0]
@@ -120,15 +120,15 @@ class Latency:
     def line(self) -> tuple[int, float] | None:
         """For the engine.
 
-        The least delay and the slope, where a draw is one number on one line; else None.
+        The minimum and the slope if the quantile function is a single line, or else None.
 
-        The slope of a constant delay is 0, and it draws none.
+        A constant delay has the slope 0, and draws no random number.
         """
         return (self.ns[0], self._slopes[0]) if len(self.ns) == 2 else None
 
     @cached_property
     def _buckets(self) -> list[tuple[float, float, int, float]]:
-        """The piece on which each of equally many numbers in [0, 1) lies."""
+        """The piece at the start of each of `_BUCKETS` equal parts of [0, 1)."""
         found: list[tuple[float, float, int, float]] = []
         for piece in self._pieces[1:]:
             found += [piece] * (ceil(piece[1] * _BUCKETS) - len(found))
@@ -238,7 +238,7 @@ def percentiles(given: Mapping[float, float]) -> Latency:
 
 
 def nanoseconds(seconds: float, where: str) -> int:
-    """Seconds as a whole number of nanoseconds. Raises `ScenarioError` unless >= 0 and finite."""
+    """Convert `seconds` to nanoseconds. Raises `ScenarioError` if it is negative or not finite."""
     _check_number(seconds, f"{where}: the delay", "write a number of seconds such as 0.05")
     return round(seconds * NS_PER_S)
 
@@ -254,7 +254,7 @@ def _check_number(value: object, what: str, instead: str) -> None:
 
 
 def _above(middle: float, minimum: float, name: str, text: str) -> tuple[int, int]:
-    """The minimum, and how far the mean or median lies above it, in nanoseconds."""
+    """Return `minimum`, and how far the mean or median `middle` exceeds it, in nanoseconds."""
     base, whole = nanoseconds(minimum, text), nanoseconds(middle, text)
     if base > whole:
         raise ScenarioError(
@@ -265,7 +265,7 @@ def _above(middle: float, minimum: float, name: str, text: str) -> tuple[int, in
 
 
 def _powers(base: Decimal, count: int) -> list[float]:
-    """The powers of `base` from 0 to `count`."""
+    """Return the powers of `base` from 0 to `count`."""
     power, found = Decimal(1), [1.0]
     for _ in range(count):
         power = _DECIMAL.multiply(power, base)
@@ -275,14 +275,14 @@ def _powers(base: Decimal, count: int) -> list[float]:
 
 @cache
 def _exponential_shares() -> tuple[float, ...]:
-    """How much of the unit exponential lies below each breakpoint; the last closes the range."""
+    """Return the unit exponential's CDF at each breakpoint, with the last rounded up to 1."""
     ratio = _DECIMAL.exp(Decimal(-_EXPONENTIAL_MAX / _EXPONENTIAL_STEPS))
     return (*(1 - left for left in _powers(ratio, _EXPONENTIAL_STEPS)[:-1]), 1.0)
 
 
 @cache
 def _normal_shares() -> tuple[float, ...]:
-    """How much of the standard normal lies below each breakpoint; the ends close the range."""
+    """Return the standard normal CDF at each breakpoint, with the ends rounded to 0 and 1."""
     step = _NORMAL_MAX / _NORMAL_STEPS
     halves = [_normal_above_middle(at * step) for at in range(1, _NORMAL_STEPS)]
     below = [0.5 - half for half in reversed(halves)]
@@ -290,7 +290,7 @@ def _normal_shares() -> tuple[float, ...]:
 
 
 def _normal_above_middle(z: float) -> float:
-    """The share of the standard normal between 0 and `z`: its density times a convergent series.
+    """Return the probability that a standard normal variable lies between 0 and `z`.
 
     Abramowitz & Stegun, 26.2.11: density(z) * (z + z**3 / 3 + z**5 / (3 * 5) + ...).
     """

@@ -1,8 +1,8 @@
-"""Link: how messages from one node to another fare in simulated time; and profiles of known links.
+"""Link: the behaviour of a connection in a simulation, and profiles of typical networks.
 
-A link says what happens to each message on its own: how long it travels, whether it is lost, comes
-twice, is held back, or arrives damaged. Simulation draws all of it from the link's own stream of
-random numbers. A search has no time and looks at no link.
+A link treats each message independently: it may be delayed, lost, duplicated, reordered or
+corrupted. A simulation draws all of this from the link's own random stream. A search is untimed and
+ignores links.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ def _is_number(value: object) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool) and isfinite(value)
 
 
-# What a node sends to itself never leaves the machine.
+# A message from a node to itself never leaves the machine.
 LOOPBACK = Link(constant(0), name="loopback")
 
 

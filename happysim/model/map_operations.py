@@ -1,4 +1,4 @@
-"""What is asked of a map, in the same words of whatever keeps one or judges one."""
+"""The operations on a key-value map, shared by the protocols and the checkers."""
 
 from __future__ import annotations
 
@@ -47,4 +47,4 @@ class PutIf:
 
 @dataclass(frozen=True)
 class Set(Put):
-    """`Put` by another name, which saved traces have."""
+    """An alias of `Put`, kept because saved traces use it."""

@@ -1,4 +1,4 @@
-"""Messages: frozen dataclasses, compared by class and by content."""
+"""Messages: frozen dataclasses, compared by class and by value."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def message(cls: _C) -> _C:
 
 
 def freeze_message(sent: object, where: str) -> Frozen:
-    """The content of a message about to be sent. Raises `ProtocolError` for a mutable one."""
+    """Freeze the message `sent`. Raises `ProtocolError` if it is mutable or is not a message."""
     made = freeze_plain(sent)
     if made is not NotImplemented:
         return made

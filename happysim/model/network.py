@@ -1,14 +1,14 @@
-"""The four kinds of network, each as what one node has waiting for it: its inbox.
+"""The four delivery models. Each defines a node's inbox: the messages in flight to it.
 
-An inbox is a tuple that is equal for equal content. Messages are numbers of envelopes; `rank` gives
-each the place of its content, so that no order here depends on which message was seen first.
+An inbox is a canonical tuple, so equal contents give equal inboxes. A message is the number of its
+envelope. `rank` orders messages by value, so that no order depends on which one was seen first.
 
 - unordered: a multiset. Any message may be next; delivery takes one copy.
 - ordered: a queue for each sender (FIFO per link). The head of each may be next.
 - duplicating: a set. A message once sent may arrive any number of times; only a drop takes it out.
 - causal: a multiset too, but a message waits for those in its causal past (`worlds/causal.py`).
 
-None of them loses a message by itself: not delivering it is the loss (and the delay).
+None of them loses a message by itself. A search models loss and delay by not delivering it.
 """
 
 from __future__ import annotations
@@ -24,11 +24,7 @@ Rank = Mapping[int, Any]
 
 
 class CausalClock(NamedTuple):
-    """What a process on a causal network has counted.
-
-    `sent` is a matrix by sender and receiver, flattened: the sends in the process's causal past.
-    `received` has, for each sender, the messages that were delivered to this process.
-    """
+    """The message counters of a process on a causal network."""
 
     sent: tuple[int, ...]
     received: tuple[int, ...]
@@ -42,36 +38,36 @@ class Stamp(NamedTuple):
 
 
 class Delivery(Protocol):
-    """How messages wait between sending and delivery. `kind` names it."""
+    """The interface of a delivery model. `kind` is its name."""
 
     kind: str
     consumes_no_ops: bool
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
-        """The inbox with one more message in it."""
+        """Return `inbox` with `envelope` added."""
 
     def heads(self, inbox: Inbox) -> tuple[int, ...]:
-        """Each message that may be delivered next, once, in order of content."""
+        """Return the distinct messages that may be delivered next, in canonical order."""
 
     def take(self, inbox: Inbox, envelope: int, source: int) -> Inbox:
-        """The inbox after the delivery of a message."""
+        """Return `inbox` after the delivery of `envelope`."""
 
     def drop(self, inbox: Inbox, envelope: int, source: int) -> Inbox:
-        """The inbox after one copy of a message was lost (every copy, where the network copies)."""
+        """Return `inbox` without one copy of `envelope`, or all on a duplicating network."""
 
     def copy(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
-        """The inbox after a message was duplicated: one more copy may be delivered next."""
+        """Return `inbox` with one more copy of `envelope`, which may be delivered next."""
 
     def waiting(self, inbox: Inbox) -> tuple[tuple[int, int], ...]:
-        """Everything in the inbox: (message, number of copies), in order of delivery or content."""
+        """Return (message, number of copies) for all of `inbox`, in delivery or canonical order."""
 
     def cut(self, inbox: Inbox, source: int | None) -> Inbox:
-        """The inbox after a crash of `source` (None: of the owner)."""
+        """Return `inbox` after a crash of `source`, or of its owner if that is None."""
 
 
 class _Unordered:
     kind = "unordered"
-    # An ignored message keeps nothing waiting here, so most searches may leave it in flight.
+    # An ignored message blocks no other one here, so most searches may leave it in flight.
     consumes_no_ops = False
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
@@ -154,8 +150,8 @@ class _Ordered:
         return tuple((envelope, 1) for _, queue in inbox for envelope in queue)
 
     def cut(self, inbox: Inbox, source: int | None) -> Inbox:
-        # A crash breaks the node's connections, and with them what was under way both ways.
-        # What it had sent can still arrive: before the crash.
+        # A crash breaks the node's connections, and loses the messages in both directions. The
+        # search also explores the runs in which they arrive before the crash.
         return () if source is None else tuple(entry for entry in inbox if entry[0] != source)
 
 

@@ -1,7 +1,7 @@
 """Node: one process, written as a class with typed fields and handlers.
 
-What lives here: how a class declares its fields (`durable` or not) and its handlers (`on`,
-`on.timer`, `action`). What this file does not know: when a handler runs, and what a world is.
+This module defines how a class declares its fields (`durable`, `ghost`) and its handlers (`on`,
+`on.timer`, `action`). It knows nothing about worlds, or about when a handler runs.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _OnTimer = TypeVar(
 )
 _Action = TypeVar("_Action", bound="Callable[[Any, Host], object]")
 Guard = Callable[[Any], object]
-# How programs become nodes: for a search, for a run in time, or all as one whatever is beside them.
+# How programs become nodes: for a search, for a simulation, or always all in a single node.
 SEARCHED, IN_TIME, ONE_NODE = "searched", "in time", "one node"
 _TAKEN = {
     "name": "every node already has this field; remove it",
@@ -74,7 +74,7 @@ def ghost(*, factory: Callable[[], _T]) -> _T: ...
 def ghost(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
     """Declare a ghost (history) variable, which only properties read: `votes: int = ghost(0)`.
 
-    It survives crashes and upgrades, and is no part of the disk: it needs no sync, and no disk
+    It survives crashes and upgrades, and is not part of the disk: it needs no sync, and no disk
     fault touches it. Handlers write it like any field, but must not act on it, because a real node
     would have lost it. `spawn` does not store it.
 
@@ -104,15 +104,15 @@ def _marked_field(mark: str, default: Any, factory: Any) -> Any:
 
 
 def optional() -> Any:
-    """Declare a field that is None unless it is given by keyword, and no part of texts while it is.
+    """Declare a keyword-only field that defaults to None, and is left out of texts while it is.
 
-    So a class can get one without a change to the digests in saved traces and checkpoints.
+    A class can gain such a field without changing the digests in saved traces and checkpoints.
     """
     return field(default=None, kw_only=True, metadata={"optional": True})
 
 
 def _is_mutable(default: Any) -> bool:
-    """True for what a dataclass refuses as a default: a list, dict, set or dataclass, say."""
+    """Return whether a dataclass would reject `default`, as it does a list, a dict or a set."""
     return type(default).__hash__ is None
 
 
@@ -230,7 +230,7 @@ def _marker(kind: str, what: tuple[Any, ...]) -> Callable[[_F], _F]:
 
 @dataclass(frozen=True)
 class Handlers:
-    """What a class reacts to: names of methods, so that an override in a subclass is found."""
+    """A class's handlers, stored as method names so that a subclass can override them."""
 
     messages: dict[type, str]
     timers: dict[str, str]
@@ -242,7 +242,7 @@ class Handlers:
 
     @property
     def receives(self) -> dict[type, str]:
-        """Every message that the class takes: those that it declares, and what any node answers."""
+        """The handler of each message class that the node accepts, including `HostPing`."""
         return {**self.messages, HostPing: "_answer_host_ping"}
 
 
@@ -297,18 +297,21 @@ class Node:
     happysim_ghosts: ClassVar[frozenset[str]] = frozenset()
     happysim_optional: ClassVar[frozenset[str]] = frozenset()
     happysim_family: ClassVar[type]
-    # Of a base class that declares the fields of another: the name that traces know them by.
+    # For a base class that declares another class's fields: the class name that traces use for
+    # them.
     happysim_fields_of: ClassVar[str] = ""
-    # Fields that no text shows: the names of a program's states differ between versions of Python.
+    # Fields left out of texts, because the names of a program's states vary with the Python
+    # version.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
     happysim_is_program: ClassVar[bool] = False
     # Whether its steps are so expensive that a random run computes only the one that it takes.
     happysim_is_costly: ClassVar[bool] = False
     happysim_control: ClassVar[ProgramControl | None] = None
     happysim_external: ClassVar[ExternalControl | None] = None
-    # Of a program, the timer by which it goes on: see `happysim.trace.divergence.changed_programs`.
+    # For a program: the timer that stands for its next event. See
+    # `happysim.trace.divergence.changed_programs`.
     happysim_goes_on: ClassVar[str] = ""
-    # Of a node that runs several programs: their names, each with how its fields begin.
+    # For a node that runs several programs: their names, each with the prefix of its fields.
     happysim_members: ClassVar[dict[str, str]] = {}
 
     if TYPE_CHECKING:
@@ -347,43 +350,42 @@ class Node:
 
     @classmethod
     def happysim_where(cls, handler: str, name: str) -> str:
-        """What errors call a handler of the node of that name."""
+        """Return the description of `handler` on the node `name`, for error messages."""
         return f"{cls.__name__}.{handler} on {name}"
 
     @classmethod
     def happysim_assumption(cls) -> str:
-        """What a verdict has to say of nodes of this class, that no search varied; or nothing."""
+        """Return the assumption that verdicts must state for nodes of this class, or ""."""
         return ""
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:
-        """Of programs: within which bounds they were varied."""
+        """For programs: return the bounds within which their behaviour was varied."""
         return ()
 
     @classmethod
     def happysim_gap(cls) -> str:
-        """Which choices of such nodes were too many to try, so that nothing holds; or nothing."""
+        """Describe the choices that were too many to try, which rules out `Holds`, or return ""."""
         return ""
 
     def happysim_stuck(self) -> Raised | None:
-        """Of a program: what is wrong if nothing happens any more."""
+        """For a program: return its deadlock if it would stay in this state forever, or None."""
         return None
 
     def on_start(self, host: Host) -> None:
         """Run when the node starts, and again after each restart. Does nothing by default."""
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Run by `World.of`, with the other nodes of this protocol, before anything starts.
+        """Validate this node against its `peers`. `World.of` calls this before any node starts.
 
-        A protocol raises `ScenarioError` here for nodes that cannot work together. Does nothing
-        here.
+        A protocol overrides it to raise `ScenarioError` for nodes that cannot work together.
         """
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Run before a run in time: why this node could not work on its network; or nothing.
+        """Return why this node cannot work on a simulation's network, or "" if it can.
 
-        `peers` are the other nodes of this protocol, `round_trip` says how many seconds one takes
-        at least, to any node. Where none of them could work, the run is refused. Nothing here.
+        `peers` are the other nodes of this protocol, and `round_trip(name)` is the shortest round
+        trip to a node, in seconds. The simulation is rejected if none of them can work.
         """
         return ""
 
@@ -395,7 +397,7 @@ Node.happysim_family = Node
 
 
 def _own_defaults(cls: type) -> None:
-    """Turn a mutable default into one copy a node, as the author means it."""
+    """Replace each mutable default of `cls` by a factory, so that each node gets its own copy."""
     inherited = {name for base in cls.__mro__[1:] for name in _declared(base)}
     for name in sorted(inherited & cls.__dict__.keys() - _declared(cls)):
         raise ProtocolError(
@@ -409,7 +411,7 @@ def _own_defaults(cls: type) -> None:
 
 
 def _declared(cls: type) -> set[str]:
-    """The names that a class itself declares with a type, but for ClassVars."""
+    """Return the names that `cls` itself annotates, except ClassVars."""
     annotations = inspect.get_annotations(cls)
     return {name for name, kind in annotations.items() if not _is_class_var(kind)}
 

@@ -9,7 +9,7 @@ from typing import Any
 
 
 class NoteKind(enum.Enum):
-    """What a `Note` says. The value is its name in JSON output."""
+    """The category of a `Note`. The value is its name in JSON output."""
 
     INFO = "info"
     """How the result was obtained, such as the run that found a counterexample."""
@@ -54,7 +54,7 @@ class Note(str):
     reword the sentence.
 
     Attributes:
-        kind: What the note says.
+        kind: Its category.
         subject: The name of the only property that it concerns. Empty if it concerns the whole
             scenario.
         brief: A few words that stand for the sentence in a list.

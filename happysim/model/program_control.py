@@ -11,8 +11,8 @@ from happysim.model.choice import Choice
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 
-# One outcome of a step of programs: the text of its picks; the frozen fields after it, or what was
-# raised; its records for the history; and the seconds until the next step, if one follows.
+# One outcome of a step of programs: the text of its picks; the frozen fields after it, or the
+# exception; its records for the history; and the seconds until the next step, if one follows.
 Branched = tuple[str, tuple[Any, ...] | Exception, Sequence[tuple[str, str, Any]], float | None]
 # By the names of a program and of its state: each expression that was read, with its value as text.
 ValuesRead = dict[tuple[str, str], dict[str, str]]
@@ -103,7 +103,7 @@ class ProgramControl(Protocol):
         """Identify the states of the programs that are keys of `reasons` by their input history."""
 
     def why_unmerged(self) -> str:
-        """Return what has kept equal states apart, or "" if nothing has."""
+        """Return the reason why equal states were not merged, or "" if there is none."""
 
     def close(self) -> None:
         """Discard the paused runs."""

@@ -9,7 +9,7 @@ from typing import NamedTuple, Protocol
 
 
 class OfferKind(enum.Enum):
-    """What kind of thing may happen next."""
+    """The kind of an event that may happen next."""
 
     # A thread goes on, a packet arrives, or an event loop takes a turn.
     EVENT = enum.auto()
@@ -40,9 +40,9 @@ class Offer(NamedTuple):
 
 
 class PickKind(enum.Enum):
-    """What a pick inside a step decides."""
+    """The kind of decision that a pick inside a step makes."""
 
-    # Whether other events may come before the program is at rest again: no or yes.
+    # Whether other events may come before the program is idle again: no or yes.
     OVERLAP = enum.auto()
     # Whether a thread is preempted before a line: no or yes.
     PREEMPTION = enum.auto()

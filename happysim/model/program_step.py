@@ -73,7 +73,7 @@ def picks_of(choice: Choice, options: tuple[str, ...]) -> tuple[Any, ...]:
 
 
 class Role(enum.Enum):
-    """What an `Actor` is."""
+    """The kind of an `Actor`."""
 
     TASK = enum.auto()
     THREAD = enum.auto()
@@ -153,7 +153,7 @@ class Ending(enum.Enum):
 
 
 class Slice(NamedTuple):
-    """What an actor did without interruption.
+    """One uninterrupted stretch of an actor's execution.
 
     `outcome` is the value that it returned, or the class of its exception. `holder` holds the lock
     that it waits for. `edits` are of the user's data, and `library_edits` of the library's objects
@@ -184,7 +184,7 @@ class Cause(NamedTuple):
 
 
 class Activity(NamedTuple):
-    """What the programs did in one step."""
+    """The activity of the programs in one step."""
 
     cause: Cause | None = None
     slices: tuple[Slice, ...] = ()

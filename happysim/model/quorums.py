@@ -1,8 +1,8 @@
-"""Quorum systems: which sets of nodes may act for all, and whether two of them always meet.
+"""Quorum systems: which sets of nodes are quorums, and whether any two of them intersect.
 
 A quorum system is a monotone expression over names of nodes: `majority("a", "b", "c")`, weights,
-grids, hierarchies, quorums listed one by one, and `&`, `|` of these. A set is a quorum where the
-expression holds of it, so a larger set is one too.
+grids, hierarchies, quorums listed one by one, and `&`, `|` of these. A set is a quorum if it
+satisfies the expression, so every superset of a quorum is a quorum.
 
 **Source**: Gifford, *Weighted voting for replicated data*, 1979; Cheung, Ammar and Ahamad, *The
 grid protocol*, 1992; Kumar, *Hierarchical quorum consensus*, 1991; Howard, Malkhi and Spiegelman,
@@ -24,9 +24,9 @@ class QuorumError(HappysimError):
 
 @dataclass(frozen=True)
 class Quorums:
-    """At least `needed` of the weights of `parts`: nodes by name, or expressions again.
+    """A threshold: the satisfied `parts`, nodes or nested systems, must weigh at least `needed`.
 
-    Make one with the functions of this file, and join them with `&` (both) and `|` (either).
+    Create one with the functions of this module, and combine them with `&` (both) and `|` (either).
     """
 
     needed: int
@@ -56,7 +56,7 @@ class Quorums:
         return tuple(found)
 
     def holds(self, alive: Iterable[str]) -> bool:
-        """True where these nodes are, or contain, a quorum."""
+        """Return whether the nodes `alive` contain a quorum."""
         here = frozenset(alive)
         return self.needed <= sum(
             weight
@@ -66,17 +66,17 @@ class Quorums:
 
 
 def sizes(nodes: Sequence[str], needed: int) -> Quorums:
-    """Any `needed` of the nodes. Raises `QuorumError` where there are not as many, or below 1."""
+    """Return the quorums of any `needed` of `nodes`. Raises `QuorumError` if out of range."""
     return weights(dict.fromkeys(_names(nodes), 1), needed)
 
 
 def majority(*nodes: str) -> Quorums:
-    """More than half of the nodes."""
+    """Return the quorums of more than half of `nodes`."""
     return sizes(nodes, len(nodes) // 2 + 1)
 
 
 def weights(votes: Mapping[str, int], needed: int) -> Quorums:
-    """Nodes whose votes add up to `needed` (Gifford 1979)."""
+    """Return the quorums whose `votes` add up to at least `needed` (Gifford 1979)."""
     system = Quorums(needed, tuple(votes.items()))
     if not 1 <= needed <= sum(votes.values()):
         raise QuorumError(f"needed={needed} of {sum(votes.values())} votes; give 1 to all of them")
@@ -84,7 +84,7 @@ def weights(votes: Mapping[str, int], needed: int) -> Quorums:
 
 
 def grid(rows: Sequence[Sequence[str]]) -> tuple[Quorums, Quorums]:
-    """The quorums of a grid: (a full row, one node of every row); each meets each of the other."""
+    """Return two systems that always intersect: a full row, and one node from each of `rows`."""
     _names([name for row in rows for name in row])
     full = tuple((sizes(row, len(row)), 1) for row in rows)
     cover = tuple((sizes(row, 1), 1) for row in rows)
@@ -92,7 +92,7 @@ def grid(rows: Sequence[Sequence[str]]) -> tuple[Quorums, Quorums]:
 
 
 def hierarchy(groups: Sequence[str | Quorums], needed: int) -> Quorums:
-    """Quorums of `needed` of the groups (Kumar 1991)."""
+    """Return the system that needs a quorum in `needed` of `groups` (Kumar 1991)."""
     system = Quorums(needed, tuple((group, 1) for group in groups))
     if not 1 <= needed <= len(groups):
         raise QuorumError(f"needed={needed} of {len(groups)} groups; give 1 to {len(groups)}")
@@ -107,17 +107,18 @@ def _names(nodes: Sequence[str]) -> Sequence[str]:
 
 
 def listed(*quorums: Sequence[str]) -> Quorums:
-    """These quorums, and all sets that contain one of them."""
+    """Return the system of the given `quorums` and their supersets."""
     if not quorums:
         raise QuorumError("listed() has no quorum; give at least one, as a list of node names")
     return Quorums(1, tuple((sizes(quorum, len(quorum)), 1) for quorum in quorums))
 
 
 def disjoint(one: Quorums, other: Quorums) -> tuple[tuple[str, ...], tuple[str, ...]] | None:
-    """A least quorum of each that have no node in common; None where every two meet.
+    """Return disjoint minimal quorums of `one` and `other`, or None if all pairs intersect.
 
-    Exact. Equal votes are counted; else it tries ways to deal out the nodes to two sides, which is
-    exponential at worst: mind it beyond some twenty nodes. `happysim.smt.quorums.intersect` is not.
+    The result is exact. With equal votes it only counts. Otherwise it tries the ways to split the
+    nodes in two, which is exponential at worst. Beyond about twenty nodes, use
+    `happysim.smt.quorums.intersect`.
     """
     nodes = tuple(dict.fromkeys((*one.nodes, *other.nodes)))
     if _counts(one) and _counts(other) and set(one.nodes) == set(other.nodes):
@@ -129,7 +130,7 @@ def disjoint(one: Quorums, other: Quorums) -> tuple[tuple[str, ...], tuple[str, 
 
 
 def least(system: Quorums, quorum: Sequence[str]) -> tuple[str, ...]:
-    """A quorum without the nodes that it does not need."""
+    """Return a minimal subset of `quorum` that is still a quorum of `system`."""
     left = tuple(quorum)
     for name in quorum:
         without = tuple(other for other in left if other != name)
@@ -139,7 +140,7 @@ def least(system: Quorums, quorum: Sequence[str]) -> tuple[str, ...]:
 
 
 def _counts(system: Quorums) -> bool:
-    """Whether any `needed` of the nodes are a quorum, each node being a part with one vote."""
+    """Return whether `system` is a plain threshold over nodes with one vote each."""
     names = [part for part, vote in system.parts if isinstance(part, str) and vote == 1]
     return len(names) == len(system.parts) == len(set(names))
 
@@ -148,9 +149,9 @@ Sides = tuple[tuple[str, ...], tuple[str, ...]]
 
 
 def _dealt(one: Quorums, other: Quorums, nodes: Sequence[str], sides: Sides) -> Iterator[Sides]:
-    """Ways to deal the nodes to two sides, added to what these have, such that each has a quorum.
+    """Yield the ways to add `nodes` to `sides` so that each side has a quorum of its system.
 
-    More nodes never unmake a quorum, so a side that has none with all of the rest never will.
+    Quorums are monotone, so a side that has none even with all remaining nodes is pruned.
     """
     here, there = sides
     if not one.holds((*here, *nodes)) or not other.holds((*there, *nodes)):

@@ -29,7 +29,7 @@ class Stack(NamedTuple):
 
 
 class Details(NamedTuple):
-    """What is displayed of a program's state, but never saved or compared.
+    """Details of a program's state that are displayed, but never saved or compared.
 
     `names` pairs the text of a task with its name. `ready` are the tasks that run in the next turn.
     """

@@ -34,7 +34,7 @@ ScriptFunction = Callable[..., Any]
 
 @dataclass(frozen=True)
 class Request(Awaited):
-    """Send `message` to the node named `to`, and await its answer: for `timeout_ns` at most."""
+    """Send `message` to the node named `to`, and wait at most `timeout_ns` for its response."""
 
     to: str
     message: Any
@@ -43,7 +43,7 @@ class Request(Awaited):
 
 @dataclass(frozen=True)
 class Post(Awaited):
-    """Send `message` to the node named `to`, and await nothing."""
+    """Send `message` to the node named `to`, without waiting for a response."""
 
     to: str
     message: Any
@@ -142,7 +142,7 @@ class Operation:
 
 @dataclass(frozen=True)
 class Response:
-    """What travels back to a client script: the answer to its operation of that number."""
+    """The message that carries `value` back to a client, as the response to its call `number`."""
 
     number: int
     value: Any
@@ -198,7 +198,7 @@ class Script:
 
 
 def _check_yields(name: str, function: ScriptFunction) -> None:
-    """Raise `ProtocolError` where a script makes a request, and forgets to yield it."""
+    """Raise `ProtocolError` if the script `function` creates a request without yielding it."""
     code = getattr(function, "__code__", None)
     if isinstance(code, CodeType) and code.co_flags & inspect.CO_GENERATOR:
         known = getattr(function, "__globals__", {})
@@ -210,7 +210,7 @@ def _check_yields(name: str, function: ScriptFunction) -> None:
 
 @cache
 def _not_yielded(code: CodeType, makers: frozenset[str]) -> str:
-    """The first call of one of the makers that is a statement of its own, and its line."""
+    """Describe the first call of one of `makers` whose result is discarded, or return ""."""
     try:
         tree = ast.parse(dedent(inspect.getsource(code)))
     except (OSError, SyntaxError):
@@ -225,15 +225,15 @@ def _not_yielded(code: CodeType, makers: frozenset[str]) -> str:
 
 
 class LiveScript:
-    """A script that runs: `start` it, then give it the `answer` to each request.
+    """A running script: `start` it, then pass it the `answer` to each request.
 
-    Both return the next request, also in `request`: a `Request`, which gets the answer or
-    `TimedOut()`, a `Post` or a `Sleep`, which get None; or None where the script is done. `posted`
-    holds what the code that ran since the request before sent one-way. `number` counts the calls,
-    the present one included, from 1: an `Operation` has it.
+    Both return the next request, which is also in `request`, or None if the script has finished. A
+    `Request` is answered with its response or `TimedOut()`, and a `Post` or a `Sleep` with None.
+    `posted` holds the one-way messages sent since the previous request. `number` counts the calls
+    from 1, including the current one, as `Operation.number` does.
 
-    Each answer belongs to the script: hand in a copy of its own. What the script raises passes
-    through; `ProtocolError` is raised where it yields no request.
+    The script may mutate an answer, so pass it a copy. Its exceptions propagate. `ProtocolError` is
+    raised if it yields something other than a request.
     """
 
     def __init__(self, script: Script) -> None:
@@ -241,7 +241,7 @@ class LiveScript:
         self.request: Request | Post | Sleep | None = None
         self.posted: tuple[Request | Post, ...] = ()
         self.number = 0
-        self.result: Any = None  # what it has returned
+        self.result: Any = None  # the script's return value
         self._outbox: list[Any] = []
         self._generator: Generator[Any, Any, Any] = script.function(*thaw(script.arguments))
         if not isinstance(self._generator, Generator):
@@ -255,13 +255,13 @@ class LiveScript:
         return self._advance(lambda: next(self._generator))
 
     def answer(self, value: Any) -> Request | Post | Sleep | None:
-        """Give the answer to the present request, and run to the next."""
+        """Pass `value` as the answer to the current request, and run to the next one."""
         bind = getattr(type(value), "__bind__", None)
         bound = value if bind is None else bind(value, self._outbox)
         return self._advance(lambda: self._generator.send(bound))
 
     def close(self) -> None:
-        """Leave the script where it is. What its `finally` blocks do is no part of the run."""
+        """Abandon the script. The effects of its `finally` blocks are not part of the run."""
         # One that yields in a `finally` block is closed once more for each such yield.
         for _ in range(_CLOSINGS_MAX):
             with suppress(Exception):
@@ -269,7 +269,7 @@ class LiveScript:
                 return
 
     def __del__(self) -> None:
-        # Where the class of generator was refused there is none to close.
+        # There is no generator if the constructor raised early.
         if hasattr(self, "_generator"):
             self.close()
 

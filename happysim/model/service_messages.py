@@ -1,6 +1,7 @@
-"""What a script or a node sends to a program that knows only its sockets, and what comes back.
+"""The messages by which a script or a node talks to a program that only has sockets.
 
-Each request has a connection of its own. Its `port` may be left out where there is only one.
+Each request has a connection of its own. Its `port` may be left out if the program listens on only
+one.
 """
 
 from __future__ import annotations

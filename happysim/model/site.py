@@ -1,4 +1,4 @@
-"""Site: what one node's handlers have around them, whichever of them runs."""
+"""Site: the fixed context that all handlers of one node share."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from happysim.model.host_ping import HostPing
 
 
 class Site:
-    """Where a handler runs: the fixed surroundings of one node. Shared by all its hosts."""
+    """A node's name, peers, possible receivers and timers. All of its hosts share this."""
 
     def __init__(
         self,
@@ -23,36 +23,36 @@ class Site:
         self.peers = peers
         # Per name: the Handlers of a node's class, or None for a client script.
         self.receivers = receivers
-        # The kinds of calls to the outside that are not refused; see `World.of`.
+        # The kinds of external calls that the sandbox allows; see `World.of`.
         self.allows = allows
         self.timers: dict[str, str] = {}
         # Per timer: the delay that it was last set with. A simulation may begin in mid-run.
         self.delays: dict[str, tuple[float, float]] = {}
-        # What its handlers met that no search varies, in words.
+        # The assumptions that its handlers have made, because no search varies those inputs.
         self.assumed: set[str] = set()
 
     def copy(self) -> Site:
-        """The same place, for a node of another class."""
+        """Return a site with the same name and peers, for a node of another class."""
         made = Site(self.name, self.peers, self.receivers, self.allows)
         made.assumed = self.assumed
         return made
 
     def is_client(self, name: str) -> bool:
-        """True for a client script, a program, and a task of that, as `shop~2`."""
+        """Return whether `name` is a client script, a program, or a program's task (`shop~2`)."""
         handlers = self.receivers.get(name, self)
         if handlers is self:
             handlers = self.receivers.get(str(name).partition("~")[0]) or self
         return handlers is None or getattr(handlers, "is_program", False)
 
     def wrapped(self, to: object, sent: Any, where: str) -> Any:
-        """What travels for an object: itself, unless only `@on.foreign` of `to` takes it."""
+        """Return `sent`, wrapped in `Foreign` if `to` accepts it only by `@on.foreign`."""
         handlers = self.receivers.get(to) if isinstance(to, str) else None
         if handlers is None or type(sent) in handlers.messages or Foreign not in handlers.messages:
             return sent
         return Foreign.of(sent, f"{where}, host.send")
 
     def check_receiver(self, to: object, sent: object, where: str) -> None:
-        """Raise `ProtocolError` where `to` is unknown or has no handler for the message."""
+        """Raise `ProtocolError` if `to` is unknown or has no handler for the message `sent`."""
         if not isinstance(to, str):
             raise ProtocolError(
                 f"{where}: the receiver must be the name of one node, not {to!r}; use "

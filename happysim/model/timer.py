@@ -1,7 +1,7 @@
-"""Timers that carry data: to all that sets, orders, records and draws timers they are texts.
+"""Timers that carry data. They are strings, so the rest of the engine needs no special case.
 
-`host.set_timer("lease", job, seconds=30)` sets the timer `lease Job(number=1)`. Its data travels in
-that text as an attribute, so whatever holds the timer holds the data.
+`host.set_timer("lease", job, seconds=30)` sets the timer `lease Job(number=1)`. The string has its
+data as an attribute.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ ANY_TIMER = "*"
 
 
 class DataTimer(str):
-    """A timer by its name and its data, which its handler is given: `lease Job(number=1)`."""
+    """A timer's name and the data for its handler, as a string: `lease Job(number=1)`."""
 
     __slots__ = ("data", "name")
 
@@ -44,17 +44,17 @@ class _Undeclared(DataTimer):
 
 
 def name_of(timer: str) -> str:
-    """The name that a timer was declared with: `@on.timer(name)`."""
+    """Return the name that `timer` was declared with in `@on.timer(name)`."""
     return timer.name if type(timer) is DataTimer else timer
 
 
 def named(name: str, timers: Iterable[str]) -> list[str]:
-    """Those of the timers that have a name and carry data."""
+    """Return the `timers` that are called `name` and carry data."""
     return [each for each in timers if type(each) is DataTimer and each.name == name]
 
 
 def is_named(text: str, names: Collection[str]) -> bool:
-    """True for the text of a timer that has one of the names, whatever data it carries."""
+    """Return whether `text` is a timer with one of `names`, with or without data."""
     if ANY_TIMER in names:
         return True
     return text in names or any(text.startswith(f"{name} ") for name in names)

@@ -1,7 +1,7 @@
-"""Network: who is connected to whom, and by which link.
+"""Network: a topology of nodes and the links between them.
 
-A network is put together by hand and then given to `World.of`, which keeps a copy. Only simulated
-time looks at the links; a search knows no time, and uses the kind of delivery alone.
+The user builds a network and passes it to `World.of`, which keeps a copy. Only a simulation uses
+the links. A search is untimed, and uses only the delivery model.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Network:
         self._links: dict[tuple[str, str], Link] = {}
         self._is_kept = False
 
-    # -- who is in it ----------------------------------------------------------------------------
+    # -- members ---------------------------------------------------------------------------------
 
     def join(self, member: _Member) -> _Member:
         """Add `member`, a node or a script, to every world created on this network. Return it."""
@@ -126,18 +126,18 @@ class Network:
 
     @property
     def content(self) -> tuple[object, ...]:
-        """For the engine: what two networks must share to be the same; members are not part."""
+        """For the engine: the key by which networks are compared. It leaves out the members."""
         return self.name, self.default, self.delivery.kind, tuple(self.links.items())
 
     def missing_from(self, given: Iterable[Node | Script]) -> list[Node | Script]:
-        """For the engine: those that joined and are not among those given."""
+        """For the engine: return the members that are not among `given`."""
         known = list(given)
         return [each for each in self._members if not any(each is other for other in known)]
 
     def kept_for(self, names: Iterable[str]) -> Network:
-        """For the engine: a copy that no longer changes, for a world of these names.
+        """For the engine: return a read-only copy for a world with the nodes `names`.
 
-        Raises `ScenarioError` where a link names a node that is not in the world.
+        Raises `ScenarioError` if a link names a node that is not in the world.
         """
         known = list(names)
         for ends in self.links:

@@ -1,7 +1,7 @@
-"""Changes: what a step changed in which node, as text, and which step sent a message.
+"""The fields that each step of a run changed, and the step that sent each message.
 
 Texts are those of `World.lines()`, so they are the same on every machine and in every process. The
-faults left and the history are no part of a node, and not listed.
+fault budgets and the history do not belong to a node, and are not listed.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from happysim.worlds.lookup import event_of, find
 from happysim.worlds.rows import Move
 from happysim.worlds.world import World
 
-# Of a message in flight to a process: its sender and its text.
+# A message in flight to a process: its sender and its text.
 _Letter = tuple[str, str]
-# By receiver: of each message in flight, the steps that sent its copies, in order.
+# By receiver and message in flight: the steps that sent its copies, in order.
 _Sent = dict[str, dict[_Letter, deque[int]]]
 
 
@@ -33,8 +33,8 @@ class Change(NamedTuple):
     """One field of one node (or client script), before and after.
 
     `field` is a declared field, `(status)` (new, up or down), `timers` (those that are set),
-    `(damage)` and `(synced)` (what is damaged on its disk, and older images of it, where a disk may
-    fail so), `unsynced` (older durable values that a crash may fall back to), or, of a script,
+    `(damage)` and `(synced)` (its damaged records and older disk images, if such faults are
+    possible), `unsynced` (older durable values that a crash may fall back to), or, of a script,
     `answers`.
     """
 
@@ -48,9 +48,9 @@ class Change(NamedTuple):
 
 
 def changes(before: World, after: World) -> tuple[Change, ...]:
-    """What differs between two worlds of the same nodes: nodes in order, fields as declared.
+    """Return the fields that differ between `before` and `after`, by node and in field order.
 
-    Raises `ScenarioError` where the worlds have different nodes.
+    Raises `ScenarioError` if the worlds have different nodes.
     """
     if before.tables.names != after.tables.names:
         raise ScenarioError(
@@ -71,14 +71,14 @@ def changes(before: World, after: World) -> tuple[Change, ...]:
         for (field, was), (_, now) in pairs:
             if was != now and _is_adopted(old.get(field)) and _is_adopted(new.get(field)):
                 found += [Change(name, *e) for e in differences(field, old[field], new[field])]
-            # Whether a script awaits an answer, its calls and answers say already.
+            # A script's calls and answers already show whether it is waiting.
             elif was != now and not (field == "waiting" and _is_script(before, slot)):
                 found.append(Change(name, field, was, now))
     return tuple(found)
 
 
 def _texts(world: World, slot: int, other: World) -> list[tuple[str, str]]:
-    """The fields of a process, with those optional ones that only the other world shows."""
+    """Return the field texts of `slot`, adding the optional fields that only `other` shows."""
     own, others = (
         list(each.tables.state_text(slot, each.tables.state(slot, each.cells[slot])))
         for each in (world, other)
@@ -110,7 +110,7 @@ def _is_script(world: World, slot: int) -> bool:
 
 
 def set_anew(world: World, choice: Choice) -> tuple[str, ...]:
-    """The timers that were set already, and that the delivery of a message sets anew."""
+    """Return the pending timers that the delivery `choice` resets in `world`."""
     tables = world.tables
     slot = tables.slot_of.get(choice.node, -1)
     state = tables.states[slot].values[world.state_number(slot)] if slot >= 0 else None
@@ -134,25 +134,25 @@ def set_anew(world: World, choice: Choice) -> tuple[str, ...]:
 
 
 def sent_at(run: Run) -> tuple[int | None, ...]:
-    """For each choice, the number of the step that sent its message; None where it has none.
+    """Return for each choice the number of the step that sent its message, or None.
 
-    Steps count from 1; 0 is for what is in flight in the first world. Worlds do not number their
-    messages: of equal ones the oldest is taken to come first. In a run of a simulation, where older
-    ones were lost and still count as in flight, it is the newest, but on an ordered network.
+    Steps count from 1, and 0 means the initial state. Worlds do not number their messages, so of
+    equal messages the oldest is assumed to arrive first. In a simulated run, lost messages still
+    count as in flight, so the newest is assumed, except on an ordered network.
     """
     return _sent(run)[0]
 
 
 def times_of_sending(run: Run) -> list[int | None]:
-    """For each choice of a run in time, when its message was sent; None where it has none."""
+    """Return for each choice of a simulated run the time when its message was sent, or None."""
     times = [0, *(choice.at for choice in run.schedule)]
     return [None if number is None else times[number] for number in sent_at(run)]
 
 
 def never_came(run: Run) -> tuple[tuple[Choice, int], ...]:
-    """Each message that is in flight at the end of a run, as its delivery, and the step it left in.
+    """Return the delivery of each message still in flight after `run`, with its sending step.
 
-    In a run of a simulation that may be one that was lost.
+    In a simulated run, this includes messages that were lost.
     """
     return tuple(
         (Choice(Kind.DELIVER, name, source, text), number)
@@ -163,7 +163,7 @@ def never_came(run: Run) -> tuple[tuple[Choice, int], ...]:
 
 
 def _sent(run: Run) -> tuple[tuple[int | None, ...], _Sent]:
-    """Which step sent what each choice is about, and what is in flight at the end."""
+    """Return the sending step of each choice's message, and the messages left in flight."""
     kind = run.worlds[0].tables.network.kind
     keeps = kind == "duplicating"
     is_timed = any(choice.at is not None for choice in run.schedule) and kind != "ordered"
@@ -191,10 +191,10 @@ def _take(sent: _Sent, choice: Choice, keeps: bool, newest: bool) -> int:
 
 
 def _match(sent: _Sent, world: World, number: int, before: World | None = None) -> None:
-    """Let there be as many as in the world: what is more was sent now, what is less was lost."""
+    """Update `sent` to match `world`: new copies were sent in step `number`, missing ones lost."""
     tables = world.tables
     for slot, name in enumerate(tables.names):
-        # In a long run most processes are as they were, and nothing has come to them.
+        # In a long run, most processes and their inboxes are unchanged by a step.
         if (
             before is not None
             and before.tables is tables
@@ -218,7 +218,7 @@ def _match(sent: _Sent, world: World, number: int, before: World | None = None) 
 
 
 def raised(run: Run) -> str | None:
-    """What the last choice of a run raised; None where every handler came to its end."""
+    """Describe the exception that the last step of `run` raised, or return None."""
     if len(run.worlds) > len(run.schedule):
         return None
     last = run.schedule[-1]
@@ -229,9 +229,9 @@ def raised(run: Run) -> str | None:
 
 
 def table(run: Run) -> str:
-    """Every step of a run with all it changed, nothing shortened: the long form of `diagram`.
+    """Return every step of `run` with all its changes in full: the long form of `diagram`.
 
-    One line a choice, numbered from 1 and in its own words, then one line a change.
+    Each choice has a line, numbered from 1, followed by a line for each change.
     """
     steps = [changes(*pair) for pair in zip(run.worlds, run.worlds[1:], strict=False)]
     widest = max((len(f"{one.node}.{one.field}") for step in steps for one in step), default=0)

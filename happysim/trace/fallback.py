@@ -38,7 +38,7 @@ class ScenarioSearch:
 
 
 def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
-    """Search without time: by the scenario's policy if it goes deep, then by the portfolio."""
+    """Search untimed: by the scenario's policy if it goes deep, then by the portfolio."""
     declared = prop.scenario.bounds
     limit = PROGRAM_WORLDS_MAX if has_programs else WORLDS_MAX
     own_limit = declared.max_worlds or limit
@@ -83,7 +83,7 @@ def search_in_time(prop: Property, course: Course | None, steps_per_run: int) ->
 
 
 def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSearch:
-    """Search without time for a bug that a simulation found, under the scenario's own budgets."""
+    """Search untimed for a bug that a simulation found, under the scenario's own budgets."""
     raising = replace(prop, scenario=replace(prop.scenario, errors=None), case_of=prop)
     try:
         result = search_worlds(raising, has_programs)

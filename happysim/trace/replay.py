@@ -1,4 +1,4 @@
-"""Replaying a trace: take its choices again, and say where and how the run differs now."""
+"""Replays a trace: takes its choices again, and reports where and how the run diverges."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _REMEDY = "Record the trace again, or correct the line."
 
 @dataclass(frozen=True)
 class Replayed:
-    """What a trace does now.
+    """The result of replaying a trace on the current code.
 
     `run` is the schedule as far as the property held; `broken` says that it was violated (or
     reached) at its end. `drift` says where the run first differs from the recorded one, `missing`
@@ -58,7 +58,7 @@ class Replayed:
 
     @property
     def exact(self) -> bool:
-        """True where the run is what was recorded, world by world."""
+        """True if the run matches the recorded one in every state."""
         return not self.drift and not self.missing
 
     @property
@@ -162,7 +162,7 @@ def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:
 
 
 def _followed(trace: Trace, prop: Property, world: World) -> Run:
-    """The run of a trace. Raises `TraceError` for a cycle that is none by its own digests."""
+    """Follow `trace` from `world`. Raises `TraceError` if its digests contradict its cycle."""
     if trace.cycle is None:
         return _with_times(follow(world, _choices_of(trace), prop, skip_missing=True), trace)
     where = trace.where("hot" if trace.hot else "cycle")
@@ -186,22 +186,22 @@ def _drift_of_cycle(trace: Trace, run: Run) -> str:
 
 
 def _choices_of(trace: Trace) -> Sequence[Choice | str]:
-    """The choices of a trace; with their times, where it has every delivery."""
+    """Return the choices of `trace`, with their times if it records every delivery."""
     if trace.course is None:
         return trace.schedule
     return [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
 
 
 def _advised(drift: str, missing: Sequence[str]) -> str:
-    """What differs first, with what a choice that is missing says of the order of a set.
+    """Return `drift`, adding the advice on set order if one of the `missing` choices has it.
 
-    Of what is in flight in the first world a trace has only the digest, until it is delivered.
+    A trace has only a digest of the initial messages in flight, so their order shows at delivery.
     """
     return drift + ADVICE * (ADVICE not in drift and any(ADVICE in each for each in missing))
 
 
 def _check_taken(trace: Trace, step: Step, here: World) -> None:
-    """Raise `TraceError` for a choice that cannot have been taken in this world, as recorded."""
+    """Raise `TraceError` if `step` cannot have been taken in `here`, the recorded state."""
     if not stale_name(step.choice, here) and (why := impossible(step.choice, here)):
         raise TraceError(
             f"{trace.source}, line {step.line}: this step is impossible: {step.choice}\n"
@@ -210,7 +210,7 @@ def _check_taken(trace: Trace, step: Step, here: World) -> None:
 
 
 def _with_times(run: Run, trace: Trace) -> Run:
-    """The run with the times at which the trace took its choices."""
+    """Return `run` with the times that `trace` recorded for its choices."""
     steps = iter(trace.steps)
     timed = []
     for choice in run.schedule:
@@ -237,7 +237,7 @@ def _missing(trace: Trace, step: Step, world: World) -> str:
 
 
 def _drift_of_end(trace: Trace, last: Step, run: Run) -> str:
-    """The run has come to its end, where the trace goes on."""
+    """Describe a run that ends after the step `last`, although the trace continues."""
     why = raised(run) or "the property is already decided there"
     return f"{trace.source}, line {last.line}: the run now ends after `{last.choice}`: {why}"
 
@@ -273,7 +273,7 @@ def _sent(before: World, after: World) -> Iterator[tuple[str, str]]:
 def _differences(
     recorded: Mapping[str, str], now: Mapping[str, str]
 ) -> Iterator[tuple[str, str | None, str | None]]:
-    """Fields whose recorded text is not the one now: (node.field, recorded, now), in order."""
+    """Yield (node.field, recorded text, current text) for each field that differs, in order."""
     for name in {**recorded, **now}:
         if recorded.get(name) != now.get(name):
             yield name, recorded.get(name), now.get(name)

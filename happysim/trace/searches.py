@@ -43,7 +43,7 @@ class Effort(enum.Enum):
 
 @dataclass(frozen=True)
 class Searched:
-    """What was tried beyond the saved schedule, and what was found.
+    """The searches that were made beyond the saved schedule, and their result.
 
     `found` is a violated property with its run; `scenario.found` is set too if it comes from the
     scenario's search. `is_impossible` says that the schedule is a violation only without a clock.
@@ -89,11 +89,11 @@ class Searches:
 
     @property
     def _has_fixed_runs(self) -> bool:
-        """Whether the scenario's runs may have faults of the user's own, which no trace holds."""
+        """Whether the scenario's runs may have user-defined faults, which no trace holds."""
         return capabilities(self.prop.scenario.bounds.by).has_fixed_runs
 
     def _nearby(self) -> tuple[NearbySearch, int, int]:
-        """Return the search without time, and its budgets before and after the scenario's."""
+        """Return the untimed search, and its budgets before and after the scenario's."""
         world, any_failure = self.run.worlds[0], self.effort is not Effort.MATCH
         budget = NEARBY_PROGRAM_STATES if world.tables.has_programs else NEARBY_STATES
         if self.trace.loose:
@@ -165,7 +165,7 @@ class Searches:
         timed = self._shared(partial(search_in_time, prop, self.trace.course, steps_per_run))
         if timed.found is not None or capabilities(prop.scenario.bounds.by).is_timed:
             return timed
-        # A search without time cannot see a fix of timing, and demands liveness of other runs.
+        # An untimed search cannot see a timing fix, and checks liveness on different runs.
         if self.run.wrong is not None or prop.sort is Sort.EVENTUALLY:
             return timed
         has_programs = self.run.worlds[0].tables.has_programs

@@ -21,9 +21,9 @@ def programs_of(world: World) -> frozenset[str]:
 
 
 def as_saved(prop: Property, trace: Trace) -> Property:
-    """The property over programs that are one node, where a trace has them so.
+    """Return `prop` with all programs in a single node, if `trace` was saved in that form.
 
-    Earlier versions had that in time too, and beside nodes.
+    Earlier versions also used that form in simulations, and in worlds with ordinary nodes.
     """
     steps = filter(None, (_OF_ONE_NODE.fullmatch(each.choice) for each in trace.steps))
     is_timed = any("next 'it begins'" in each.choice for each in trace.steps)

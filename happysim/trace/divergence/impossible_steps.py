@@ -1,8 +1,8 @@
 """Detects hand-edited traces: steps that no run can have taken, whatever the code did.
 
-The name of a file says whether it was changed (`Trace.is_as_saved`). A trace has a digest of the
-world in which each choice was taken, and in that world the same messages are in flight and the same
-timers are set today as then.
+A file's name shows whether it was edited (`Trace.is_as_saved`). A trace has a digest of the world
+in which each choice was taken. If that still matches, the same messages are in flight and the same
+timers are set as when it was recorded.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from happysim.trace.file.format import DIGITS, Step
 from happysim.trace.file.spelling import as_meant, as_spelt
 from happysim.worlds.world import World
 
-# The status that a node has when it does so.
+# The status that a node must have for each kind of step.
 _STATUS = {Kind.FIRE: UP, Kind.ACT: UP, Kind.START: NEW, Kind.RESTART: DOWN, Kind.FILL: UP}
 
 
 def misspelt(text: str) -> str:
-    """Why a text is that of no choice, with what to write instead; "" where it is that of one."""
+    """Return an error with advice if `text` is not in the canonical form of a choice, else ""."""
     choice = Choice.parse(text)
     if choice is None or choice.kind.is_timed or as_spelt(choice) == choice:
         return ""
@@ -28,12 +28,12 @@ def misspelt(text: str) -> str:
 
 
 def is_recorded(step: Step, world: World) -> bool:
-    """True where a world is the one that a trace has after a step."""
+    """Return whether `world` has the digest that the trace recorded after `step`."""
     return step.digest == world.digest()[:DIGITS]
 
 
 def impossible(text: str, world: World) -> str:
-    """Why a choice cannot have been taken in this very world; "" where it may have been."""
+    """Return why the choice `text` cannot have been taken in `world`, or "" if it can."""
     choice = Choice.parse(text)
     slot = -1 if choice is None else world.tables.slot_of.get(choice.node, -1)
     if choice is None or slot < 0:

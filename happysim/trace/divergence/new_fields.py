@@ -1,11 +1,10 @@
 """Lets a replay skip node fields that were added after the trace was saved.
 
-A protocol may get a field more at any time, and the traces of the variants that people made of it
-go on. What a trace says of the other fields, of messages and of faults has to be so all the same.
-Of a field that was not there it says nothing.
+A protocol may gain a field at any time, and users' traces of its variants must keep working. The
+other fields, the messages and the faults must still match the trace.
 
-A trace of version 1 names every field of the first world. A later one has two sums of those that it
-leaves out, and the new ones are those without which the sums are as they were: see `first_world`.
+A trace of version 1 names every field of the initial state. A later one has two checksums of the
+fields that it omits. The new fields are those whose removal restores the sums: see `first_world`.
 """
 
 from __future__ import annotations
@@ -19,16 +18,16 @@ from happysim.trace.file.format import DIGITS, Step, Trace
 from happysim.worlds.texts import state_texts
 from happysim.worlds.world import World
 
-# Twice as many fields are found, by pairs of sets: more are not new at once, and take too long.
+# Meet in the middle: subsets of this size find twice as many new fields. More would take too long.
 _HALF = 3
 
 _Sums = tuple[int, int]
 
 
 def new_fields(trace: Trace, world: World) -> frozenset[str]:
-    """The fields, as `n1.log`, of a first world that the one of a trace did not have.
+    """Return the fields of `world`, such as `n1.log`, that the trace's initial state lacked.
 
-    Of a later trace none are found where something else has changed as well.
+    For a trace with checksums, none is found if anything else has changed too.
     """
     recorded = {name for name, _ in trace.first.changed}
     others = [each for each in fields_of(world) if each.name not in recorded]
@@ -40,7 +39,7 @@ def new_fields(trace: Trace, world: World) -> frozenset[str]:
 
 
 def _left_over(fields: Iterable[Field], total: _Sums) -> tuple[str, ...]:
-    """Which declared fields add up to this; none where no few of them do."""
+    """Return a few declared fields whose checksums add up to `total`, or none if that fails."""
     by_kind: dict[str, list[Field]] = {}
     for each in fields:
         by_kind.setdefault(each.declared, []).append(each)
@@ -76,14 +75,14 @@ def _minus(one: _Sums, other: _Sums) -> _Sums:
 
 
 def is_as_recorded(step: Step, world: World, new: Collection[str] = ()) -> bool:
-    """True where a world is the one that a trace has after a step, but for `new` fields."""
+    """Return whether `world` matches the digest recorded after `step`, ignoring `new` fields."""
     if step.digest in ("?", world.digest()[:DIGITS]):
         return True
     return bool(new) and step.digest == digest("\n".join(_lines(world, new)))[:DIGITS]
 
 
 def _lines(world: World, new: Collection[str]) -> list[str]:
-    """A world as text without some fields, as `World.lines` shows it."""
+    """Return the text of `world` as `World.lines` does, without the fields in `new`."""
     tables, found, shown = world.tables, [], 0
     for slot, name in enumerate(tables.names):
         state = tables.state(slot, world.cells[slot])

@@ -22,14 +22,14 @@ _PART = re.compile(r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\"|-?[\w.]+|\S")
 
 
 def advice_on(was: str | None, now: str | None) -> str:
-    """What to do about two texts that have the same parts in another order; "" for others."""
+    """Return `ADVICE` if `was` and `now` have the same tokens in another order, and else ""."""
     if was is None or now is None or was == now or _parts(was) != _parts(now):
         return ""
     return ADVICE
 
 
 def advice_on_first(trace: Trace, world: World) -> str:
-    """The same for the first world of a trace, and the one that its scenario makes now."""
+    """Do the same for the initial state of `trace` and the current one, `world`."""
     now = [(each.name, each.text) for each in fields_of(world) if not each.is_default]
     was = list(trace.first.changed)
     if was == now or _fields(was) != _fields(now):
@@ -38,7 +38,7 @@ def advice_on_first(trace: Trace, world: World) -> str:
 
 
 def _fields(named: Iterable[tuple[str, str]]) -> Counter[tuple[str, tuple[str, ...]]]:
-    """Fields by their own names and the parts of their values, whichever node has them."""
+    """Count the fields by name and sorted tokens, ignoring which node has them."""
     return Counter((name.rpartition(".")[2], _parts(text)) for name, text in named)
 
 

@@ -20,7 +20,7 @@ from happysim.worlds.world import World
 
 
 def stale_name(text: str, world: World) -> str:
-    """What a choice names, or says, that no choice of this code can; in words, "" for nothing."""
+    """Describe a name in the choice `text` that the code no longer has, or return ""."""
     choice = Choice.parse(text)
     if choice is None or choice.kind.is_timed:
         return ""
@@ -55,7 +55,7 @@ def missing_process(text: str, world: World) -> str:
 
 
 def _processes(choice: Choice) -> list[str]:
-    """The processes that a choice names."""
+    """Return the names of the processes that `choice` mentions."""
     if choice.kind is Kind.PARTITION:
         return [name for name in choice.what.split() if name != "|"]
     if choice.kind in (Kind.CLOG, Kind.RELEASE, Kind.LINK):
@@ -66,7 +66,7 @@ def _processes(choice: Choice) -> list[str]:
 
 
 def _handlers(world: World, name: str) -> Iterator[Handlers]:
-    """What a node reacts to, in each class that it may run; nothing for a client script."""
+    """Yield the handlers of each class that the node `name` may run; none for a script."""
     slot = world.tables.slot_of.get(name)
     process = None if slot is None else world.tables.processes[slot]
     if isinstance(process, NodeProcess):
@@ -89,7 +89,7 @@ def _message(target: str, text: str, handlers: Iterable[Handlers]) -> str:
 
 
 def _fields_in(text: str) -> tuple[str, ...] | None:
-    """The names of the fields in the text of a message; None where it does not name them."""
+    """Return the field names in the message `text`, or None if it does not name them."""
     try:
         call = ast.parse(text, mode="eval").body
     except (SyntaxError, ValueError, MemoryError, RecursionError):

@@ -66,7 +66,7 @@ def state_graph(scenario: Scenario, prop: Property | None, max_states: int) -> S
     try:
         return _Builder(StateGraph(scenario, prop, max_states), keeps_history=False).build()
     except HistoryNotKept:
-        # As in a check, the clients' history tells states apart only if something reads it.
+        # As in a check, the clients' history is part of the state only if something reads it.
         return _Builder(StateGraph(scenario, prop, max_states), keeps_history=True).build()
 
 

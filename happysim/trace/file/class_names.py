@@ -23,7 +23,10 @@ _FOLDER = "properties"
 
 
 def name_of(key: str, kind: type) -> ClassName:
-    """The name of a class that is an argument. Raises `TraceError` where it leads nowhere."""
+    """Return the name of `kind`, the argument `key`.
+
+    Raises `TraceError` if a replay could not find the class by that name.
+    """
     name = ClassName(kind.__module__, kind.__qualname__)
     if not _can_stand_there(kind):
         why = f"it is not a node class and not in {_PROTOCOLS}; write a scenario that passes it"
@@ -35,7 +38,7 @@ def name_of(key: str, kind: type) -> ClassName:
 
 
 def class_of(key: str, name: ClassName, root: Path, where: str) -> type:
-    """The class that an argument of a trace names. Raises `TraceError` where it names none."""
+    """Return the class that `name`, the argument `key`, refers to, or raise `TraceError`."""
     where = f"{where}: argument {key} = {name}"
     if _is_ours(name.module):
         with suppress(ImportError):

@@ -14,7 +14,7 @@ _CALL = re.compile(r"(?P<message>.*?)(?P<call> as call \d+(?: of \S+~\d+)?)?")
 
 
 def message_as_described(text: str) -> str:
-    """The text of a message or an answer as a trace has it; "" where it is that of none."""
+    """Return the canonical form of `text`, a message or a response, or "" if it is invalid."""
     answer = _ANSWER.fullmatch(text)
     if answer:
         value = as_described(answer["value"])
@@ -26,22 +26,22 @@ def message_as_described(text: str) -> str:
 
 
 def as_described(text: str) -> str:
-    """The text of a value as `describe` writes it; "" where it is the text of no value."""
+    """Return the value `text` as `describe` writes it, or "" if it is not a value."""
     try:
         return _described(ast.parse(text.strip(), mode="eval").body)
     except (SyntaxError, ValueError):
-        # Python reads no more than 200 brackets in each other.
+        # Python cannot parse more than 200 nested brackets.
         return text if text.count("(") + text.count("[") + text.count("{") > _DEEP else ""
     except (MemoryError, RecursionError):
         return text
 
 
 def _described(node: ast.expr) -> str:
-    """As `describe` would. Raises `ValueError` for what it never writes."""
+    """Write `node` as `describe` would. Raises `ValueError` for syntax that it never writes."""
     match node:
         case ast.Constant(value=value):
             made = ascii(value)
-        case ast.Name(id=name):  # a class in a defaultdict, or what is infinite or no number
+        case ast.Name(id=name):  # the factory of a defaultdict, or inf or nan
             made = name
         case ast.Attribute(value=ast.Name(id=kind), attr=name):
             made = f"{kind}.{name}"
@@ -54,7 +54,7 @@ def _described(node: ast.expr) -> str:
         case ast.List(elts=items):
             made = f"[{_listed(items)}]"
         case ast.Set(elts=items):
-            # In order of content, as `freeze` puts them.
+            # In canonical order, as `freeze` sorts them.
             made = f"{{{', '.join(sorted(map(_described, items)))}}}"
         case ast.Dict(keys=keys, values=values):
             made = f"{{{', '.join(map(_pair, keys, values))}}}"

@@ -22,7 +22,7 @@ from happysim.trace.file.format import Trace
 from happysim.worlds.rows import DAMAGE, DISK, STATUS
 from happysim.worlds.world import World
 
-# What the engine says of a node, or of a client script, that has just started.
+# The default texts of the engine's own fields, for a node or script that has just started.
 _FRESH = {
     STATUS: "up",
     "timers": "[]",
@@ -39,13 +39,13 @@ class Field(NamedTuple):
     """One field of one process of a world, as text."""
 
     name: str  # `n1.log`
-    declared: str  # by which class: `RaftNode.log`; a field of the engine by none: `timers`
+    declared: str  # with its declaring class, `RaftNode.log`; an engine field has none: `timers`
     text: str
     is_default: bool
 
 
 def fields_of(world: World) -> tuple[Field, ...]:
-    """Every field of every process, in order."""
+    """Return every field of every process of `world`, in order."""
     tables = world.tables
     found = []
     for slot, name in enumerate(tables.names):
@@ -60,18 +60,18 @@ def fields_of(world: World) -> tuple[Field, ...]:
 
 
 def is_of_engine(field: Field) -> bool:
-    """True for what no class declares: the status of a node, its timers, its disk."""
+    """Return whether `field` is the engine's and not a class's: status, timers or disk."""
     return field.declared in _FRESH
 
 
 def _declared(kind: type[Node]) -> dict[str, tuple[str, str | None]]:
-    """Of each field of a class: by which class it is declared, and its default as text."""
+    """Return the qualified name and the text of the default of each field of `kind`."""
     found = {}
     for each in dataclasses.fields(kind):
         default, factory = each.default, each.default_factory
         home = next(base for base in kind.__mro__ if each.name in inspect.get_annotations(base))
         text = None
-        # A default that has no content is of no use to a node: each must be given a value.
+        # A default that cannot be frozen is unusable, so every node must be given a value.
         with suppress(FreezeError):
             if factory is not dataclasses.MISSING:
                 text = describe(freeze(factory()))
@@ -83,11 +83,11 @@ def _declared(kind: type[Node]) -> dict[str, tuple[str, str | None]]:
 
 
 def checksum(fields: Iterable[Field]) -> str:
-    """Two sums over fields, as 16 hexadecimal digits.
+    """Return two checksums of `fields`, as 16 hexadecimal digits.
 
-    Let h be a hash. The first sum is of h(value), the second of h(name) * h(value). Where one
-    field of a class has changed, the first differs by some d and the second by h(name) * d, however
-    many nodes there are: the quotient tells the name.
+    Let h be a hash. The first sum is of h(value), the second of h(name) * h(value). If one field of
+    a class has changed, the first differs by some d and the second by h(name) * d, however many
+    nodes there are: the quotient identifies the name.
     """
     values = names = 0
     for each in fields:
@@ -102,7 +102,7 @@ def _hash(text: str) -> int:
 
 
 def difference(trace: Trace, world: World) -> str:
-    """How a first world differs from that of a trace: the first field that does, in words."""
+    """Describe the first difference between `world` and the initial state of `trace`."""
     recorded, now = dict(trace.first.changed), fields_of(world)
     names = {each.name for each in now}
     for name, text in recorded.items():
@@ -118,7 +118,7 @@ def difference(trace: Trace, world: World) -> str:
             return f"{each.name} is now {each.text}, but {why} in the trace"
     if not trace.defaults or checksum(others) == trace.defaults:
         return "the messages in flight or the fault budgets differ"
-    # The trace may name a field later that was renamed, or is gone.
+    # A later step of the trace may name a field that was renamed or removed.
     for name in (name for step in trace.steps for name, _ in step.changed):
         if name not in names and not name.endswith(".unsynced"):
             return f"{name} no longer exists"
@@ -126,12 +126,12 @@ def difference(trace: Trace, world: World) -> str:
 
 
 def _new(fields: Iterable[Field]) -> list[Field]:
-    """Those of the fields that a trace of version 1 would name."""
+    """Return the `fields` that a trace of version 1 would name."""
     return [each for each in fields if not (each.is_default and is_of_engine(each))]
 
 
 def _changed(fields: Collection[Field], before: str) -> list[Field]:
-    """Those of the fields that have changed since `before`, their checksum, as far as it tells."""
+    """Return the `fields` that the difference from their old checksum `before` points to."""
     now = checksum(fields)
     values, names = (int(now[at : at + 8], 16) - int(before[at : at + 8], 16) for at in (0, 8))
     if not values % PRIME:

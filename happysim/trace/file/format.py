@@ -14,26 +14,27 @@
     ...
     end
 
-The first line names the version. After the first blank line stands the first world: its digest, a
-checksum of the fields that have their defaults (`first_world.py`), and below it the others. Each
-unindented line that follows is a choice, by content, with a digest of the world after it and, where
-a simulation took it, its time (`@ 9be1277a at 0.000412 s`); the indented lines below say which
-fields it changed, and to what. They let a replay name the first field that drifted, and may be left
-out by hand.
+The first line names the version. The initial state follows the first blank line: its digest, a
+checksum of the fields that have their defaults (`first_world.py`), and below that the other fields.
+Each later unindented line is the text of a choice, with a digest of the world after it and, in a
+simulated run, its time (`@ 9be1277a at 0.000412 s`). The indented lines below it give the new
+values of the fields that it changed. They let a replay name the first field that diverged, and may
+be deleted by hand.
 
-A run in time has all that happened in it, each choice with its time, and a message also with the
-time when it was sent. Its header says how it would have gone on after the violation, so that it can
-be seen whether a mistake is still there that shows a little later:
+A simulated run records every event with its time, and each delivery also with the time of sending.
+Its header says how the run would have continued after the violation, so that a replay can find the
+same bug if it now shows a little later:
 
     until: 20 s
     then: resume sender at 7 s
 
-Older ones have the times of choices alone, and lack deliveries that only set a timer anew. Version
-1 named every field of the first world, and had no checksum. All are read.
+Older timed traces have only the times of choices, and lack the deliveries that only reset a timer.
+Version 1 named every field of the initial state, and had no checksum. All of these can be read.
 
-A lasso says how many of its last choices can repeat for ever, `cycle: 7`: the digest before them is
-that after them, unless the property has a view. `cycle: 0` is a run after which nothing has to
-happen; `hot: 1000` one that was followed fairly for so many more steps in vain.
+A lasso says how many of its last choices can repeat forever, as in `cycle: 7`. The digests before
+and after them are equal, unless the property has a view. `cycle: 0` is a run after which no step
+has to happen. `hot: 1000` is a run that continued fairly for that many more steps without reaching
+its goal.
 
 A trace is data. It holds no seeds, indices or pickles, and loading one evaluates nothing: arguments
 are literals or names of classes, choices are compared as text. `resolve.py` says what is imported,
@@ -58,11 +59,11 @@ from happysim.spec.verdict import Course
 from happysim.trace.file.project import project_of
 
 VERSION = 2
-VERSIONS = ("1", "2")  # all that are read
+VERSIONS = ("1", "2")  # the versions that can be read
 MAGIC = "happysim trace "
-# So many digits of a world's digest stand in a trace, and of a trace's digest in its file's name.
+# The length of a world's digest in a trace, and of a trace's digest in its file name.
 DIGITS = 8
-# What the header says where faults cost nothing, as in a simulation.
+# The value of the `budgets` header if faults cost nothing, as in a simulation.
 UNLIMITED = "unlimited"
 NAME = re.compile(r"[\w-]+(\.[\w-]+)*:[\w.<>\[\]-]+")
 
@@ -89,8 +90,8 @@ class ClassName:
 class Step:
     """One choice of a trace: its text, the digest of the world after it, the fields it changed.
 
-    `digest` is "?" for a choice without a world after it (its handler raised), or not recorded.
-    `at` is the nanosecond of a choice that a simulation took, `sent` when its message left.
+    `digest` is "?" for a choice without a world after it (its handler raised), or not recorded. In
+    a simulated run, `at` is its time and `sent` is when its message was sent, in nanoseconds.
     """
 
     choice: str
@@ -103,11 +104,11 @@ class Step:
 
 @dataclass(frozen=True)
 class Trace:
-    """A run by content: which property, of which scenario, on which schedule.
+    """A saved run: the names of its property and its scenario, and its schedule.
 
     With `loose`, faults cost nothing, whatever budgets the scenario gives them. `defaults` is a
-    checksum of the fields that `first` leaves out; it is empty where `first` names all of them.
-    `course` says how a run in time would have gone on; only one that is kept in full has it.
+    checksum of the fields that `first` leaves out; it is empty if `first` names all of them.
+    `course` says how a simulated run would have continued; only a completely recorded run has it.
     """
 
     prop: str
@@ -122,7 +123,7 @@ class Trace:
     defaults: str = ""
     course: Course | None = None
     source: str = field(default="trace", compare=False)
-    # The line of each header, by its name; of an argument, by `argument` and its own.
+    # The line number of each header by its name. An argument's key is `argument NAME`.
     lines: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
     # As in `Broken`.
     cycle: int | None = None
@@ -131,7 +132,7 @@ class Trace:
     bound: Property | None = field(default=None, compare=False, repr=False)
 
     def where(self, header: str) -> str:
-        """The file and the line of a header, for an error."""
+        """Return the file and the line of `header`, for an error message."""
         line = self.lines.get(header)
         return self.source if line is None else f"{self.source}, line {line}"
 
@@ -141,17 +142,17 @@ class Trace:
 
     @property
     def is_in_time(self) -> bool:
-        """True where every choice has its time."""
+        """True if every choice has a time."""
         return bool(self.steps) and all(step.at is not None for step in self.steps)
 
     @property
     def name(self) -> str:
-        """Where it is kept below a folder of traces; its digits are a digest of the content."""
+        """The path of the trace below a folder of traces. It includes a digest of the text."""
         return file_name(self.prop, digest(dumps(self))[:DIGITS])
 
     @cached_property
     def is_as_saved(self) -> bool:
-        """True where nobody has changed the file since: its name holds a digest of the content."""
+        """True if the file is unedited: its name still holds the digest of its text."""
         try:
             text = dumps(self)
         except TraceError:
@@ -161,13 +162,13 @@ class Trace:
 
 
 def file_name(prop: str, digits: str) -> str:
-    """The file of a trace of a property, `module:name`, below a folder of traces."""
+    """Return the relative path for a trace of `prop`, which is `module:name`."""
     module, _, name = prop.partition(":")
     return f"{project_of(module).folder_of(module)}/{name}--{digits}.trace"
 
 
 def argument_text(key: str, value: Any) -> str:
-    """An argument as text, the same in every process, even for a set."""
+    """Return the scenario argument `value` as text that is the same in every process."""
     if isinstance(value, ClassName):
         return str(value)
     try:
@@ -185,10 +186,10 @@ def argument_text(key: str, value: Any) -> str:
 
 
 def dumps(trace: Trace) -> str:
-    """A trace as text.
+    """Return the text of `trace`.
 
-    Raises `TraceError` where it could not be read again: for a name that leads nowhere, or a text
-    that does not fit on one line.
+    Raises `TraceError` if that could not be read back: a name cannot be imported, or a text does
+    not fit on one line.
     """
     for name in (trace.prop, trace.scenario):
         if not NAME.fullmatch(name):

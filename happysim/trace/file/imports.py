@@ -15,9 +15,9 @@ from happysim.trace.file.stated_in import ProjectText, file_of
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:
-    """A module that is a file below `root` and may state a property, or is imported already.
+    """Import `module_name`, if it is already imported or is a property file below `root`.
 
-    Raises `TraceError` for others. `name` is the property that it is to have.
+    Raises `TraceError` for other modules. `name` is the property that it should define.
     """
     if module_name not in sys.modules:
         _check_location(module_name, _import_root(root, module_name), where, name)
@@ -57,7 +57,7 @@ def _check_location(module_name: str, root: Path, where: str, name: str) -> None
         )
     is_inside = "." in module_name
     if is_inside:
-        # To find a module in a package runs the package.
+        # Finding a module inside a package runs the package's code.
         _check_text(module_name, root, where, name)
     if str(root) not in sys.path:
         sys.path.insert(0, str(root))
@@ -76,7 +76,7 @@ def _check_location(module_name: str, root: Path, where: str, name: str) -> None
 
 
 def _check_text(module_name: str, root: Path, where: str, name: str) -> None:
-    """Raise `TraceError` for a file whose text does not look like one of properties."""
+    """Raise `TraceError` unless the module's source looks as if it defines properties."""
     if not ProjectText(root).may_state(module_name, name):
         raise TraceError(
             f"{where}: {module_name} was not imported, because it defines no property; name the "

@@ -23,7 +23,7 @@ from happysim.trace.file.format import (
 from happysim.trace.file.saved_lines import INDENT, lines_of
 from happysim.trace.file.spelling import FORMS, as_meant, is_choice, odd_character
 
-# Headers that hold a text of their own, whatever characters are in it.
+# Headers that hold free text, which may contain any characters.
 _FREE = ("reason: ", "argument: ")
 _CHOICE = re.compile(
     r"(?P<text>\S.*?) @ (?P<digest>[0-9a-f]{8}|\?)"
@@ -46,7 +46,7 @@ _HEADERS = (
     "cycle",
     "hot",
 )
-# A replay takes that many steps, which no file may make endless.
+# A replay takes `hot` more steps, so this keeps a file from making it endless.
 _HOT_MAX = 1_000_000
 # No literal looks like this.
 _CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*:[^\W\d]\w*")
@@ -58,7 +58,7 @@ def _nanoseconds(seconds: str) -> int:
 
 
 def loads(text: str, source: str = "trace") -> Trace:
-    """A trace from its text. Raises `TraceError`, naming the line, for a malformed one."""
+    """Parse the trace `text`. Raises `TraceError`, with the line number, if it is malformed."""
     return _Reader(text, source).read()
 
 
@@ -74,7 +74,7 @@ class _Reader:
         return TraceError(f"{self.source}, line {line or self.at}: {why}")
 
     def next(self, wanted: str) -> str:
-        """The next line that is not empty."""
+        """Return the next line that is not empty. `wanted` names it if the file is truncated."""
         while self.at < len(self.lines):
             self.at += 1
             line = self.lines[self.at - 1]
@@ -86,7 +86,7 @@ class _Reader:
         raise self.fail(f"the file is truncated: expected {wanted}")
 
     def check_characters(self, line: str) -> None:
-        """Raise `TraceError` for what cannot be seen, or looks like a blank and is none."""
+        """Raise `TraceError` if `line` has an invisible character or an unusual space."""
         odd = odd_character(line)
         if odd:
             meant = as_meant(line.partition(" @ ")[0])
@@ -126,7 +126,7 @@ class _Reader:
         )
 
     def lasso(self, headers: dict[str, str], choices: int) -> tuple[int | None, int]:
-        """What the headers `cycle` and `hot` say."""
+        """Return the values of the headers `cycle` and `hot`."""
         for name, least, most in (("cycle", 0, choices), ("hot", 1, _HOT_MAX)):
             text = headers.get(name, str(least))
             if not re.fullmatch(r"[0-9]{1,9}", text) or not least <= int(text) <= most:
@@ -151,7 +151,7 @@ class _Reader:
             )
 
     def is_past_headers(self) -> bool:
-        """True at an empty line, unless another header follows it."""
+        """Return whether the next line is empty, and no further header follows it."""
         rest = range(self.at, len(self.lines))
         found = next((at for at in rest if self.lines[at]), None)
         if found in (None, self.at):
@@ -194,14 +194,14 @@ class _Reader:
         return found, tuple(arguments.items())
 
     def time(self, name: str, value: str) -> int:
-        """A header that is a time, in nanoseconds."""
+        """Parse `value`, the time in the header `name`, into nanoseconds."""
         match = _TIME.fullmatch(value)
         if match is None or match["text"]:
             raise self.fail(f"expected a time, such as `{name}: 20 s`", self.places[name])
         return _nanoseconds(match["at"])
 
     def end(self, value: str) -> Choice:
-        """What would have ended a fault."""
+        """Parse a `then:` header: the choice that would have ended a fault."""
         match = _TIME.fullmatch(value)
         choice = Choice.parse(match["text"] or "", _nanoseconds(match["at"])) if match else None
         if choice is None:
@@ -244,7 +244,7 @@ class _Reader:
         )
 
     def no_choice(self, text: str) -> str:
-        """Why a text is that of no choice, with what to write instead."""
+        """Return the error message for the invalid step `text`, with advice."""
         kind, meant = text.split(" ", maxsplit=1)[0], as_meant(text)
         if meant:
             return f"this step is misspelled: {text!r:.60}; write `{meant}`"
@@ -264,7 +264,7 @@ class _Reader:
         return tuple(found)
 
     def next_is_indented(self) -> bool:
-        """True where the next line that is not empty says what a choice changed."""
+        """Return whether the next non-empty line is indented, and so is a changed field."""
         at = self.at
         while at < len(self.lines) and not self.lines[at]:
             at += 1

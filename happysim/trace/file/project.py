@@ -1,4 +1,4 @@
-"""Reads `happysim.toml`, which tells how a project's traces are named and what was renamed.
+"""Reads `happysim.toml`, which says how a project's traces are named and what was renamed.
 
 The file lies in the folder from which the project's modules are imported. A trace cannot name
 another one.

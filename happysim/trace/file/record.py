@@ -33,7 +33,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     loose: bool = False,
     course: Course | None = None,
 ) -> Trace:
-    """The trace of a run; of one in time with when messages were sent, where its `course` is given.
+    """Return the trace of `run`. With a `course`, it also records when each message was sent.
 
     Raises `TraceError` for an argument that a trace cannot hold.
     """
@@ -55,7 +55,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
             steps.append(Step(str(choice), after_text, _changed(before, after), choice.at, sent))
         else:
             steps.append(Step(str(choice), "?", at=choice.at, sent=sent))
-    # On one line, whatever the property said.
+    # The reason must fit on one line.
     words = " ".join((run.wrong or "").split())
     reason = "".join(each if each.isprintable() else ascii(each)[1:-1] for each in words)
     return Trace(
@@ -80,10 +80,11 @@ def _changed(before: World, after: World) -> tuple[tuple[str, str], ...]:
 
 
 def home_of(prop: Property) -> str:
-    """`module:name` under which a property can be found again.
+    """Return the `module:name` under which a replay can find `prop`.
 
-    A property made by `.over(...)` lives where it was assigned, not where its function was written;
-    `no_handler_raises` where some property is stated over the same scenario, with the same classes.
+    A property made by `.over(...)` belongs to the module that assigned it, not to that of its
+    function. `no_handler_raises` belongs to a module that declares some property over the same
+    scenario, with the same classes as arguments.
     """
     while prop.case_of is not None:
         prop = prop.case_of
@@ -131,7 +132,7 @@ def _module_groups(likely: list[str]) -> Iterator[list[str]]:
         file = getattr(module, "__dict__", {}).get("__file__")
         if name not in likely:
             (installed if isinstance(file, str) and is_installed(file) else own).append(name)
-    # What is run as `__main__` may only have a name for it.
+    # `__main__` comes last, because it may only have imported the property.
     yield [*dict.fromkeys(likely), *sorted(own, key=lambda name: (name == "__main__", name))]
     yield sorted(installed)
 
@@ -166,7 +167,7 @@ def no_raise_beside(member: str) -> str:
 
 
 def _is_loosened(prop: Property, value: Property) -> bool:
-    """True for the property that a simulation broke, with its arguments and without budgets."""
+    """Return whether `prop` is a simulation's copy of `value`, without fault budgets."""
     return (
         prop.scenario.loose
         and value.function is prop.function
@@ -177,7 +178,7 @@ def _is_loosened(prop: Property, value: Property) -> bool:
 
 
 def _is_noting(prop: Property, value: Property) -> bool:
-    """True for the property of which `prop` is a copy that notes errors."""
+    """Return whether `prop` is a copy of `value` that reports errors as counterexamples."""
     return (
         prop.scenario.errors is not None
         and value.function is prop.function
@@ -194,14 +195,15 @@ def _is_over(value: Property, scenario: Scenario) -> bool:
 
 
 def trace_of(verdict: Broken | Holds) -> Trace:
-    """The trace of a counterexample, or of a witness. Raises `ValueError` where there is none."""
+    """Return the trace of a counterexample or a witness. Raises `ValueError` if there is none."""
     if verdict.schedule is None:
         raise ValueError(f"{verdict.of.name}: this verdict has no schedule to record")
     scenario = verdict.of.scenario
     run = run_of(verdict)
     found = ""
     if isinstance(verdict, Broken):
-        # What a demand in time says, it says of all the time in which it did not come true.
+        # A liveness failure in a simulation concerns a whole period, so only the verdict has its
+        # reason.
         run = replace(run, wrong=run.wrong or verdict.reason)
         found = "shortest" if verdict.shortest else "1-minimal" if verdict.minimal else ""
     return record(

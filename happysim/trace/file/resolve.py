@@ -30,11 +30,11 @@ from happysim.worlds.world import World
 
 
 def resolve(trace: Trace, root: Path) -> Property:
-    """The property that a trace names, over the scenario and arguments that it names.
+    """Return the property that `trace` names, over the scenario and arguments that it names.
 
-    Imports the property's module, which must be a file below `root` (or be imported already), and
-    what `class_names` allows. The rename table in `root` is applied first.
-    Raises `TraceError` where the names lead to nothing, or to something that is no property.
+    Imports the property's module, which must be a file below `root` or be imported already, and the
+    modules that `class_names` allows. The rename table in `root` is applied first. Raises
+    `TraceError` if a name does not exist, or is not a property.
     """
     if is_hosted(trace):
         return _bound(trace)
@@ -115,7 +115,7 @@ def _find(module: ModuleType, name: str, trace: Trace) -> Property:
             if name == no_raise_beside(key):
                 return no_handler_raises(each.scenario)
     if name == NO_RAISE:
-        # Every scenario has it; but only what a property is stated over counts as a scenario.
+        # Every scenario has it, but a function counts as a scenario only if a property uses it.
         for each in stated.values():
             if each.scenario.name == trace.scenario:
                 return no_handler_raises(each.scenario)
@@ -133,7 +133,10 @@ def _find(module: ModuleType, name: str, trace: Trace) -> Property:
 
 
 def start_of(trace: Trace, prop: Property) -> World:
-    """The world that a trace starts from. Raises `TraceError` where the scenario makes none."""
+    """Return the initial state of `trace`.
+
+    Raises `TraceError` if the scenario cannot create it.
+    """
     try:
         return first_world(prop.scenario, trace.start)
     except HappysimError as error:

@@ -8,14 +8,14 @@ from __future__ import annotations
 import re
 
 _ENDS = re.compile(r"\r\n|\r|\n")
-# A field of a node called `#` begins so as well, but has no blank behind it.
+# The field of a node whose name starts with `#` is not a comment: no space follows that `#`.
 _COMMENT = re.compile(r"#|[ \t]+#([ \t]|$)")
 _INDENT = re.compile(r"[ \t]*\t[ \t]*")
 INDENT = "    "
 
 
 def lines_of(text: str) -> list[str]:
-    """The lines of a text, without what is harmless; one that holds a comment alone is empty."""
+    """Split `text` into normalized lines. A comment line becomes an empty line."""
     lines = _ENDS.split(text.removeprefix("\ufeff"))
     if not lines[-1]:
         lines.pop()

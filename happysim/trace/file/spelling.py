@@ -14,8 +14,8 @@ from dataclasses import replace
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.trace.file.content_texts import as_described, message_as_described
 
-# What no line that we write can hold: characters that control, that cannot be seen, or that look
-# like a blank. Which others are printable depends on the version of Python.
+# The categories that the writer never produces: control, invisible and space-like characters. Which
+# other characters are printable depends on the Python version.
 _ODD = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp", "Zs"})
 _ARROW = re.compile(
     r"\s*(?:[-=\u2010-\u2015\u2212]+>|[\u2190-\u21ff\u2794-\u27bf\u27f0-\u27ff])\s*"
@@ -29,7 +29,7 @@ _QUOTES = str.maketrans(
 _IN_QUOTES = re.compile(r"('(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\")")
 _NAME = re.compile(r"[^\s|~]+")
 _NAMES = rf"{_NAME.pattern}(?: {_NAME.pattern})*"
-# What stands behind the process, if any. Of the kinds that are not here, any text but none.
+# The pattern of the text after the process, by kind. Other kinds accept any non-empty text.
 _BEHIND = {
     **dict.fromkeys((Kind.START, Kind.HEAL, Kind.FILL, Kind.FREE), re.compile("")),
     Kind.PARTITION: re.compile(rf"{_NAMES} \| {_NAMES}"),
@@ -38,7 +38,7 @@ _BEHIND = {
 }
 _MESSAGE = "`{} SENDER -> RECEIVER Message(field=value)`"
 _FAULT = "`{0} NODE`, or with a disk fault, such as `{0} NODE {1}`"
-# How a choice of each kind is spelt, for people.
+# The syntax of each kind of choice, for error messages.
 FORMS = {
     **{kind: f"`{kind.value} ...` as a simulation records it" for kind in Kind},
     **{kind: _MESSAGE.format(kind.value) for kind in (*OF_MESSAGES, Kind.INVOKE)},
@@ -54,7 +54,7 @@ _ANY = re.compile(r".+")
 
 
 def odd_character(line: str) -> str:
-    """The name of the first character of a line that no trace holds; "" where there is none."""
+    """Return the name of the first character in `line` that no trace can hold, or ""."""
     if line.isprintable():
         return ""
     odd = next((each for each in line if each != " " and unicodedata.category(each) in _ODD), "")
@@ -62,7 +62,7 @@ def odd_character(line: str) -> str:
 
 
 def is_choice(text: str) -> bool:
-    """True for what may be the text of a choice, in some world."""
+    """Return whether `text` has the syntax of a choice."""
     choice = Choice.parse(text)
     if choice is None or choice.kind.is_timed:
         return choice is not None
@@ -77,14 +77,14 @@ def is_choice(text: str) -> bool:
 
 
 def _is_name(text: str) -> bool:
-    """True for what a process may be called."""
+    """Return whether `text` is a valid name for a process."""
     return _NAME.fullmatch(text) is not None and not odd_character(text)
 
 
 def as_meant(text: str) -> str:
-    """The choice that was meant, as it is spelt; "" where none can be made out."""
+    """Return the correct spelling of the misspelled choice `text`, or "" if none is evident."""
     parts = _IN_QUOTES.split(text)
-    # What stands in quotes is content, and kept.
+    # String literals are data, and stay unchanged.
     parts[::2] = [_plain(each) for each in parts[::2]]
     plain = "".join(parts).strip()
     choice = Choice.parse(plain)
@@ -95,9 +95,9 @@ def as_meant(text: str) -> str:
 
 
 def as_spelt(choice: Choice) -> Choice:
-    """A choice with its content as a trace has it: itself, unless no run could have made it.
+    """Return `choice` with its values in canonical form. A recorded choice is unchanged.
 
-    Its `what` is empty where that is the text of no message.
+    `what` is empty in the result if it is not a valid message.
     """
     target, what = "", choice.what
     if choice.kind is Kind.INVOKE:
@@ -109,12 +109,12 @@ def as_spelt(choice: Choice) -> Choice:
 
 
 def _plain(text: str) -> str:
-    """A text with plain arrows, quotes and blanks."""
+    """Return `text` with plain arrows, quotes and spaces."""
     text = _ARROW.sub(" -> ", html.unescape(text).translate(_QUOTES))
     return re.sub(r"\s+", " ", _visible(text))
 
 
 def _visible(text: str) -> str:
-    """A text with plain blanks, and without what cannot be seen."""
+    """Return `text` with plain spaces, and without invisible characters."""
     kinds = ((each, unicodedata.category(each)) for each in text)
     return "".join(" " if kind[0] == "Z" else each for each, kind in kinds if kind != "Cf")

@@ -1,9 +1,9 @@
 """Static check that a file defines properties, because importing a file that a trace names runs it.
 
-A file that states one imports happysim, or a module of the project that does, and has a name for
-what makes properties: `always`, `must_break`, `.over` and so on. Or it has the property from such a
-module. Of the files in a folder `properties`, which `happysim check` runs anyway, the first is
-enough. A script that has nothing to do with properties is neither.
+A file passes if it imports happysim, directly or through the project's modules, and mentions
+something that creates properties: `always`, `must_break`, `.over` and so on. It also passes if it
+imports the property from such a module. In a folder `properties`, whose files `happysim check` runs
+anyway, the import is enough. A script that has nothing to do with properties does not pass.
 """
 
 from __future__ import annotations
@@ -25,32 +25,32 @@ _MAKERS = frozenset(
 
 
 def file_of(root: Path, module_name: str) -> Path | None:
-    """The file below a folder that a module would be read from; None where there is none."""
+    """Return the file of `module_name` below `root`, or None if there is none."""
     place = root.joinpath(*module_name.split("."))
     try:
         found = [
             path for path in (place / "__init__.py", place.with_suffix(".py")) if path.is_file()
         ]
-    except (OSError, ValueError):  # no file can be called so
+    except (OSError, ValueError):  # not a valid file name
         return None
     return found[0] if found else None
 
 
 class ProjectText:
-    """The modules of a project as text: what they import and name, without running them."""
+    """Inspects the imports and names of a project's modules, without running them."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
         self._trees: dict[str, ast.Module | None] = {}
 
     def may_state(self, module_name: str, name: str) -> bool:
-        """True for a module that may have a property of that name, or others."""
+        """Return whether `module_name` may define the property `name`, or any other."""
         if FOLDER in module_name.split(".")[:-1]:
             return self.leads_to_us(module_name, set())
         return self._states(module_name, name, set())
 
     def leads_to_us(self, module_name: str, seen: set[str]) -> bool:
-        """True where a module imports happysim, itself or through others of the project."""
+        """Return whether `module_name` imports happysim, directly or through the project."""
         seen.add(module_name)
         for imported, _ in self._imports(module_name):
             top = imported.partition(".")[0]
@@ -58,14 +58,14 @@ class ProjectText:
                 if imported not in seen and self.leads_to_us(imported, seen):
                     return True
             elif top == _US or (top not in sys.stdlib_module_names and top):
-                # What is installed, or missing, may have to do with us.
+                # An installed or missing package may itself import happysim.
                 return True
         return False
 
     def _states(self, module_name: str, name: str, seen: set[str]) -> bool:
         tree = self._tree(module_name)
         if tree is None or module_name in seen:
-            # Python says better than we what is wrong with a file that it cannot read.
+            # Let an unreadable file pass, because importing it gives a better error message.
             return tree is None
         seen.add(module_name)
         if self.leads_to_us(module_name, set()) and any(map(_names_a_maker, ast.walk(tree))):
@@ -88,7 +88,7 @@ class ProjectText:
         return self._trees[module_name]
 
     def _imports(self, module_name: str) -> Iterator[tuple[str, str]]:
-        """Each module that a module imports, with the name that it gives what it has from there."""
+        """Yield each module that `module_name` imports, with the name that the import binds."""
         tree = self._tree(module_name)
         path = file_of(self.root, module_name)
         is_package = path is not None and path.name == "__init__.py"
@@ -112,13 +112,13 @@ def _names_a_maker(node: ast.AST) -> bool:
 
 
 def _given(tree: ast.Module, name: str) -> set[str]:
-    """The names that a module makes another of, as `stated` in `name = stated(scenario)`."""
+    """Return the names that create `name` in `tree`: `stated` in `name = stated(scenario)`."""
     found = set[str]()
     for node in ast.walk(tree):
         if isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:
             targets = node.targets if isinstance(node, ast.Assign) else [node.target]
             if any(getattr(each, "id", "") == name for at in targets for each in ast.walk(at)):
-                # What a function is given says nothing of what it makes: `check(some_property)`.
+                # The arguments of a call say nothing about its result: `check(some_property)`.
                 value = node.value.func if isinstance(node.value, ast.Call) else node.value
                 found |= {getattr(each, "id", "") for each in ast.walk(value)}
         elif isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name == name:

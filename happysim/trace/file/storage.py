@@ -31,7 +31,7 @@ def saved(prop: str, folder: Path) -> list[Path]:
 
 
 def read(path: Path) -> Trace:
-    """A trace from a file. Raises `TraceError` where it is missing, no text, or malformed."""
+    """Load the trace at `path`. Raises `TraceError` if it is missing, binary or malformed."""
     try:
         text = _decoded(path.read_bytes())
     except OSError as error:
@@ -44,7 +44,7 @@ def read(path: Path) -> Trace:
     return loads(text, str(path))
 
 
-# How a file begins that an editor saved in another encoding of Unicode, longest first.
+# The first bytes of a file that an editor saved in another Unicode encoding, longest first.
 _ENCODINGS = {
     codecs.BOM_UTF32_LE: "utf-32",
     codecs.BOM_UTF32_BE: "utf-32",
@@ -53,21 +53,21 @@ _ENCODINGS = {
     MAGIC[:2].encode("utf-16-le"): "utf-16-le",
     MAGIC[:2].encode("utf-16-be"): "utf-16-be",
 }
-# So much is read of a file to know it: a few comments may stand before its first line.
+# Enough bytes to recognize a trace, even if a few comments precede its first line.
 _HEAD_BYTES = 4096
 
 
 def _decoded(content: bytes, errors: str = "strict") -> str:
-    """The text of a file, whatever encoding of Unicode it is in."""
+    """Decode `content`, detecting its Unicode encoding."""
     found = (name for mark, name in _ENCODINGS.items() if content.startswith(mark))
     return content.decode(next(found, "utf-8-sig"), errors)
 
 
 def is_trace(path: Path) -> bool:
-    """True for a file that begins as a trace of ours does, of whatever version."""
+    """Return whether the file at `path` starts like a happysim trace of any version."""
     try:
         with path.open("rb") as file:
-            # The last character may be half of one.
+            # The last character may be cut in half.
             lines = lines_of(_decoded(file.read(_HEAD_BYTES), "replace"))
     except OSError:
         return False
@@ -75,14 +75,14 @@ def is_trace(path: Path) -> bool:
 
 
 def save(trace: Trace, folder: Path) -> Path:
-    """Write a trace below a folder under its name; return the path. No other file is touched.
+    """Write `trace` below `folder`, and return its path. No other file is touched.
 
-    The name holds a digest of the content. Raises `TraceError` where a file of that name holds
-    something else (a trace edited by hand), or where the folder cannot be written to.
+    The name includes a digest of the text. Raises `TraceError` if a file of that name has other
+    text (it was edited by hand), or if the folder is not writable.
     """
     path = folder / trace.name
     content = dumps(trace).encode()
-    # Written in full beside it, then renamed: an interrupted write leaves no half a trace.
+    # Write a temporary file and rename it, so that an interruption leaves no partial trace.
     part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -20,15 +20,15 @@ from happysim.trace.file.format import Trace
 from happysim.trace.timed.drawn_timers import WithDrawnTimers
 from happysim.worlds.world import World
 
-# A run may take so many steps, and so many times those of the one that it follows.
+# The step limit of a replay: a minimum, plus a multiple of the recorded run's length.
 _STEPS_MIN, _LONGER_MAX = 20_000, 4
 
 
 @dataclass(frozen=True)
 class Again:
-    """What came of a run: its schedule, and what the property said; None where nothing is wrong.
+    """The result of a guided replay: its schedule, and the failure message or None in `wrong`.
 
-    `coming` are the deliveries of what was on its way at the end. `has_raised` says that an
+    `coming` are the deliveries of the messages in flight at the end. `has_raised` is true if an
     exception ended the run.
     """
 
@@ -49,11 +49,10 @@ def again(
     draws_timers: bool = False,
     steps_max: int | None = None,
 ) -> Again:
-    """Let a run happen again up to a violation, or to the end of its course.
+    """Simulate `world` under `guide`, up to a violation of `prop` or the end of `course`.
 
-    Where a handler raises, and that is not what the property is about, the run ends there. So does
-    one that exceeds `steps_max`, by default far more than it follows. With `draws_timers`, timers
-    ignore the guide.
+    The run also ends if a handler raises, or after `steps_max` steps, which by default is far more
+    than the guide has. With `draws_timers`, timers ignore the guide.
     """
     steps_max = steps_max or steps_allowed(guide.schedule)
     kind = WithDrawnTimers if draws_timers else GuidedSimulation
@@ -86,9 +85,9 @@ def steps_allowed(schedule: Sequence[Choice]) -> int:
 def again_like(
     broken: Broken, world: World, guide: Guide, course: Course, steps_max: int | None = None
 ) -> Again:
-    """As `again`; where a counterexample leads to an error, nothing but an error is wrong.
+    """Replay `broken` under `guide`. If it ended in an error, only an error counts as failure.
 
-    A live run checks some rules only now and then, so its steps are taken as a search takes them.
+    A simulation checks some rules only periodically, so its steps are then repeated as in a search.
     """
     made = again(world, broken.of, guide, course, steps_max=steps_max)
     errors = broken.of.scenario.errors or {}
@@ -99,9 +98,9 @@ def again_like(
 
 
 def trips_of(run: Run, later: Sequence[Choice] = ()) -> list[Trip]:
-    """The messages of a run in time: those that came, or were lost, and those that were late.
+    """Return the messages of a simulated `run`: delivered, lost, or still in flight.
 
-    `later` are choices that would have followed.
+    `later` are the choices that would have followed.
     """
     is_ordered = run.worlds[0].tables.network.kind == "ordered"
     found = list(_trips(run.schedule, times_of_sending(run), is_ordered))
@@ -115,8 +114,8 @@ def _trips(
     for choice, sent in zip(schedule, times, strict=True):
         if sent is None or choice.kind is Kind.DUPLICATE:
             continue
-        # A link loses what it is given at once. What is dropped later, a fault has lost, and will
-        # again; on an ordered link it was lost before, and makes way for the next.
+        # A link's own loss happens at the time of sending. A later drop comes from a fault, which
+        # the replay injects again; on an ordered link it only records an earlier loss.
         if choice.kind is not Kind.DROP:
             found.append(Trip(choice.source, choice.node, choice.what, sent, choice.at))
         elif is_ordered or choice.at == sent:
@@ -125,9 +124,9 @@ def _trips(
 
 
 def _on_their_way(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> Iterator[Trip]:
-    """Messages that were still on their way at the end, the newest first.
+    """Yield the messages that were still in flight at the end of `run`, newest first.
 
-    Where nobody knows when one came, it comes right after the end.
+    One whose arrival time is unknown arrives right after the end.
     """
     times = [0, *(choice.at or 0 for choice in run.schedule)]
     longest = max((trip.came - trip.sent for trip in known if trip.came is not None), default=0)
@@ -142,7 +141,7 @@ def _on_their_way(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> I
 
 
 def guide_of(trace: Trace, world: World) -> Guide:
-    """What a trace from a world says of its run in time."""
+    """Return the guide for the simulated run that `trace` records from `world`."""
     choices = [(Choice.parse(step.choice, step.at), step.sent) for step in trace.steps]
     schedule = [choice for choice, _ in choices if choice is not None]
     times = [sent for choice, sent in choices if choice is not None]
@@ -151,5 +150,5 @@ def guide_of(trace: Trace, world: World) -> Guide:
 
 
 def course_of(schedule: Sequence[Choice]) -> Course:
-    """The course of a run of which no more is known: it ends with its last choice."""
+    """Return the default course for `schedule`, which ends at its last choice."""
     return Course(schedule[-1].at or 0 if schedule else 0)

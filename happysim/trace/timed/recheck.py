@@ -77,7 +77,7 @@ class TimedSearch:
         return None
 
     def happens_as_saved(self) -> bool:
-        """Return whether the schedule is possible in time as it stands, and is a violation."""
+        """Return whether the schedule is possible at its recorded times, and is a violation."""
         complete = self._trace.course is not None
         try:
             made = replay_in_time(self._world, self._run.schedule, self._prop, complete=complete)
@@ -87,7 +87,8 @@ class TimedSearch:
 
     def _recorded(self) -> tuple[Guide, Course]:
         if self._exact and self._trace.course is None:
-            # An older trace does not say when messages were sent; what they do now does.
+            # An older trace does not say when messages were sent, so take that from the current
+            # run.
             guide = Guide(self._run.schedule, trips_of(self._run))
         else:
             guide = guide_of(self._trace, self._world)
@@ -98,7 +99,7 @@ class TimedSearch:
         self.steps += len(made.schedule)
         if made.wrong is not None:
             run = follow(self._world, made.schedule, self._prop, skip_missing=True)
-            # Some properties give their reason only in time.
+            # Some properties give their reason only in a simulation.
             return self._prop, run if run.wrong is not None else replace(run, wrong=made.wrong)
         if made.has_raised:
             no_raise = no_handler_raises(self._prop.scenario)

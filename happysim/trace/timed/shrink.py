@@ -92,7 +92,7 @@ class _Shrinker:
         self.course = broken.course or course_of(self.schedule)
         self.declared = Declared(broken)
         self.off_step = self.declared.off_step(crashes_apart(self.schedule))
-        # Nothing is looked for that comes later than what was found.
+        # Candidates do not run beyond the time of the original violation.
         self.last = self.schedule[-1].at or 0
         disks = (each for each in self.schedule if each.kind is Kind.DISK)
         self.slow_disks = {each.node for each in disks if each.what == SLOW_DISK}
@@ -209,7 +209,7 @@ class _Shrinker:
         """Return the first run with a span cut out that is shorter and fails in the same way."""
         schedule = best.made.schedule
         whole, last = self.timeline_of(schedule, self.course_after(best)), schedule[-1].at or 0
-        # The arrival of a message that nobody saw arrive is a guess, and may be too early.
+        # The arrival time of a message that was still in flight is a guess, and may be too early.
         whole = whole.without([each for each in whole.trips if each.came == last + 1])
         self.effort += len(schedule)
         for timeline in cuts_of(whole, self.declared):
@@ -231,7 +231,7 @@ class _Shrinker:
         return self.course.calm is None or self.needs_its_faults(found.timeline)
 
     def needs_its_faults(self, timeline: Timeline) -> bool:
-        """Return whether a liveness property is met in the same time without faults and losses."""
+        """Return whether a liveness property holds in the same time without faults and losses."""
         lost = [each for each in timeline.trips if each.came is None]
         copies = [each for each in timeline.schedule if each.kind is Kind.DUPLICATE]
         return self.attempt(timeline.without([*timeline.episodes, *lost, *copies]), 0) is None

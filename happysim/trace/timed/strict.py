@@ -18,7 +18,7 @@ from happysim.trace.file.resolve import resolve, start_of
 
 @dataclass(frozen=True)
 class ReplayedInTime:
-    """What a timed trace does now, in time: the run, up to where the property is broken."""
+    """The result of a strict replay: the simulation, up to the violation if there is one."""
 
     trace: Trace
     prop: Property
@@ -26,14 +26,14 @@ class ReplayedInTime:
 
     @property
     def broken(self) -> bool:
-        """True where the property is broken; where a `reachable` one is reached."""
+        """True if the property is violated, or if a `reachable` one is reached."""
         if self.prop.sort is Sort.REACHABLE:
             return self.prop in self.run.reached
         return self.run.broken is not None
 
     @property
     def reason(self) -> str:
-        """What the property said; empty where it is not broken."""
+        """The property's failure message, or "" if it is not violated."""
         return "" if self.run.broken is None else self.run.broken[1]
 
 
@@ -43,11 +43,11 @@ def replay_trace(
     *,
     timers: Mapping[str, tuple[Seconds, Seconds | None]] | None = None,
 ) -> ReplayedInTime:
-    """Let the choices of a timed trace happen at their times: see `replay_in_time`.
+    """Replay the choices of a timed `trace` at their recorded times: see `replay_in_time`.
 
-    An `eventually` property is judged at the end. A trace lacks deliveries that change nothing, so
-    no timer is overdue in it. Raises `TraceError` for a trace that holds no
-    times, for one whose choices cannot happen then, and as `resolve`.
+    An `eventually` property is checked at the end. A trace lacks the deliveries that change
+    nothing, so no timer counts as overdue. Raises `TraceError` as `resolve` does, if the trace has
+    no times, and if a choice cannot happen at its time.
     """
     schedule = tuple(_choice(trace, step) for step in trace.steps)
     prop = resolve(trace, root)
