@@ -89,6 +89,8 @@ class Reporter:
         `fold` is as for `show`.
         """
         screen = self.screen
+        # Saved first, because drawing runs the user's code once more.
+        path, saved = (None, "") if self.folder is None else saved_trace(verdict, self.folder)
         if draws:
             lines = [show(verdict, fold=fold and verdict.broken, **screen.look)]
         else:
@@ -96,7 +98,6 @@ class Reporter:
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
             lines += screen.wrapped(f"note: {note}")
         lines += [screen.styled(f"property: {place}")] if place else []
-        path, saved = (None, "") if self.folder is None else saved_trace(verdict, self.folder)
         # Not wrapped, so that the command can be copied.
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
