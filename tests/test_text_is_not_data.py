@@ -20,8 +20,8 @@ PROSE = re.compile(r"(.*\.)?(reason|wrong|note|explanation)|str\(\w*error\)")
 WORDS = re.compile(r"reason|wrong|note|explanation|error\b")
 MATCHING = {"startswith", "endswith", "partition", "split", "replace", "find", "index"}
 MATCHING |= {"rpartition", "rsplit", "removeprefix", "removesuffix"}
-# z3 gives its reason for `unknown` only as text.
-FOREIGN = {"smt/solver.py"}
+# z3 gives its reason for `unknown` only as text, and SQLite has no code for a table that exists.
+FOREIGN = {"smt/solver.py", "front/commands/try_app/database_setup.py"}
 
 
 def nodes_near_prose(source: str) -> Iterator[ast.AST]:

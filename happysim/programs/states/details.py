@@ -60,8 +60,13 @@ def _caption(task: object) -> str:
 
 
 def _title(task: asyncio.Task[Any]) -> str:
-    name = name_of(task)
-    return f"task {name!r}" if name else f"task {getattr(task.get_coro(), '__name__', '')}()"
+    if name := name_of(task):
+        return f"task {name!r}"
+    frame = getattr(task.get_coro(), "cr_frame", None)
+    # The task of a test begins in a wrapper of ours, whose name would mean nothing to the user.
+    if frame is not None and package_of(frame) == "happysim" and (own := shown_frame(task)):
+        return f"task {own.f_code.co_name}()"
+    return f"task {getattr(task.get_coro(), '__name__', '')}()"
 
 
 def _task_stack(task: Any, ownership: Ownership) -> Stack | None:

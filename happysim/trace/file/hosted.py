@@ -5,7 +5,7 @@ line `scenario:` names the host instead, and the arguments say what it has to se
 
     property: test_race:test_counter
     scenario: happysim:every_order
-    argument: test = 'tests/test_race.py::test_counter'
+    argument: test = 'test_race.py::test_counter'
 
 The host then binds the trace to its property, after which it replays like any other.
 """

@@ -47,7 +47,7 @@ def _changed(options: argparse.Namespace, names: tuple[str, ...]) -> dict[str, A
 
 
 def module_of(app: str) -> str:
-    """Return the module in `shop:app`, `shop` or `src/shop.py:app`."""
+    """Return the module in `app`, which is a module or a path, with or without `:NAME`."""
     return app.partition(":")[0].removesuffix(".py").replace("/", ".")
 
 
