@@ -1,4 +1,4 @@
-"""The native codec makes what Python makes, or leaves the value to it."""
+"""The native codec gives the same results as Python, or falls back to it."""
 
 from __future__ import annotations
 

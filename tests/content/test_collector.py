@@ -1,4 +1,4 @@
-"""The collector of cycles looks less often for a while, and then as often as before."""
+"""The garbage collector runs less often inside the context, and is restored afterwards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Freezing keeps content, all of it, and tells types apart; what has no content is refused."""
+"""Freezing preserves values and distinguishes types. Unfreezable values are rejected."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Right(enum.Flag):
 
 @dataclass
 class Mixed(Slotted):
-    """Its own field lies in a __dict__, the one of its base in a slot."""
+    """Its own field is stored in `__dict__`, and that of its base in a slot."""
 
     more: int = 0
 

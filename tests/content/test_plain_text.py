@@ -1,4 +1,4 @@
-"""Text stays text: what would act on a terminal is shown by its number."""
+"""Characters that would control a terminal are escaped."""
 
 from __future__ import annotations
 

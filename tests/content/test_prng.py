@@ -50,7 +50,7 @@ def test_a_seed_is_a_whole_number(seed: Any) -> None:
 
 
 def test_a_seed_gives_this_stream_for_ever() -> None:
-    # Recorded once; a change here changes every seeded run there is.
+    # Recorded once. A change here changes every seeded run.
     random = Random(7, "run 0")
     assert [random.below(100) for _ in range(8)] == [65, 51, 52, 94, 59, 48, 68, 76]
 

@@ -150,7 +150,7 @@ def test_an_error_keeps_its_cause():
 
 
 def shape(root):
-    """The graph from a root, numbered breadth first: a second way to say which are alike."""
+    """Number the graph from `root` breadth first: an independent test for isomorphism."""
     order = [root]
     for each in order:
         order += [to for to in dict.fromkeys(each.to) if to not in order]

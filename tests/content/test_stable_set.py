@@ -1,4 +1,4 @@
-"""The sets that a handler finds in its fields and messages iterate in order of content."""
+"""The sets in a handler's fields and messages iterate in canonical order."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet
 
-# Enough text that a set in order of hashes is next to never in order of content.
+# Enough strings that hash order is almost never the canonical order.
 WORDS = [f"word{number:02}" for number in range(20)]
 
 
@@ -105,5 +105,5 @@ def test_a_stable_frozenset_is_a_key_like_the_frozenset_it_equals() -> None:
 
 
 def test_known_limit_a_plain_set_minus_a_stable_one_is_a_plain_set() -> None:
-    # `set.__sub__` of the left operand answers; iterating the result depends on the hash seed.
+    # The left operand's `set.__sub__` runs, so the order of the result depends on the hash seed.
     assert type({"a"} - StableSet({"b"})) is set

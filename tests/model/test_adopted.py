@@ -1,4 +1,4 @@
-"""Adopted objects in nodes: the worlds of the same protocol in plain data, and clear errors."""
+"""Adopted objects give the same states as the same protocol in plain data, and clear errors."""
 
 import hashlib
 import random

@@ -1,4 +1,4 @@
-"""A choice is named by its text; the budgets of faults are whole numbers or without limit."""
+"""A choice is identified by its text, and fault budgets are integers or unlimited."""
 
 from __future__ import annotations
 

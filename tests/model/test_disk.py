@@ -1,4 +1,4 @@
-"""The disk of a node: what a crash may take of it, what may be damaged, and what a node is told."""
+"""A node's disk: lost writes, damaged records, and how the node learns of them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from happysim.worlds.world import World
 
 
 class Store(Node):
-    """Writes a term and a log; tells at each start what its disk says."""
+    """Writes a term and a log, and records the torn and damaged records at each start."""
 
     term: int = durable(0)
     log: list[str] = durable([])
@@ -102,7 +102,7 @@ def test_a_torn_record_is_told_until_it_is_written_again() -> None:
     repaired = world.after("act n repair", "act n look")["n"]
     assert (repaired.told, repaired.log) == (((), ()), ["t1", "repaired"])
 
-    # What was repaired and not synced may be lost, and then it is torn again.
+    # An unsynced repair may be lost, and then the record is torn again.
     again = world.after("act n repair").step("crash n")
     assert again["n"].log == ["t1", "repaired"]
     lossy = store(
@@ -127,10 +127,10 @@ def test_a_torn_write_over_older_records_leaves_those_behind_it() -> None:
 def test_a_write_before_the_last_may_be_torn_and_the_later_ones_are_lost() -> None:
     world = store("append", "append", tears=1)
     torn = world.step("crash n losing 2 tearing log[0]")
-    assert on_disk(torn)[1] == ["e1"]  # what "e0" became
+    assert on_disk(torn)[1] == ["e1"]  # the corrupted "e0"
 
 
-# -- what a restart may find ---------------------------------------------------------------------
+# -- faults at a restart -------------------------------------------------------------------------
 
 
 def test_a_wiped_disk_holds_what_the_node_was_made_with() -> None:
@@ -291,7 +291,7 @@ def test_a_search_damages_only_what_its_atlas_allows() -> None:
     assert allowed == ["restart b rotten log[0]"]
 
 
-# -- another content -----------------------------------------------------------------------------
+# -- corrupted values ----------------------------------------------------------------------------
 
 
 class Colour(enum.Enum):

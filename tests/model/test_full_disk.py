@@ -1,4 +1,4 @@
-"""A full disk as a choice: syncs fail until it has room, and who lets that out crashes."""
+"""A full disk: syncs fail until it is freed, and an uncaught `DiskFull` crashes the node."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Put:
 
 
 class Store(Node):
-    """Writes what it is sent, syncs, and answers; `catches` says whether it minds a full disk."""
+    """Writes each message, syncs, and responds. With `catches`, it handles `DiskFull`."""
 
     log: list[int] = durable([])
     seen: int = 0
@@ -101,7 +101,7 @@ def test_who_lets_it_out_has_done_nothing_since_its_last_sync_and_can_only_crash
     failing = pair().after("fill s", ARRIVES)
     store = failing["s"]
     assert (store.is_up, store.log, store.seen, store.timers) == (False, [], 0, ())
-    # What it had sent before is on its way.
+    # The message that it had sent before is in flight.
     assert len(failing.in_flight) == 1
     assert [each for each in texts(failing) if " s" in each and "deliver" not in each] == [
         "crash s",
@@ -125,7 +125,7 @@ def test_who_is_failing_does_nothing_of_its_own() -> None:
 
 
 def test_who_is_told_of_a_full_disk_fails_where_no_fault_fills_it() -> None:
-    # So a step of a simulation is followed in a search, whoever may crash there.
+    # This lets a search follow a simulation's step, whichever nodes are crashable.
     failing = pair(fills=0, crashable=("a",)).step(f"{ARRIVES} reading full")
     assert failing.step("crash s")["s"].log == []
 
@@ -199,7 +199,7 @@ def test_every_order_is_searched(network: Any) -> None:
 
 
 def test_a_budget_that_is_never_used_is_told() -> None:
-    # That it may restart is no promise: nobody lets out that the disk is full here.
+    # An unused restart gives no warning, because no handler here fails on a full disk.
     lonely = World.of(Store("s"), faults=Faults(fills=1, frees=0))
     assert not explore(lonely).warnings
     unused = World.of(Store("s"), faults=Faults(fills=0, frees=1))
@@ -210,7 +210,7 @@ def test_a_budget_that_is_never_used_is_told() -> None:
 
 
 def timed(world: World, *schedule: str) -> Simulation:
-    """The run in which these choices happen, a tenth of a second apart."""
+    """Simulate `schedule` from `world`, with a tenth of a second between choices."""
     moments = enumerate(schedule, 1)
     choices = [Choice.parse(each, at=number * 10**8) for number, each in moments]
     return replay_in_time(world, [each for each in choices if each is not None])

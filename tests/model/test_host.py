@@ -1,4 +1,4 @@
-"""What a handler is handed, and what becomes of what it does with it."""
+"""The `Host` that a handler receives, and the effects of its methods."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_a_host_knows_its_name_its_peers_and_the_operation() -> None:
     operations = [operation for *_, operation in seen]
     assert names == {("s", ("t",))}
     assert str(operations[0]) == "Operation(client='c', number=1)"
-    # What a node sends on carries no operation: it is data, to be sent as such.
+    # A forwarded message carries no operation. A node must send that explicitly, as data.
     assert operations[-1] is None
 
 

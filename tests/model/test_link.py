@@ -1,4 +1,4 @@
-"""A link says how messages fare in simulated time; profiles are links with published figures."""
+"""Links describe message delay and loss in a simulation. Profiles match published figures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A message is a frozen dataclass, told apart by class and by content."""
+"""A message is a frozen dataclass, compared by class and by value."""
 
 from __future__ import annotations
 

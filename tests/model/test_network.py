@@ -1,4 +1,4 @@
-"""Each network as what one node has waiting: an inbox, equal for equal content."""
+"""Each delivery model as a node's inbox, in a canonical form."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from happysim import duplicating, ordered, unordered
 
-# Three envelopes: 0 and 2 from the process 7, 1 from the process 8. By content: 2, then 0, then 1.
+# Three envelopes: 0 and 2 from process 7, and 1 from process 8. Their canonical order is 2, 0, 1.
 SOURCE = {0: 7, 1: 8, 2: 7}
 RANK = {0: (7, "b"), 1: (8, "a"), 2: (7, "a")}
 
@@ -47,7 +47,7 @@ def test_the_order_of_sending_leaves_no_mark_where_there_is_none(network: Any) -
 
 def test_an_ordered_network_keeps_the_order_of_each_link_and_of_nothing_else() -> None:
     inboxes = {filled(ordered(), *order) for order in permutations((0, 1, 2))}
-    # 0 before 2, or 2 before 0; where the 1 of another link came between is forgotten.
+    # 0 before 2, or 2 before 0. The position of 1, which is on another link, is not kept.
     assert len(inboxes) == 2
 
 

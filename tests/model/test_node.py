@@ -1,4 +1,4 @@
-"""A class says what a node holds and handles; what it cannot mean is refused where it stands."""
+"""A node class declares fields and handlers. An invalid declaration is rejected at once."""
 
 from __future__ import annotations
 
@@ -233,7 +233,7 @@ def test_peers_are_the_nodes_of_one_protocol_and_its_variants() -> None:
 
 
 def test_a_field_may_have_any_name_that_is_not_ours() -> None:
-    """What `Node` gets later must not take a name from a class that people have written."""
+    """New attributes of `Node` must not collide with the fields of users' classes."""
     assert [name for name in dir(Node) if not name.startswith(("_", "happysim_"))] == ["on_start"]
 
 

@@ -1,4 +1,4 @@
-"""A field that a class has got later changes no digest until it is used."""
+"""An optional field that a class gains later changes no digest until it is used."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Quorum systems that need not meet are found out, by the same verdict as trying all sets."""
+"""The check for disjoint quorums agrees with brute force."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ def subsets(nodes: tuple[str, ...]) -> Iterator[frozenset[str]]:
 
 
 def meets_always(one: Quorums, other: Quorums) -> bool:
-    """By trying all pairs of sets."""
+    """Return whether all quorums of `one` and `other` intersect, by trying all pairs of sets."""
     here = [each for each in subsets(NODES) if one.holds(each)]
     there = [each for each in subsets(NODES) if other.holds(each)]
     return all(first & second for first in here for second in there)
 
 
 def drawn(random: Random, depth: int = 2) -> Quorums:
-    """A random quorum system over some of the nodes."""
+    """Return a random quorum system over some of the nodes."""
     if depth == 0 or random.below(3) == 0:
         votes = {"a": 1, **{name: random.below(3) for name in NODES[1:]}}
         return weights(votes, 1 + random.below(sum(votes.values())))

@@ -1,4 +1,4 @@
-"""A client script is its arguments and the answers so far; its calls make the history."""
+"""A client script's state is its arguments and its responses. Its calls form the history."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.support.nodes import Ping, one_node
 
 
 class Server(Node):
-    """Answers each request with how many it has had; keeps the first back where `lazy`."""
+    """Responds with the number of requests so far. With `lazy`, it delays the first response."""
 
     lazy: bool = False
     count: int = 0
@@ -50,7 +50,7 @@ def asks(to: str, times: int = 1) -> Any:
 
 
 class Bag:
-    """Content by its hooks; two bags are never equal to Python."""
+    """Frozen by its hooks. Two bags are never equal under `==`."""
 
     def __init__(self, items: tuple[int, ...] = ()) -> None:
         self.items = items
@@ -283,7 +283,7 @@ def test_a_node_that_crashed_with_an_open_call_may_ask_again_after_its_restart()
     world = World.of(Caller("n"), faults=Faults(crashes=1))
     world = world.after("act n ask", "crash n", "restart n", "act n ask")
 
-    # The first call stays open for ever: it may have taken effect, or not.
+    # The first call stays open forever: it may or may not have taken effect.
     assert len(world.history.calls) == 2
     assert explore(world, history=True).complete
 

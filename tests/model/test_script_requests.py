@@ -1,4 +1,4 @@
-"""A client script may give up on a call, sleep, post, and use what it was granted."""
+"""Timeouts, sleeps, one-way messages and bound responses in client scripts."""
 
 from __future__ import annotations
 
@@ -158,7 +158,7 @@ def test_a_post_is_sent_and_the_script_goes_on_at_once() -> None:
         "invoke c -> s Ping(value=None) as call 1",
     ]
     assert world.history.calls == ()
-    # Its receiver replies all the same: nobody awaits that, and nothing is sent.
+    # Its receiver replies anyway, but nothing is sent, because no call is waiting.
     world = world.step("deliver c -> s Release(token=1)")
     assert (world["s"].released, world.in_flight) == ([1], ())
 
@@ -172,7 +172,7 @@ def test_a_script_that_raises_after_a_post_is_a_violation_with_the_choice_that_d
         world_of(failing).step("invoke c -> s Release(token=1)")
 
 
-# -- what an answer can do -------------------------------------------------------------------------
+# -- bound responses -----------------------------------------------------------------------------
 
 
 def test_what_the_code_puts_into_the_outbox_is_sent_in_the_step_that_runs_it() -> None:
@@ -227,7 +227,7 @@ def test_a_release_in_a_finally_block_is_part_of_the_run_only_where_the_run_gets
     gc.collect()  # A generator that was left in the middle would complain here.
 
 
-# -- mistakes --------------------------------------------------------------------------------------
+# -- errors --------------------------------------------------------------------------------------
 
 
 class Junk:

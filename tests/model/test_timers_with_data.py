@@ -1,4 +1,4 @@
-"""Timers that carry data: in a search, in time, in a proof, in traces and in pictures."""
+"""Timers that carry data: in searches, simulations, proofs, traces and diagrams."""
 
 from __future__ import annotations
 
@@ -182,7 +182,7 @@ def test_a_number_without_a_delay_is_the_delay_and_the_violation_says_so() -> No
 
 
 class Peer(Node):
-    """Doubts each of its peers for a while."""
+    """Sets a timer for each of its peers."""
 
     doubted: set[str] = set()
 
@@ -205,7 +205,7 @@ def test_names_in_the_data_are_exchanged_with_interchangeable_nodes() -> None:
     def holds(world: World) -> bool:
         return all(node.name not in node.doubted for node in world.nodes(Peer))
 
-    # Each of six timers has rung or not; up to a permutation these are the 16 digraphs on 3 nodes.
+    # Each of six timers has fired or not. Up to symmetry, these are the 16 digraphs on 3 nodes.
     assert check(holds).holds
     from happysim import explore  # noqa: PLC0415 - beside what it counts
 

@@ -1,4 +1,4 @@
-"""A network says who is connected by which link; a world keeps a copy and a search ignores it."""
+"""A network maps pairs of nodes to links. A world keeps a copy, and a search ignores it."""
 
 from __future__ import annotations
 

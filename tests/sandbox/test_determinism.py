@@ -1,4 +1,4 @@
-"""A handler that reads what is not its own is caught in its first runs, by its name."""
+"""A nondeterministic handler is caught in its first runs, and named."""
 
 from __future__ import annotations
 
@@ -159,7 +159,7 @@ def test_known_limit_the_hash_of_a_tuple_of_text_is_not_caught() -> None:
 
 
 def test_known_limit_the_order_of_a_set_made_in_a_handler_is_not_caught() -> None:
-    # It hangs on the hash seed of the process. A set in a field comes in order of content.
+    # It depends on the process's hash seed. A set in a field iterates in canonical order.
     names = ["n1", "n2", "n3"]
     world = one_node(lambda node, host: setattr(node, "value", names.index(next(iter(set(names))))))
     assert len(world.choices()) == 1

@@ -1,4 +1,4 @@
-"""A clock, a draw or `open` that was taken at import is the program's own all the same."""
+"""A clock, a random function or `open` that was bound at import is still intercepted."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""What handlers keep outside their fields is found at the end of a search, and named."""
+"""State that handlers keep outside their fields is found at the end of a search, and named."""
 
 from __future__ import annotations
 
@@ -296,7 +296,7 @@ def test_known_limit_state_that_is_put_back_is_not_found() -> None:
 
 
 def test_our_protocols_keep_nothing_that_changes() -> None:
-    """Their functions are not looked through, which would take longer than a small search."""
+    """The check skips their functions, because that would take longer than a small search."""
     names = [each.name for each in walk_packages(protocols.__path__, "happysim.protocols.")]
     spaces = [importlib.import_module(name) for name in names]
     spaces += [each for space in spaces for each in vars(space).values() if isinstance(each, type)]

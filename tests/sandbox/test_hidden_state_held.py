@@ -1,4 +1,4 @@
-"""State outside the fields is found also under a private name, and behind what holds it."""
+"""Hidden state is also found under a private name, and inside the objects that hold it."""
 
 import functools
 import itertools

@@ -1,4 +1,4 @@
-"""What reaches outside is refused in a handler before it happens, each time, with its line."""
+"""A handler's external calls are always rejected before they take effect, with their line."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The watch that ends what looks at no budget."""
+"""The watchdog, which interrupts code that checks no budget."""
 
 import os
 import signal
@@ -59,7 +59,7 @@ called()
 
 
 def test_code_is_traced_after_a_thread_was_watched() -> None:
-    """Python 3.11 stays at a traced call for ever where an exception was taken back."""
+    """Python 3.11 hangs in a traced call if an asynchronous exception was cancelled."""
     made = subprocess.run(
         [sys.executable, "-c", _TRACED], capture_output=True, text=True, check=False, timeout=60
     )
@@ -67,6 +67,6 @@ def test_code_is_traced_after_a_thread_was_watched() -> None:
 
 
 def test_memory_is_read_without_an_encoding(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A signal may ask for it while Python imports one, which then is unknown."""
+    """A signal may read it while Python is still importing a codec, which then cannot be found."""
     monkeypatch.setattr(Path, "read_text", None)
     assert used_mib() > 0

@@ -1,4 +1,4 @@
-"""A verdict says what it assumes of links: a search has no time, and looks at none."""
+"""A verdict states its assumptions about links, which an untimed search ignores."""
 
 from __future__ import annotations
 

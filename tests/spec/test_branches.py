@@ -1,4 +1,4 @@
-"""Which branches were taken, as traced lines tell."""
+"""Branch coverage from traced lines."""
 
 from __future__ import annotations
 

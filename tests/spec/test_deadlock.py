@@ -1,4 +1,4 @@
-"""`no_deadlock` tells a proper end from a deadlock, and says who waits for what."""
+"""`no_deadlock` distinguishes termination from deadlock, and names what is waiting."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A property and a bound depend on worlds alone: chance in one of them is refused."""
+"""Properties and bounds may depend only on worlds, so randomness in them is rejected."""
 
 from __future__ import annotations
 

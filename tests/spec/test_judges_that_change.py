@@ -1,4 +1,4 @@
-"""Judges that change what they judge, copy it, or remember it: no verdict may rest on that."""
+"""Properties and models that mutate, copy or cache their input cannot corrupt a verdict."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sequential objects answer as one correct copy would, and their hints to the checker are true."""
+"""The built-in models give the right results, and their hints to the checker are sound."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ OBJECTS = [
 
 
 def run(object: SequentialObject, operations: Any) -> tuple[Any, list[Any]]:
-    """The last state and the results."""
+    """Apply `operations` to `object`, and return the final state and the results."""
     state, results = object.initial, []
     for operation in operations:
         state, result = object.apply(state, operation)

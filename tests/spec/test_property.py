@@ -1,4 +1,4 @@
-"""A property says True, False or what is wrong; anything else it might do is a named error."""
+"""A property returns True, False or a message. Anything else is an error that names it."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_a_property_may_be_asked_over_another_scenario() -> None:
 
 
 def test_a_property_over_a_scenario_takes_its_arguments_too() -> None:
-    # Arguments that would be dropped in silence are used or refused.
+    # Arguments are used or rejected, and never dropped silently.
     assert check(below_four.over(below_four.scenario, limit=9)).broken
     longer = below_four.over(chain, limit=9)
     assert str(longer.over(longer.scenario, other=1).scenario) == "chain(limit=9, other=1)"

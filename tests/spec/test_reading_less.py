@@ -1,4 +1,4 @@
-"""What has read less of a world is asked less often, and says the same."""
+"""A property that reads less of a world is evaluated less often, with the same results."""
 
 from functools import wraps
 
@@ -49,7 +49,7 @@ def test_a_part_of_several_runs_only_for_what_it_reads():
     report = explore(three, together(three, first, rest))
     assert report.evaluations == report.worlds == 10**3
     assert set(asked) == {0, 1, 2, 3}
-    assert len(asked) < 30  # some are asked again, to see that it has no state
+    assert len(asked) < 30  # A few calls are repeated to check that it is stateless.
 
 
 @pytest.mark.parametrize("sort", [always, step_always])

@@ -1,4 +1,4 @@
-"""A judgement is remembered by all that it depends on, however the property looked at the world."""
+"""A property is memoized by everything that it reads, however it reads the world."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def ask() -> Any:
 
 
 def busy() -> World:
-    """Everything a property can look at changes in here at some time."""
+    """Return a world in which everything that a property can read changes at some point."""
     faults = Faults(drops=1, crashes=1, partitions=1)
     return World.of(Server("s"), Server("t"), Script("c", ask), faults=faults)
 
@@ -93,7 +93,7 @@ def test_a_property_is_judged_again_wherever_what_it_looks_at_differs(
     def stays_the_same(world: World) -> bool:
         return bool(look(world) == first)
 
-    # By the definition: look at every world within some steps, with nothing remembered.
+    # The reference: evaluate every world within a few steps, without memoization.
     layer, differs = [busy()], False
     for _ in range(5):
         layer = list({after for world in layer for _, after in world.steps()})
@@ -147,7 +147,7 @@ def test_a_property_runs_once_for_each_combination_of_what_it_reads() -> None:
 
     report = explore(counted.scenario, counted)
     assert report[counted].holds
-    # A few of them are asked again, to see that the property says the same.
+    # A few calls are repeated to check that the property is stateless.
     assert sorted(set(seen)) == list(range(51))
     assert report.evaluations == 51
 

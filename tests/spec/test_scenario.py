@@ -90,7 +90,7 @@ def test_a_world_brought_from_other_tables_is_the_same_world() -> None:
 
 
 def test_durable_fields_may_differ_where_nodes_crash() -> None:
-    # A crash keeps them, so what they were made with is no part of the shape.
+    # A crash keeps them, so their initial values are not part of the shape.
     report = explore(
         lambda: {str(n): World.of(Kept("n", 0, n), faults=Faults(crashes=1)) for n in (1, 2)}
     )
@@ -141,7 +141,7 @@ def greeted(*before: str) -> World:
 
 
 def test_a_loosened_first_world_has_just_started_too() -> None:
-    """So that a simulation starts its nodes, and knows since when their timers are set."""
+    """A simulation must start its nodes, and know when their timers were set."""
     fresh = scenario_of(greeted).loosened().worlds[""]
     assert fresh.tables.first == fresh.numbers
     later = scenario_of(lambda: greeted("act g greet")).loosened().worlds[""]

@@ -1,4 +1,4 @@
-"""A verdict is one of three and says which in words."""
+"""A verdict is Holds, Broken or Unknown, and its text says which."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is said of a long run takes time in proportion to its length."""
+"""Analysing a long run takes linear time."""
 
 from __future__ import annotations
 
@@ -40,5 +40,5 @@ def test_a_sender_is_looked_for_among_the_messages_in_flight() -> None:
     followed = follow(scenario_of(game).worlds[""], schedule)
     began = time.process_time()
     assert sent_at(followed) == tuple(range(4000))
-    # Far more than it takes, and far less than to compare each with all that were sent before it.
+    # Far more than it needs, and far less than a quadratic algorithm would take.
     assert time.process_time() - began < 2

@@ -1,4 +1,4 @@
-"""To replay a trace takes as long as it is: no step goes through all that came before it."""
+"""Replaying a trace takes linear time: no step repeats all earlier ones."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def few_calls(world: World) -> bool:
 
 
 def counted(monkeypatch: pytest.MonkeyPatch, of: Any, name: str) -> list[int]:
-    """How often a method of a class is called from now on."""
+    """Count the calls of the method `name` of the class `of` from now on."""
     calls, real = [0], getattr(of, name)
 
     def method(self: Any, *arguments: Any) -> Any:

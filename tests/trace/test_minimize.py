@@ -1,4 +1,4 @@
-"""A long run in time is shown as a short one where that breaks the property in time as well."""
+"""A long simulated run is replaced by a short one, if that violates the property too."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Replaying: a trace happens again as recorded; where it does not, it is said what has changed.
+"""A trace replays as recorded, or the replay reports what has changed.
 
-And a trace is data: whatever it names, nothing runs but the scenario of a property of the project.
+A trace is data: whatever it names, only the scenario of one of the project's properties runs.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Project:
     return Project(tmp_path)
 
 
-# -- what is recorded happens again --------------------------------------------------------------
+# -- exact replay --------------------------------------------------------------------------------
 
 
 def test_a_run_replays_exactly(project: Project) -> None:
@@ -158,7 +158,7 @@ def test_the_trace_of_a_verdict_says_how_it_was_found_and_reads_back(project: Pr
 
 
 def without(wanted: str) -> Callable[[str], str]:
-    """Takes the lines that match out of a text."""
+    """Return a function that removes the lines matching `wanted` from a text."""
     return lambda text: re.sub(rf"(?m)^{wanted}\n", "", text)
 
 
@@ -187,7 +187,7 @@ def test_a_trace_edited_by_hand_replays_without(
     assert not replayed.missing
 
 
-# -- what has changed since ----------------------------------------------------------------------
+# -- changed code --------------------------------------------------------------------------------
 
 FIRST = "a.trace, line 6: replay diverged in the initial state: "
 AFTER_2 = "a.trace, line 13: replay diverged after `deliver c1 -> store Put(value=2)`: "
@@ -341,7 +341,7 @@ def test_a_handler_that_raises_replays_wherever_its_scenario_is_written(project:
         assert isinstance(verdict, Broken)
         trace = trace_of(verdict)
         assert trace.prop == "orders:no_handler_raises"
-    # Now no property is stated where the scenario is written.
+    # Now the scenario's module declares no property.
     project.write(project.text.partition("@always")[0])
     with project.imported("stated.more") as module:
         verdict = check(module.fine)

@@ -1,4 +1,4 @@
-"""Traces of the first version are read and replayed for ever; what drifts is named as it was then.
+"""Traces of version 1 still replay, and a divergence is reported as it was then.
 
 `version_1/` holds some as they were written. Each is replayed by pytest too, as any trace is.
 """
@@ -46,7 +46,7 @@ def test_it_happens_again_in_time() -> None:
 )
 def test_the_first_field_that_drifted_is_named(old: str, new: str, says: str) -> None:
     text = next(path.read_text() for path in TRACES if path.stem.startswith("kept"))
-    # As if the first world had been another.
+    # Pretend that the initial state was different.
     other = text.replace("world 1ed003df", "world 00000000").replace(old, new, 1)
     assert (
         replay(loads(other), ROOT).drift

@@ -1,6 +1,6 @@
-"""Weaker contracts, and objects with a choice, by their definitions: everything is tried.
+"""Brute-force checkers for the weaker consistency models and for nondeterministic models.
 
-`python -m tests.spec.contracts.brute_force 100000` compares so many histories of up to 8 calls.
+`python -m tests.spec.contracts.brute_force 100000` compares that many histories of up to 8 calls.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from tests.support.histories import KINDS, Kind, Timed, same, some_calls
 
 
 class Pool(NondeterministicObject):
-    """Hands out any item, and waits where there is none; `lose` drops one, or does not."""
+    """Hands out any item, and blocks if it is empty. `lose` may or may not drop an item."""
 
     initial = ()
 
@@ -65,7 +65,7 @@ def has_order(calls: list[Timed], outcomes: Any, state: Any, real_time: bool) ->
 
 
 def shown(writes: Sequence[Timed], read: Any) -> tuple[str, frozenset[Timed]]:
-    """What a read gives after some writes, and those of them that are relevant to it."""
+    """Return the result of `read` after `writes`, and the writes that are relevant to it."""
     value, relevant = "", list[Timed]()
     for each in writes:
         if getattr(each[1], "key", None) == getattr(read, "key", None):
@@ -76,7 +76,7 @@ def shown(writes: Sequence[Timed], read: Any) -> tuple[str, frozenset[Timed]]:
 
 
 def keeps(calls: list[Timed], guarantees: Sequence[str]) -> bool:
-    """Each order of the writes, and for each read each set of them that its server may have."""
+    """Check `guarantees` by trying each order of the writes, and each subset for each read."""
     writes = [call for call in calls if not isinstance(call[1], Read | Get)]
     reads = [call for call in calls if call not in writes and call[3] is not None]
     for order in permutations(writes):
@@ -109,7 +109,7 @@ def _needs(call: Timed, writes: list[Timed], saw: Any, guarantees: Sequence[str]
 
 
 def lagging(random: Random, keys: str) -> list[Timed]:
-    """Up to four writes, and reads that see some of them; without `keys`, of a register."""
+    """Return up to four writes, and reads that see some. Without `keys`, they use a register."""
     calls, writes = list[Timed](), list[Timed]()
     values = random.choice(("ab", "abcdefgh"))
     for at in range(5 + random.below(4)):
@@ -134,7 +134,7 @@ def lagging(random: Random, keys: str) -> list[Timed]:
 
 
 def skewed(random: Random, kind: Kind) -> list[Timed]:
-    """Calls whose clients have clocks of their own; some share a name, as a pool does."""
+    """Return calls of clients with skewed clocks. Some share a name, as in a connection pool."""
     shifts = {f"c{at}": (f"c{at % 3}", random.below(40)) for at in range(5)}
     return [
         (name, operation, begin + shift, end and end + shift, result)
@@ -144,7 +144,7 @@ def skewed(random: Random, kind: Kind) -> list[Timed]:
 
 
 def shuffled(random: Random) -> list[Timed]:
-    """Writes of different values to two keys, and reads of any of those."""
+    """Return writes of distinct values to two keys, and reads of any of those values."""
     calls = list[Timed]()
     puts = [Put(key, value) for key, value in zip("xyxy", "abcd", strict=True)]
     for at in range(8):
@@ -155,7 +155,7 @@ def shuffled(random: Random) -> list[Timed]:
 
 
 def relayed(random: Random) -> list[Timed]:
-    """Two clients that append to one key and read it, in turn."""
+    """Return the calls of two clients that take turns to append to one key and read it."""
     calls, tails = list[Timed](), list[str]()
     for at in range(7):
         asked, result = Get("x"), "".join(each for each in tails if random.below(4))
@@ -199,7 +199,7 @@ def _sequential(random: Random) -> tuple[str, bool]:
 
 
 def _check_shortcuts(random: Random, events: Any, object: Any) -> None:
-    """What ends a long search early finds nothing wrong in a history that is right."""
+    """Check that the shortcuts of a long search do not refute a correct history."""
     limits = Limits(None, None, None)
     few, rows = FewCalls(Entries(events, object), limits), range(len(events.clients))
     for some in (rows, {row for row in rows if random.below(2)}):
@@ -220,7 +220,7 @@ def _choice(random: Random) -> tuple[str, bool]:
 
 
 def compare(seed: int, count: int) -> Counter[tuple[str, bool]]:
-    """Judge random histories in both ways; returns how many of each kind hold, and do not."""
+    """Compare both checkers on `count` random histories. Count the verdicts by kind."""
     random, kinds = Random(seed, "contracts"), (_sessions, _sequential) * 3 + (_choice,)
     return Counter(kinds[at % len(kinds)](random) for at in range(count))
 

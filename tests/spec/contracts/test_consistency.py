@@ -40,7 +40,7 @@ from tests.support.histories import lagging_reads
 
 
 def calls(text: str, start: int = 0) -> list[Any]:
-    """Calls one after the other: `a x=1` writes, and `b x?1` reads."""
+    """Parse sequential calls from `text`: `a x=1` writes, and `b x?1` reads."""
     made = []
     for at, each in enumerate(text.split(", ")):
         client, (key, how, value) = each.split()

@@ -1,4 +1,4 @@
-"""A history judged event by event is judged as a whole history is."""
+"""The incremental checker agrees with the checker of whole histories."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def is_linearizable(history: History, object: Any) -> bool:
 @given(data=st.data())
 def test_every_history_on_the_way_is_judged_as_the_checker_does(object, operations, data) -> None:
     frontiers, history = Frontiers(object), History()
-    # The same history as a search makes it, which tells what came before.
+    # The same history as a search builds it, with a link to its predecessor.
     batches = Numbering()
     as_searched, table, number = Frontiers(object), HistoryTable(batches), 0
     for client in data.draw(st.lists(st.sampled_from("abc"), max_size=12)):
@@ -99,7 +99,7 @@ def test_histories_that_share_lanes_and_frontiers_are_told_apart_and_judged_righ
                 value = draw.choice([Read(), Write(0), Write(1)])
                 what, history = "invoke", history.invoke(client, value)
             if draw.random() < 0.1:
-                table.number(history)  # as a search with symmetry meets some
+                table.number(history)  # as a search with symmetry reduction does for some
             number = table.after(number, batches.number(((what, client, freeze(value)),)))
             assert table.values[number] == history
             assert number == numbers.setdefault(history, len(numbers))

@@ -1,4 +1,4 @@
-"""The checker agrees with brute force and with recorded histories, and says why it refuses one."""
+"""The checker agrees with brute force and with recorded histories, and explains violations."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from tests.support.histories import KINDS, RECORDED, Bare, compare
 
 
 def is_prefix(history: History, object: SequentialObject, order: Sequence[Call]) -> bool:
-    """Whether `order` may be the start of a linearization, straight from the definition."""
+    """Return whether `order` can start a linearization, straight from the definition."""
     state, taken = object.initial, dict.fromkeys(dict(history.lanes), 0)
     for call in order:
         index = taken[call.client]
@@ -52,7 +52,7 @@ def is_witness(history: History, object: SequentialObject, order: Sequence[Call]
 
 
 def brute_force(history: History, object: SequentialObject) -> bool:
-    """Whether any permutation of the completed calls and some open ones is a witness."""
+    """Return whether any permutation of the completed calls and some open ones is a witness."""
     opened = [call for call in history.calls if not call.done]
     chosen = chain.from_iterable(combinations(opened, n) for n in range(len(opened) + 1))
     orders = chain.from_iterable(permutations((*history.completed, *some)) for some in chosen)
@@ -226,7 +226,7 @@ def test_textbook_histories(outcome: Outcome, object: SequentialObject, history:
         assert is_witness(history, object, found.order)
 
 
-# --- the second way ---
+# --- brute force ---
 
 
 def test_random_histories_have_the_verdict_of_all_their_orders() -> None:
@@ -239,7 +239,7 @@ def test_random_histories_have_the_verdict_of_all_their_orders() -> None:
 
 
 def recorded() -> list[Any]:
-    """Each file with its known verdict: of one object, for the others hold transactions."""
+    """Return each file with its known verdict, except those that hold transactions."""
     if RECORDED is None:
         reason = "there is no folder shared/data/histories beside this project"
         return [pytest.param("", True, marks=pytest.mark.skip(reason=reason), id="absent")]
@@ -323,7 +323,7 @@ def test_open_calls_that_are_alike_are_not_tried_in_every_order() -> None:
     assert found.configurations < 500
 
 
-# --- what a person reads ---
+# --- explanations ---
 
 
 def test_a_refusal_shows_the_longest_order_and_why_no_call_can_follow() -> None:

@@ -1,4 +1,4 @@
-"""What is seen to be wrong in a lock is wrong, and that two had it is always seen."""
+"""The lock patterns give no false alarm, and always find two simultaneous holders."""
 
 from __future__ import annotations
 

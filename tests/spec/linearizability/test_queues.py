@@ -1,4 +1,4 @@
-"""What is seen to be wrong in a queue is what a search finds, and no more."""
+"""The queue patterns find the same violations as a search."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class SearchedQueue(Queue):
 
 
 def test_four_mistakes_are_all_that_a_queue_can_make() -> None:
-    """Where all have returned. With open calls more may be wrong, but nothing that is right."""
+    """They are complete if all calls have returned, and sound even with open calls."""
     draw, seen = random.Random(8), Counter[tuple[bool, bool]]()
     for _ in range(700):
         calls, added = [], 0
@@ -50,7 +50,7 @@ def test_a_value_that_was_added_twice_leaves_it_to_the_search() -> None:
 
 
 def test_what_takes_a_search_too_long_is_seen_at_once() -> None:
-    """Thirty values that were added at once may stand in any order, and one was taken twice."""
+    """Thirty concurrent enqueues may have any order, and one value was dequeued twice."""
     rows = [f"a{value},enqueue,{value},0,9,ok" for value in range(30)]
     rows += ["b,dequeue,7,10,12,ok", "c,dequeue,7,11,13,ok"]
     found = history_of("\n".join(["client,op,value,start,end,status", *rows, ""]))

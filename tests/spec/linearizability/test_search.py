@@ -1,4 +1,4 @@
-"""The two searches find the same, and what is judged without a search is judged as they do."""
+"""The Python search, the native search and the check for unique values all agree."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_both_searches_find_the_same_order_and_the_same_dead_end(monkeypatch, ru
 
 
 def unique(random: Random) -> list[Any]:
-    """Reads and writes where no value is written twice, some of them wrong."""
+    """Return random reads and unique writes, some of them incorrect."""
     calls = []
     for at in range(1 + random.below(9)):
         begin = random.below(14)
@@ -100,7 +100,7 @@ def test_unique_values_are_judged_as_a_search_does(kernel: str) -> None:
 
 
 def crowd(clients: int, read: int) -> list[Any]:
-    """All write a value of their own at once; then one is read, and another."""
+    """All `clients` write a unique value at once. Then two of the values are read."""
     writes = [(f"c{at:03}", Write(at + 1), 0, 9, None) for at in range(clients)]
     return [*writes, ("r", Read(), 10, 11, 1), ("r", Read(), 12, 13, read)]
 
@@ -148,7 +148,7 @@ def test_more_calls_may_be_open_than_a_word_has_bits(kernel: str) -> None:
 
 
 def test_a_limit_of_time_or_memory_leaves_the_outcome_unknown_and_says_how_far_it_got() -> None:
-    # Compare-and-sets are no writes, so only a search can judge them.
+    # Compare-and-sets are not plain writes, so only a search can check them.
     puts = [(f"c{at:02}", Put("x", at % 7), 0, 9, None) for at in range(40)]
     late = [("r", Put("x", 8), at, at + 1, None) for at in range(10, 2_000, 2)]
     history = History.timed([*puts, *late])
@@ -171,7 +171,7 @@ def test_a_limit_of_time_or_memory_leaves_the_outcome_unknown_and_says_how_far_i
 
 @pytest.mark.parametrize("asked", [(Write(1), Write(1)), (Write(1), Write(0)), (Cas(0, 1),)])
 def test_where_a_value_may_be_there_twice_a_search_has_to_judge(kernel: str, asked: Any) -> None:
-    """Also where that is the one at the start, or comes by more than a write."""
+    """That includes the initial value, and a value that another operation produces."""
     calls = [(f"c{at}", operation, at, at + 5, None) for at, operation in enumerate(asked)]
     (part,) = parts_of(History.timed(calls).events, CasRegister(0))
     assert part.search.unique_values() is None

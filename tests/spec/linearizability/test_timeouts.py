@@ -1,4 +1,4 @@
-"""The stricter contract of calls that a client gave up: before its next call, or never."""
+"""With `late_effects=False`, a timed-out call takes effect before the next call, or never."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from happysim.worlds.history import History
 
 
 def test_a_write_may_come_late_or_not() -> None:
-    """Given up, then not there, then there all the same."""
+    """The write times out, one read misses it, and a later read sees it."""
     history = History.timed(
         [("a", Write(1), 0, None, None), ("a", Read(), 5, 6, None), ("b", Read(), 7, 8, 1)]
     )
@@ -46,7 +46,7 @@ def test_before_the_next_call_or_never(seen: int | None) -> None:
 
 
 class Late(Node):
-    """Writes once it has time to, and so perhaps after its client has gone on."""
+    """Applies a write later, possibly after its client has moved on."""
 
     value: int = 0
     asked: int = 0
@@ -81,7 +81,7 @@ def test_a_search_finds_a_late_effect() -> None:
 
 
 def some_history(random: Random) -> History:
-    """Clients that invoke, return and give up in a random order, with random results."""
+    """Return a history whose clients invoke, return and time out at random, with random results."""
     history, operations = History(), (Read(), Write(1), Write(2))
     for _ in range(4 + random.below(5)):
         client = random.choice(("a", "b", "c"))
@@ -97,7 +97,7 @@ def some_history(random: Random) -> History:
 
 
 def has_order(history: History) -> bool:
-    """By trying all orders of all subsets that hold every completed call."""
+    """Check `history` by trying all orders of all subsets that hold every completed call."""
     ends, spans = LastMoments(history), history.spans()
     later = [
         {

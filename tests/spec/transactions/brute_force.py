@@ -1,4 +1,4 @@
-"""Small histories of transactions, and whether any way to run them gives what they read.
+"""Random small transaction histories, and brute-force checkers for isolation levels.
 
 Each level is tried as its operational definition says: transactions run one by one, or between a
 snapshot and a commit. Nothing here knows of dependencies or cycles.
@@ -17,7 +17,7 @@ KEYS = ("x", "y")
 
 
 def drawn(random: Random, largest: int = 5) -> list[Transaction]:
-    """Up to `largest` transactions of up to three clients, reading at one moment or other."""
+    """Return up to `largest` transactions of up to three clients, with reads at random times."""
     count = random.randint(1, largest)
     kind = random.choice(("append", "w"))
     mistakes = random.choice((0.1, 0.4, 0.8))
@@ -54,7 +54,7 @@ def drawn(random: Random, largest: int = 5) -> list[Transaction]:
 
 
 def chosen(history: Sequence[Transaction]) -> Iterator[list[Transaction]]:
-    """What may have happened: all committed transactions, and some of the unknown ones."""
+    """Yield each possible outcome: all committed transactions, and some of the unknown ones."""
     unknown = [each for each in history if each.status == "unknown"]
     committed = [each for each in history if each.status == "committed"]
     for some in chain.from_iterable(combinations(unknown, n) for n in range(len(unknown) + 1)):
@@ -62,7 +62,7 @@ def chosen(history: Sequence[Transaction]) -> Iterator[list[Transaction]]:
 
 
 def run(transaction: Transaction, held: dict[str, Any]) -> dict[str, Any] | None:
-    """What a transaction leaves of a state, or None where it did not read that."""
+    """Return the state after `transaction` runs on `held`, or None if a read does not match."""
     held = dict(held)
     for kind, key, value in transaction.operations:
         if kind == "append":
@@ -75,7 +75,7 @@ def run(transaction: Transaction, held: dict[str, Any]) -> dict[str, Any] | None
 
 
 def can_run_in(history: Sequence[Transaction], order: Sequence[int]) -> bool:
-    """Whether transactions read what they did if they run in this order, given by their numbers."""
+    """Return whether running `history` serially in `order` explains all of its reads."""
     state: dict[str, Any] | None = {}
     for each in order:
         state = run(history[each], state)
@@ -85,7 +85,7 @@ def can_run_in(history: Sequence[Transaction], order: Sequence[int]) -> bool:
 
 
 def comes_before(first: Transaction, second: Transaction, order: str) -> bool:
-    """Whether the order of time puts one before another."""
+    """Return whether the temporal `order` puts `first` before `second`."""
     ended = first.status == "committed" and first.returned < second.invoked
     return ended and (order == "real" or (order == "client" and first.client == second.client))
 
@@ -150,7 +150,7 @@ def _starts(
 
 
 def is_read_committed(history: Sequence[Transaction]) -> bool:
-    """Whether in some order of commits each read is of a state before its transaction's own."""
+    """Return whether some commit order lets each read see a state before its own commit."""
     return any(_commits(each, [{}]) for each in chosen(history))
 
 

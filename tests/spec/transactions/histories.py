@@ -11,8 +11,8 @@ from happysim import Transaction
 def transactions(*texts: str) -> list[Transaction]:
     """One transaction for each text, of a client each: T1, T2 and so on.
 
-    `r x 1 2` reads a list of two values and `r x` an empty one; `r x = 1` reads a register, and
-    `r x =` one that nobody has written. A text that ends in `!` was aborted, one in `?` is unknown.
+    `r x 1 2` reads a list of two values and `r x` an empty one; `r x = 1` reads a register, and `r
+    x =` one that was never written. A text that ends in `!` was aborted, one in `?` is unknown.
     """
     ends = {"!": "aborted", "?": "unknown"}
     return [
@@ -35,7 +35,7 @@ def _operation(words: list[str]) -> tuple[str, str, Any]:
 
 
 def served(count: int, kind: str) -> list[Transaction]:
-    """Transactions of ten clients, as one store does them one by one, all with overlaps."""
+    """Return `count` overlapping transactions of ten clients, as a serial store would run them."""
     random, store = Random(1), dict[int, Any]()
     history = []
     for number in range(count):

@@ -1,4 +1,4 @@
-"""The transactions of a world's clients are found in its history, and judged."""
+"""The transactions of a world's clients are extracted from its history, and checked."""
 
 from __future__ import annotations
 

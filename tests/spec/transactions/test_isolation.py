@@ -1,4 +1,4 @@
-"""Transactions are judged as the literature says, and as brute force does.
+"""The isolation checker agrees with the literature and with brute force.
 
 Sources of the histories: **Hermitage** is Kleppmann, "Hermitage: Testing transaction isolation
 levels", 2014, its tests of PostgreSQL; **Elle** is the repository of Kingsbury and Alvaro, "Elle:
@@ -6,7 +6,7 @@ Inferring Isolation Anomalies from Experimental Observations", 2020.
 
 **Adya** is "Weak Consistency: A Generalized Theory and Optimistic Implementations for Distributed
 Transactions", 1999. Its histories and their names are at second hand, from the notes "Paper
-Interpretation - Weak Consistency" of 6 March 2023. Where the order of versions matters, writes are
+Interpretation - Weak Consistency" of 6 March 2023. If the order of versions matters, writes are
 appends, and a read shows it.
 """
 
@@ -26,7 +26,7 @@ from tests.spec.transactions.histories import served, transactions
 NOTHING: tuple[str, ...] = ()
 COMMITTED = ("read committed",)
 SNAPSHOT = ("read committed", "snapshot isolation")
-START = "w x 10; w y 20"  # what Hermitage's table has at first
+START = "w x 10; w y 20"  # the initial contents of Hermitage's table
 
 PUBLISHED = {
     "Adya, PL-1, G0 by its definition": (
@@ -112,7 +112,7 @@ PUBLISHED = {
         ["r x =; w y 1", "w x 2; r y ="],
     ),
     "Hermitage, G0": (
-        "read skew (G-single)",  # registers do not tell which write was last, so not G0
+        "read skew (G-single)",  # registers do not show which write was last, so not G0
         COMMITTED,
         ["w x 11; w y 21", "w x 12; w y 22", "r x = 12; r y = 21"],
     ),
@@ -250,7 +250,7 @@ def timed(*rows: Any) -> list[Transaction]:
 
 
 def test_time_counts_where_the_level_says_so() -> None:
-    """A read of an old state is strict only by the clock that it is judged by."""
+    """A stale read is a violation only if the level includes real-time or session order."""
     write, read = [("append", "x", 1)], [("r", "x", [])]
     apart = timed(("a", write, 0, 1), ("b", read, 2, 3))
     assert isolation(apart).holds
@@ -259,13 +259,13 @@ def test_time_counts_where_the_level_says_so() -> None:
     assert found.anomalies[0].transactions in ((0, 1), (1, 0))
     assert isolation(apart, "strong session serializable").holds
     assert isolation(timed(("a", write, 0, 2), ("b", read, 2, 3)), "strict").holds  # they touch
-    # One that nobody knows the end of does not come between.
+    # An indeterminate transaction in between does not break the client's order.
     unknown = ("a", [("append", "x", 2)], 2, None)
     across = timed(
         ("a", write, 0, 1), unknown, ("a", read, 3, 4), ("b", [("r", "x", [1, 2])], 5, 6)
     )
     assert isolation(across, "strong session serializable").broken
-    # Of a client that does several at once, each counts.
+    # Each of a client's overlapping transactions counts.
     pool = timed(("a", write, 0, 3), ("a", [("append", "y", 1)], 1, 2), ("a", read, 4, 5))
     assert isolation(pool, "strong session serializable").broken
     own = timed(("a", write), ("a", read))
@@ -329,7 +329,7 @@ def test_one_old_read_in_a_long_history_is_found(kind: str) -> None:
     history = served(500, kind)
     for level in ("snapshot", "serializable", "strict"):
         assert isolation(history, level).holds
-    # What somebody read is read again long after.
+    # An old value is read again much later.
     key = 4
     done = [operation for each in history for operation in each.operations]
     reads = [found for kind, at, found in done if kind == "r" and at == key and found]
@@ -352,7 +352,7 @@ LEVELS = {
 
 
 def disagreements(seeds: range, largest: int) -> list[int]:
-    """The seeds of histories on which brute force says something else; each has a level."""
+    """Return the `seeds` whose history brute force checks differently. Each also picks a level."""
     names = list(LEVELS)
     found = []
     for seed in seeds:
@@ -373,7 +373,7 @@ def test_brute_force_agrees() -> None:
 
 @pytest.mark.slow
 def test_brute_force_agrees_on_many() -> None:
-    """Of up to eight transactions, as many as the environment variable HISTORIES says."""
+    """Histories of up to eight transactions. The variable HISTORIES sets how many."""
     count = int(os.environ.get("HISTORIES", "100000"))
     assert not disagreements(range(2000, 2000 + count), largest=8)
 

@@ -1,4 +1,4 @@
-"""Where the order of a set decided on a trace, a replay in another process says so."""
+"""If a trace depends on set order, a replay in another process says so."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ in_list, in_dict, in_nodes, in_message = (
 
 
 def happysim(folder: Path, seed: int, *words: str) -> str:
-    """What a command says, in a process with that order of sets."""
+    """Return the output of a command, run in a process with the hash seed `seed`."""
     done = subprocess.run(
         [sys.executable, "-m", "happysim", *words],
         cwd=folder,

@@ -1,4 +1,4 @@
-"""Names in a trace that the code does not have any more are told from choices that are missing."""
+"""Names that the code no longer has are distinguished from choices that are not enabled."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""A trace that was changed is read as meant, or refused by file and line; it never passes for one
-whose mistake was mended."""
+"""An edited trace is read as intended, or rejected with its line. It never looks like a fix."""
 
 from __future__ import annotations
 
@@ -34,7 +33,7 @@ class Saved:
         self.text = dumps(trace_of(verdict))
 
     def passes_for_mended(self, content: bytes) -> bool:
-        """True where a choice is missing, and that is taken for a good sign."""
+        """Return whether a choice is missing, and the replay treats that as a fix."""
         path = self.root / "a.trace"
         path.write_bytes(content)
         try:
@@ -56,7 +55,7 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Saved]:
         yield Saved(root)
 
 
-# What editors, mails, shells and fingers put into a text.
+# Typical damage from editors, mail, shells and typos.
 PIECES = [" ", "  ", "\t", "\n", "\r", "\u00a0", "\u2019", "\u2192", "&gt;", "#", "'", "=", "(",
           ")", "-", ">", "@", "?", "0", "1", "x", "\x00", "\x1b[2J", "\u202e", "\ufeff", "\xe9",
           "end", "deliver ", "    ", ",", "c1", "c2", "lock", "None"]  # fmt: skip
@@ -64,7 +63,7 @@ PIECES = [" ", "  ", "\t", "\n", "\r", "\u00a0", "\u2019", "\u2192", "&gt;", "#"
 
 @st.composite
 def changes_of_text(draw: st.DrawFn) -> tuple[int, int, str]:
-    """From where, how many characters go, and what comes in their place."""
+    """Draw an edit: its position, how many characters it deletes, and their replacement."""
     place, length = draw(st.integers(0, 2000)), draw(st.integers(0, 3))
     return place, length, draw(st.sampled_from(["", *PIECES]))
 

@@ -1,4 +1,4 @@
-"""The first world of a trace: what differs now is named, though the trace leaves defaults out."""
+"""A changed field of the initial state is named, although a trace omits the defaults."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from happysim.trace.file.record import record
 class Base(Node):
     limit: int = 9
     log: list[int] = durable([])
-    given: object = object()  # it has no content: each node is given a value
+    given: object = object()  # It cannot be frozen, so each node is given a value.
 
 
 def server(**defaults: Any) -> type[Any]:

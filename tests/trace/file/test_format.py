@@ -1,4 +1,4 @@
-"""The format of traces: it reads back whatever it wrote, and refuses what it did not, by line."""
+"""The trace format round-trips, and malformed text is rejected with its line number."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from happysim.trace.file.parser import loads
 from happysim.trace.file.record import record
 from properties.support.sizes import sized
 
-# What could be taken for a part of the format, or does not stand on one line.
+# Texts that resemble the format's syntax, or that do not fit on one line.
 NASTY = [
     " @ 0123abcd",
     "\n",

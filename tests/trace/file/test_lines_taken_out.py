@@ -1,4 +1,4 @@
-"""A trace that was cut by hand is not taken for one of a mistake that was mended."""
+"""A trace from which lines were deleted by hand does not look like a fixed bug."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def the_sum_is_small(world: World) -> bool:
 
 @pytest.fixture
 def lines(tmp_path: Path) -> tuple[Path, list[str]]:
-    """The file of a trace of three choices, and its lines; a choice has one more for its change."""
+    """Return the path and the lines of a trace with three choices, each with one change."""
     prop: Property = the_sum_is_small
     verdict: Any = check(prop)
     path = save(trace_of(verdict), tmp_path)

@@ -1,4 +1,4 @@
-"""What reads like a choice, and is none, is told from a choice that cannot be taken any more."""
+"""A misspelled choice is distinguished from one that is no longer enabled."""
 
 from __future__ import annotations
 

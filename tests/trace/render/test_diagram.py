@@ -1,6 +1,6 @@
-"""What a person sees of a run: pictures and tables, compared with the files in `golden`.
+"""Diagrams and tables of runs, compared with the files in `golden`.
 
-`GOLDEN=write pytest tests/trace/render/test_diagram.py` writes them anew; read the diff.
+`GOLDEN=write pytest tests/trace/render/test_diagram.py` rewrites them; read the diff.
 """
 
 from __future__ import annotations
@@ -385,7 +385,7 @@ PICTURES = {
 
 @pytest.mark.parametrize("name", PICTURES)
 def test_a_run_looks_like_its_golden_file(name: str) -> None:
-    # Where a handler of this file raises moves with every edit of it.
+    # The line at which a handler raises changes with every edit of this file.
     seen = re.sub(r"line \d+", "line ...", PICTURES[name]()) + "\n"
     file = GOLDEN / f"{name}.txt"
     if os.environ.get("GOLDEN") == "write":

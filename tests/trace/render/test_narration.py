@@ -1,4 +1,4 @@
-"""The steps of programs say who did what: tasks, threads, libraries, variables and requests."""
+"""The steps of programs name their tasks, threads, libraries, variables and requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run in time is shrunk to one that can happen: with the faults that it needs, and no others."""
+"""A simulated run shrinks to a possible run with only the faults that it needs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def befell(broken: Broken) -> list[str]:
 
 
 def check_happens(broken: Broken) -> None:
-    """The schedule happens in time as it stands, and breaks the property with its last choice."""
+    """Check that the schedule replays at its times, and fails with its last choice."""
     assert broken.schedule is not None
     world = first_world(broken.of.scenario, broken.start)
     run = replay_in_time(world, broken.schedule, broken.of)

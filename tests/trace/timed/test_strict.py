@@ -1,4 +1,4 @@
-"""A timed trace happens in time as it was recorded; another says why it cannot."""
+"""A timed trace replays at its recorded times, or the replay says why it cannot."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def timed() -> list[Path]:
     return found
 
 
-# In these the network itself is wrong: what happened cannot happen on one that is right.
+# These have a buggy network, so their runs are impossible on a correct one.
 IMPOSSIBLE = {"a_message_crosses_a_partition", "one_end_heals_another_partition"}
 
 
@@ -49,7 +49,7 @@ def test_a_saved_trace_happens_in_time(path: Path) -> None:
     assert replayed.broken
     assert [str(choice) for choice in replayed.run.schedule] == list(trace.schedule)
     if replayed.prop.sort is not Sort.EVENTUALLY:
-        # Saved reasons of linearizability go on as an earlier version worded them.
+        # Saved reasons of linearizability keep the wording of an earlier version.
         now, saved = (each.reason.partition("The state is then")[0] for each in (replayed, trace))
         assert now.split() == saved.split()
 
