@@ -37,18 +37,18 @@ PROGRAMS: dict[str, Any] = {
 _SEEDS = 1, 2, 3
 
 
-def scenario(name: str, fixed: bool) -> happysim.World:
-    made = PROGRAMS[name]
+def scenario(which: str, fixed: bool) -> happysim.World:
+    made = PROGRAMS[which]
     if isinstance(made, type):
         return happysim.World.of(
-            happysim.program(name, made.main, fixed, preemptions=made.preemptions)
+            happysim.program("main", made.main, fixed, preemptions=made.preemptions)
         )
-    return happysim.World.of(happysim.program(name, made, fixed, slow=0.05))
+    return happysim.World.of(happysim.program("main", made, fixed, slow=0.05))
 
 
 def measure(method: str, name: str, fixed: bool, seconds: float) -> float:
     """Return the CPU seconds until `method` fails, or infinity if it ends without a failure."""
-    made, prop = PROGRAMS[name], happysim.no_deadlock(scenario, name=name, fixed=fixed)
+    made, prop = PROGRAMS[name], happysim.no_deadlock(scenario, which=name, fixed=fixed)
     if method == "frontrun":
         explore = importlib.import_module("frontrun").explore
     elif method != "stock":
