@@ -78,14 +78,14 @@ def test_both_freeze_and_thaw_alike(value: Any) -> None:
 
 
 @given(values | st.text())
-def test_both_tell_values_alike(value: Any) -> None:
+def test_both_describe_values_alike(value: Any) -> None:
     frozen = freeze(value)
 
     assert texts.describe(frozen) == texts.in_python(frozen)
 
 
 @pytest.mark.parametrize("text", ["it's", "\\", "\n", "\x7f", "\ud800", '"', "\u00e9", ""])
-def test_text_is_told_as_ascii_does(text: str) -> None:
+def test_strings_are_described_like_ascii(text: str) -> None:
     assert texts.describe((list, text, 2**70)) == ascii([text, 2**70])
 
 
@@ -110,7 +110,7 @@ class Token:
     number: int
 
 
-def test_what_a_field_held_before_makes_no_difference_to_its_content() -> None:
+def test_a_field_s_previous_value_does_not_affect_its_frozen_form() -> None:
     alike = [0, 1, False, True, 0.0, -0.0, 1.0, "a", Name("a"), None, (), (1,), (1, 1), Label(1)]
     every = [*alike, [], {}, StableSet(), {1: 1, 2: 2}, {2: 2, 1: 1}, StableSet(range(17))]
     every += [StableSet({Token(1), Token(number)}) for number in (1, 2)]
@@ -122,14 +122,14 @@ def test_what_a_field_held_before_makes_no_difference_to_its_content() -> None:
         assert freeze_attributes({"a": thaw(after)}, ("a",), (before,)) == (after,)
 
 
-def test_a_field_that_was_left_alone_shares_its_content() -> None:
+def test_an_unchanged_field_reuses_its_frozen_form() -> None:
     before = freeze([Box({"k": {(1, True), (2, None)}}), Pair(0.5, "text")])
 
     assert freeze_attributes({"a": thaw(before)}, ("a",), (before,))[0] is before
 
 
 @pytest.mark.parametrize("value", [[1], {1: 2}, {1}, set(), Box(1), ([],)])
-def test_equal_fields_that_have_become_one_object_are_refused(value) -> None:
+def test_equal_fields_that_have_become_one_object_are_rejected(value) -> None:
     before = freeze(value)
 
     assert freeze_attributes(dict.fromkeys("ab", thaw(before)), ("a", "b"), (before,) * 2) is None
@@ -155,7 +155,7 @@ def test_values_too_deep_for_it_are_left_to_python() -> None:
     assert texts.describe(frozen) == texts.in_python(frozen)
 
 
-def test_what_python_refuses_it_leaves_to_python() -> None:
+def test_values_that_python_rejects_are_left_to_python() -> None:
     shared: list[int] = []
     extra = Box()
     extra.more = 1  # type: ignore[attr-defined]
@@ -170,7 +170,7 @@ def test_what_python_refuses_it_leaves_to_python() -> None:
     assert not have_content({"a": shared, "b": shared}, ("a", "b"))
 
 
-def test_it_does_the_common_kinds_by_itself() -> None:
+def test_common_types_need_no_fallback() -> None:
     for value in (
         [1],
         {"a": {1}},

@@ -21,7 +21,7 @@ def as_before() -> Iterator[None]:
     ("before", "during"),
     [((700, 10, 10), (5_000, 10, 10)), ((9_000, 5, 5), (9_000, 5, 5)), ((0, 10, 10), (0, 10, 10))],
 )
-def test_it_looks_no_more_often_than_before_and_off_stays_off(
+def test_the_threshold_never_falls_and_a_disabled_collector_stays_disabled(
     before: tuple[int, int, int], during: tuple[int, int, int]
 ) -> None:
     gc.set_threshold(*before)

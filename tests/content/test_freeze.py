@@ -111,14 +111,14 @@ def test_no_two_of_many_different_values_share_a_key_or_a_text() -> None:
 @pytest.mark.parametrize(
     ("one", "other"), [(0.0, -0.0), (1, True), (1, 1.0), ([], ()), ("a", b"a"), (Box(), Label())]
 )
-def test_what_python_may_call_equal_or_not_has_two_keys_if_it_is_two_values(
+def test_distinct_values_have_distinct_keys_whatever_python_s_equality_says(
     one: Any, other: Any
 ) -> None:
     assert freeze([one]) != freeze([other])
     assert describe(freeze(one)) != describe(freeze(other))
 
 
-def test_the_insertion_order_of_a_dict_is_content_and_that_of_a_set_is_not() -> None:
+def test_insertion_order_matters_for_a_dict_but_not_for_a_set() -> None:
     assert freeze({"a": 1, "b": 2}) != freeze({"b": 2, "a": 1})
     assert freeze({"a", "b"}) == freeze({"b", "a"})
 
@@ -187,7 +187,7 @@ def unset() -> Any:
         (deep, ["n.f"]),
     ],
 )
-def test_what_cannot_be_frozen_is_refused_by_its_path(
+def test_an_unfreezable_value_is_rejected_with_its_path(
     make: Callable[[], Any], parts: list[str]
 ) -> None:
     with pytest.raises(FreezeError) as refused:

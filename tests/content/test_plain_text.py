@@ -18,7 +18,5 @@ from happysim.content.plain_text import plain
         ("\U0001f469\u200d\U0001f680 [bold]$x$<b>", None),
     ],
 )
-def test_what_acts_is_shown_by_its_number_and_all_else_as_it_is(
-    text: str, shown: str | None
-) -> None:
+def test_only_control_characters_are_escaped(text: str, shown: str | None) -> None:
     assert plain(text) == (text if shown is None else shown)

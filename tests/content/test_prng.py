@@ -38,7 +38,7 @@ def test_xoshiro256_starstar_gives_the_published_outputs() -> None:
     ]
 
 
-def test_the_state_of_all_zeros_is_refused() -> None:
+def test_the_all_zero_state_is_rejected() -> None:
     with pytest.raises(ValueError, match="other words"):
         Random.from_state((0, 0, 0, 0))
 
@@ -49,7 +49,7 @@ def test_a_seed_is_a_whole_number(seed: Any) -> None:
         Random(seed)
 
 
-def test_a_seed_gives_this_stream_for_ever() -> None:
+def test_the_stream_of_a_seed_never_changes() -> None:
     # Recorded once. A change here changes every seeded run.
     random = Random(7, "run 0")
     assert [random.below(100) for _ in range(8)] == [65, 51, 52, 94, 59, 48, 68, 76]
@@ -66,7 +66,7 @@ def test_a_seed_gives_this_stream_for_ever() -> None:
         (Random(1), Random(-1)),
     ],
 )
-def test_other_seeds_and_other_streams_are_other_numbers(one: Random, other: Random) -> None:
+def test_different_seeds_and_streams_give_different_numbers(one: Random, other: Random) -> None:
     assert [one.next64() for _ in range(4)] != [other.next64() for _ in range(4)]
 
 
@@ -90,7 +90,7 @@ def test_every_number_below_a_bound_is_equally_likely() -> None:
 
 
 @pytest.mark.parametrize("bound", [0, -1])
-def test_nothing_lies_below_zero(bound: int) -> None:
+def test_a_bound_of_zero_is_rejected(bound: int) -> None:
     with pytest.raises(ValueError, match="at least 1"):
         Random(1).below(bound)
 

@@ -104,7 +104,7 @@ MAKERS = {
 
 
 @pytest.mark.parametrize("name", MAKERS)
-def test_a_copy_has_the_same_content_and_another_value_has_not(name):
+def test_a_copy_has_an_equal_snapshot_and_another_value_does_not(name):
     one, same, other = (Snapshot.of(Box(held=MAKERS[name](n))) for n in (1, 1, 2))
     assert one == same != other
     assert repr(one) == repr(same) != repr(other)
@@ -112,7 +112,7 @@ def test_a_copy_has_the_same_content_and_another_value_has_not(name):
         assert Snapshot.of(each.copy()) == each
 
 
-def test_all_that_referred_to_the_object_refers_to_its_copy():
+def test_references_to_the_object_point_to_its_copy():
     box = Peer(peers=set(), name="a", state=IDLE, items=[])
 
     def recursive(n):
@@ -162,7 +162,7 @@ GRAPHS = st.lists(st.lists(st.integers(0, 2), max_size=2), min_size=3, max_size=
 
 @settings(max_examples=sized(25, 60), deadline=None)
 @given(GRAPHS, GRAPHS)
-def test_graphs_have_one_snapshot_exactly_where_they_are_alike(one, other):
+def test_graphs_have_equal_snapshots_exactly_if_they_are_isomorphic(one, other):
     roots = []
     for edges in (one, other):
         boxes = [Box() for _ in edges]
@@ -174,7 +174,7 @@ def test_graphs_have_one_snapshot_exactly_where_they_are_alike(one, other):
     assert shape(first.copy()) == shape(roots[0])
 
 
-def test_a_set_of_objects_comes_in_order_of_content():
+def test_a_set_of_objects_iterates_in_canonical_order():
     def clique(names):
         boxes = [Box(name=name) for name in names]
         for each in boxes:
@@ -192,6 +192,6 @@ def test_a_global_that_changes_is_an_error(monkeypatch):
         Snapshot.of(copy)
 
 
-def test_a_part_of_the_outside_is_refused_by_its_path():
+def test_an_external_resource_is_rejected_with_its_path():
     with pytest.raises(FreezeError, match=r"Box\.inner\.workers holds a Thread.*from a timer"):
         Snapshot.of(Box(inner=Box(workers=[threading.Thread()])))

@@ -27,7 +27,7 @@ WORDS = [f"word{number:02}" for number in range(20)]
         (["a", 1, None], ["a", 1, None]),
     ],
 )
-def test_a_thawed_set_iterates_in_order_of_content(
+def test_a_thawed_set_iterates_in_canonical_order(
     kind: type, elements: list[Any], ordered: list[Any]
 ) -> None:
     thawed = thaw(freeze(kind(elements)))
@@ -65,7 +65,7 @@ def test_a_copy_is_of_the_same_kind_and_in_order(kind: Any) -> None:
     ],
     ids=["or", "ror", "and", "sub", "xor", "union", "inter", "diff", "symmetric", "copy"],
 )
-def test_what_is_made_of_a_stable_set_is_stable(
+def test_operations_on_a_stable_set_return_a_stable_set(
     kind: type, combine: Callable[[Any, Any], Any]
 ) -> None:
     plain = set if kind is StableSet else frozenset

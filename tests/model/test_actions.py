@@ -174,7 +174,7 @@ def test_a_branch_with_nothing_to_choose_from_is_not_a_step() -> None:
     assert explore(pairs).worlds == 4
 
 
-def test_a_simulation_undoes_such_a_branch_and_comes_to_rest() -> None:
+def test_a_simulation_undoes_such_a_branch_and_becomes_quiescent() -> None:
     for seed in range(4):
         run = Simulation(pairs(), seed=seed)
         run.run(seconds=60)

@@ -129,7 +129,7 @@ def results(node):
     return [world.step(choice)["n"].result for choice in world.choices()]
 
 
-def test_what_hides_its_content_is_told_apart_by_its_calls():
+def test_opaque_objects_are_distinguished_by_their_calls():
     node = doing(lambda it, host: it.update(host.choose([b"a", b"b"])), adopt(hashlib.sha256), 3)
     assert searched(node).worlds == 1 + 2 + 4 + 8
     wanted = hashlib.sha256(b"bab").digest()
@@ -159,7 +159,7 @@ def test_large_draws_differ_and_the_report_says_that_they_were_not_varied():
         assert "one outcome was tried" in searched(node).warnings[0]
 
 
-def test_its_clock_moves_where_it_is_advanced():
+def test_its_clock_moves_only_when_advanced():
     def act(it, host):
         adopt.advance(it, 2.5)
         return adopt.call(it, lambda began: time.monotonic() - began[0])
@@ -170,7 +170,7 @@ def test_its_clock_moves_where_it_is_advanced():
     assert "clocks of adopted objects" in searched(node).warnings[0]
 
 
-def test_in_time_its_sets_have_the_order_of_a_search():
+def test_its_sets_have_the_same_order_in_a_simulation_as_in_a_search():
     def act(it, host):
         return list(it.setdefault("set", {8, 1}))
 
@@ -195,7 +195,7 @@ class Shopper(Node):
 
 
 @pytest.mark.parametrize("count", [lambda it: len(it.basket.items), lambda it: it.counts["all"]])
-def test_in_time_its_changes_are_judged_though_its_annotation_is_of_plain_data(count):
+def test_a_simulation_checks_its_changes_despite_a_plain_data_annotation(count):
     never_two = always(lambda: World.of(Shopper("n")))(lambda world: count(world["n"]) != 2)
     assert isinstance(check(never_two, by=simulated(until=5)), Broken)
 
@@ -254,6 +254,6 @@ class Leaking:
         (Leaking, lambda it, host: it.start(), DeterminismError, r"calls Thread\.start"),
     ],
 )
-def test_what_would_make_a_verdict_wrong_is_refused(kind, act, error, said):
+def test_uses_that_would_make_a_verdict_wrong_are_rejected(kind, act, error, said):
     with pytest.raises(error, match=said):
         searched(doing(act, adopt(kind), 2))

@@ -27,7 +27,7 @@ from happysim import Choice, Faults, Kind, ScenarioError, unlimited
         (Choice(Kind.HEAL), "heal"),
     ],
 )
-def test_a_choice_reads_as_what_happens(choice: Choice, text: str) -> None:
+def test_a_choice_round_trips_through_its_text(choice: Choice, text: str) -> None:
     assert str(choice) == text
     assert Choice.parse(text) == choice
 
@@ -58,7 +58,7 @@ def test_a_choice_is_read_from_its_text(text: str, choice: Choice | None) -> Non
     assert choice is None or str(choice) == text
 
 
-def test_what_costs_budget_is_a_fault() -> None:
+def test_a_choice_that_uses_a_budget_is_a_fault() -> None:
     faults = {kind.value for kind in Kind if Choice(kind).is_fault}
     of_links = {"drop", "duplicate", "partition", "heal"}
     assert faults == {*of_links, "crash", "restart", "fill", "free"}
@@ -76,7 +76,7 @@ BUDGETS = ["drops", "duplicates", "crashes", "restarts", "partitions", "heals", 
 
 @pytest.mark.parametrize("name", BUDGETS)
 @pytest.mark.parametrize("budget", [-1, 1.5, "1", True, float("nan")], ids=repr)
-def test_a_budget_that_is_no_count_is_refused(name: str, budget: Any) -> None:
+def test_a_budget_that_is_not_a_count_is_rejected(name: str, budget: Any) -> None:
     with pytest.raises(ScenarioError) as refused:
         Faults(**{name: budget})
     for part in (f"Faults({name}={budget!r})", "whole number", "unlimited"):
@@ -86,7 +86,7 @@ def test_a_budget_that_is_no_count_is_refused(name: str, budget: Any) -> None:
 @pytest.mark.parametrize(
     "names", [{"crashable": "ab"}, {"splits": ("ab",)}, {"splits": "ab"}], ids=str
 )
-def test_a_text_in_the_place_of_a_tuple_of_names_is_refused(names: dict[str, Any]) -> None:
+def test_a_string_instead_of_a_tuple_of_names_is_rejected(names: dict[str, Any]) -> None:
     ((name, _),) = names.items()
     with pytest.raises(ScenarioError, match=f"{name}.*tuple"):
         Faults(**names)

@@ -80,7 +80,7 @@ def on_disk(world: World) -> tuple[Any, ...]:
 # -- torn writes ---------------------------------------------------------------------------------
 
 
-def test_a_crash_may_cut_the_first_write_it_loses_short_at_each_record() -> None:
+def test_a_crash_may_tear_the_first_lost_write_at_each_record() -> None:
     world = store("append", "sync", "write", tears=1, unsynced_loss=True)
     torn = {
         "crash n": (1, ["e0", "t1", "u1"], "n1"),
@@ -94,7 +94,7 @@ def test_a_crash_may_cut_the_first_write_it_loses_short_at_each_record() -> None
     assert {text: on_disk(world.step(text)) for text in torn} == torn
 
 
-def test_a_torn_record_is_told_until_it_is_written_again() -> None:
+def test_a_torn_record_is_reported_until_it_is_rewritten() -> None:
     world = store("write", "crash n losing 1 tearing log[1]", "restart n", tears=1, crashes=2)
     assert world["n"].told == (("log[1]",), ())
     assert world.after("act n look")["n"].told == (("log[1]",), ())
@@ -133,19 +133,19 @@ def test_a_write_before_the_last_may_be_torn_and_the_later_ones_are_lost() -> No
 # -- faults at a restart -------------------------------------------------------------------------
 
 
-def test_a_wiped_disk_holds_what_the_node_was_made_with() -> None:
+def test_a_wiped_disk_holds_the_node_s_initial_values() -> None:
     down = store("append", "sync", "crash n", wipes=1)
     assert faults_of(down) == ["restart n", "restart n wiped"]
     assert on_disk(down.step("restart n wiped")) == (0, [], None)
 
 
-def test_a_stale_disk_holds_what_it_held_before_the_last_sync_that_changed_anything() -> None:
+def test_a_stale_disk_rolls_back_the_last_sync_that_changed_anything() -> None:
     down = store("append", "sync", "append", "sync", "sync", "crash n", stales=1)
     assert on_disk(down.step("restart n stale"))[1] == ["e0"]
     assert faults_of(store("crash n", stales=1)) == ["restart n"]
 
 
-def test_each_record_may_rot_and_is_then_told_to_be_damaged() -> None:
+def test_each_record_may_rot_and_is_then_reported_as_damaged() -> None:
     down = store("append", "append", "crash n", rots=1)
     names = ["term", "log[0]", "log[1]", "vote"]
     assert faults_of(down) == ["restart n", *(f"restart n rotten {name}" for name in names)]
@@ -154,7 +154,7 @@ def test_each_record_may_rot_and_is_then_told_to_be_damaged() -> None:
     assert on_disk(down.step("restart n rotten term"))[0] == 1
 
 
-def test_a_record_may_have_landed_on_another_and_holds_what_it_held_before() -> None:
+def test_a_misdirected_write_damages_another_record_and_leaves_its_own_stale() -> None:
     down = store("append", "append", "sync", "append", "sync", "crash n", misdirects=1)
     assert faults_of(down)[1:] == [
         "restart n misdirected log[2] to log[0]",
@@ -207,7 +207,7 @@ def test_worlds_without_disk_faults_say_nothing_of_disks() -> None:
     ]
 
 
-def test_worlds_that_differ_only_in_what_is_damaged_differ() -> None:
+def test_worlds_that_differ_only_in_damaged_records_are_distinct() -> None:
     down = store("append", "append", "crash n", "restart n rotten log[1]", rots=1, crashes=2)
     healthy = store("append", "crash n", "restart n", rots=1)
     assert "n.(damage) = log[1] damaged" in down.lines()
@@ -229,7 +229,7 @@ def test_the_text_of_a_disk_fault_says_which_budget_pays_for_it() -> None:
 
 
 @pytest.mark.parametrize("name", ["wipes", "stales", "tears", "rots", "misdirects", "lies"])
-def test_a_disk_fault_takes_a_crash_or_a_restart_to_happen_in(name: str) -> None:
+def test_a_disk_fault_needs_a_budget_of_crashes_or_restarts(name: str) -> None:
     with pytest.raises(ScenarioError, match=f"Faults\\({name}=1\\): .* during (crashes|restarts)"):
         Faults(**{name: 1})  # type: ignore[arg-type]
 

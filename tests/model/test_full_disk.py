@@ -97,7 +97,7 @@ def test_the_disk_of_a_node_that_may_crash_fills_once_and_has_room_again() -> No
     assert (stored.log, stored.refused) == ([1], 0)
 
 
-def test_who_lets_it_out_has_done_nothing_since_its_last_sync_and_can_only_crash() -> None:
+def test_an_uncaught_disk_full_discards_effects_since_the_last_sync_and_forces_a_crash() -> None:
     failing = pair().after("fill s", ARRIVES)
     store = failing["s"]
     assert (store.is_up, store.log, store.seen, store.timers) == (False, [], 0, ())
@@ -118,13 +118,13 @@ class Busy(Store):
         self.seen += 1
 
 
-def test_who_is_failing_does_nothing_of_its_own() -> None:
+def test_a_failing_node_takes_no_actions() -> None:
     world = World.of(Busy("s"), Asker("a"), faults=Faults(fills=1)).step("fill s")
     assert "act s work" in texts(world)
     assert "act s work" not in texts(world.step(ARRIVES))
 
 
-def test_who_is_told_of_a_full_disk_fails_where_no_fault_fills_it() -> None:
+def test_a_recorded_full_reading_fails_the_node_without_a_fill_fault() -> None:
     # This lets a search follow a simulation's step, whichever nodes are crashable.
     failing = pair(fills=0, crashable=("a",)).step(f"{ARRIVES} reading full")
     assert failing.step("crash s")["s"].log == []
@@ -138,14 +138,14 @@ def test_an_upgrade_makes_no_room() -> None:
     assert upgraded.step(ARRIVES)["s"].is_up is False
 
 
-def test_who_catches_it_goes_on_and_a_crash_may_take_what_is_not_synced() -> None:
+def test_a_node_that_catches_disk_full_continues_and_may_lose_unsynced_writes() -> None:
     world = pair(catches=True, crashes=1, unsynced_loss=True).after("fill s", ARRIVES)
     assert (world["s"].log, world["s"].refused, len(world.in_flight)) == ([1], 1, 2)
     assert world.step("crash s losing 1")["s"].log == []
     assert world.step("crash s")["s"].log == [1]
 
 
-def test_a_crash_for_want_of_room_costs_nothing_and_counts_as_down() -> None:
+def test_a_crash_from_a_full_disk_uses_no_budget_and_counts_as_down() -> None:
     # With this bound no node may crash by itself.
     world = pair(crashes=1, restarts=1, down_max=0).after("fill s", ARRIVES, "crash s")
     assert world.faults_left["crashes"] == 1
@@ -198,7 +198,7 @@ def test_every_order_is_searched(network: Any) -> None:
     assert by_runs.broken
 
 
-def test_a_budget_that_is_never_used_is_told() -> None:
+def test_an_unused_budget_is_reported() -> None:
     # An unused restart gives no warning, because no handler here fails on a full disk.
     lonely = World.of(Store("s"), faults=Faults(fills=1, frees=0))
     assert not explore(lonely).warnings
@@ -216,7 +216,7 @@ def timed(world: World, *schedule: str) -> Simulation:
     return replay_in_time(world, [each for each in choices if each is not None])
 
 
-def test_a_schedule_of_a_search_runs_in_time() -> None:
+def test_a_schedule_of_a_search_replays_in_a_simulation() -> None:
     schedule = ["fill s", ARRIVES, "crash s", "free s", "restart s"]
     world = pair(network=Network("n"))
     run = timed(world, *schedule)
@@ -225,7 +225,7 @@ def test_a_schedule_of_a_search_runs_in_time() -> None:
 
 
 @pytest.mark.parametrize("steps", [("fill s",), ("fill s", ARRIVES)], ids=["full", "failing"])
-def test_a_world_with_a_full_disk_goes_on_in_time(steps: tuple[str, ...]) -> None:
+def test_a_simulation_can_start_from_a_world_with_a_full_disk(steps: tuple[str, ...]) -> None:
     world = pair(network=Network("n"))
     for step in steps:
         world = world.step(step)

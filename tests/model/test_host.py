@@ -49,7 +49,7 @@ def test_a_reply_goes_to_the_sender() -> None:
     assert "deliver b -> a Ping(value='back')" in map(str, world.choices())
 
 
-def test_a_timer_fires_once_and_may_be_set_anew_or_cancelled() -> None:
+def test_a_timer_fires_once_and_may_be_reset_or_cancelled() -> None:
     class Clock(Node):
         ticks: int = 0
 

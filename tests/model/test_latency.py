@@ -166,7 +166,7 @@ GOLDEN: dict[str, list[int]] = {
         (lambda: percentiles({50: -2}), ["at 50", "the delay is -2"]),
     ],
 )
-def test_what_is_no_distribution_is_refused_with_the_remedy(
+def test_an_invalid_distribution_is_rejected_with_advice(
     make: Callable[[], Any], parts: list[str]
 ) -> None:
     with pytest.raises(ScenarioError) as refused:

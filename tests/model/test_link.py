@@ -81,7 +81,7 @@ def test_a_link_changed_with_keeps_the_rest() -> None:
     assert changed.with_(loss=link.loss, jitter=None) == link
 
 
-def test_a_message_is_held_back_by_the_latency_where_nothing_else_is_said() -> None:
+def test_the_reordering_delay_defaults_to_the_latency() -> None:
     link = Link(constant(1), reorder=0.5)
     assert link.held_back == constant(1)
     assert link.with_(reorder_by=uniform_latency(0, 1)).held_back == uniform_latency(0, 1)
@@ -106,9 +106,7 @@ def test_a_message_is_held_back_by_the_latency_where_nothing_else_is_said() -> N
     ],
     ids=lambda value: next(iter(value)) if isinstance(value, dict) else None,
 )
-def test_a_field_that_makes_no_sense_is_refused_with_the_remedy(
-    change: dict[str, Any], parts: list[str]
-) -> None:
+def test_an_invalid_field_is_rejected_with_advice(change: dict[str, Any], parts: list[str]) -> None:
     with pytest.raises(ScenarioError) as refused:
         local_network().with_(**change)
     assert [part for part in parts if part not in str(refused.value)] == []

@@ -54,7 +54,7 @@ def test_a_message_is_frozen_hashable_and_made_by_position() -> None:
         sent.value = 4
 
 
-def test_a_message_with_a_mutable_default_is_refused_with_the_remedy() -> None:
+def test_a_message_with_a_mutable_default_is_rejected_with_advice() -> None:
     with pytest.raises(ProtocolError, match=r"message Bag: .* a tuple for a list"):
         message(type("Bag", (), {"__annotations__": {"items": list}, "items": []}))
 
@@ -89,7 +89,7 @@ def test_any_frozen_dataclass_will_do() -> None:
     ],
     ids=str,
 )
-def test_what_is_no_message_is_refused_with_the_remedy(sent: Any, parts: list[str]) -> None:
+def test_a_non_message_is_rejected_with_advice(sent: Any, parts: list[str]) -> None:
     with pytest.raises(ProtocolError) as refused:
         freeze_message(sent, "here")
     assert [part for part in ["here", *parts] if part not in str(refused.value)] == []

@@ -32,7 +32,7 @@ def filled(network: Any, *envelopes: int) -> Any:
     ],
     ids=lambda value: getattr(value, "kind", None),
 )
-def test_what_may_come_next_and_what_waits(
+def test_heads_and_waiting_list_the_messages_of_an_inbox(
     network: Any, sent: tuple[int, ...], heads: Any, waiting: Any
 ) -> None:
     inbox = filled(network, *sent)
@@ -41,7 +41,7 @@ def test_what_may_come_next_and_what_waits(
 
 
 @pytest.mark.parametrize("network", [unordered(), duplicating()], ids=lambda value: value.kind)
-def test_the_order_of_sending_leaves_no_mark_where_there_is_none(network: Any) -> None:
+def test_an_unordered_inbox_does_not_depend_on_the_order_of_sending(network: Any) -> None:
     assert len({filled(network, *order) for order in permutations((0, 1, 2, 0))}) == 1
 
 

@@ -208,9 +208,7 @@ def field_hidden_by_a_view(field: str) -> None:
         (lambda: field_hidden_by_a_view("is_up"), ["Hidden.is_up", "rename the field"]),
     ],
 )
-def test_a_class_that_cannot_be_meant_is_refused_with_the_remedy(
-    declare: Any, parts: list[str]
-) -> None:
+def test_an_invalid_class_is_rejected_with_advice(declare: Any, parts: list[str]) -> None:
     with pytest.raises(ProtocolError) as refused:
         declare()
 
@@ -242,7 +240,7 @@ def test_nodes_are_compared_by_identity() -> None:
     assert dataclasses.fields(Base)[0].name == "name"
 
 
-def test_a_class_variable_is_no_field() -> None:
+def test_a_class_variable_is_not_a_field() -> None:
     class Ranked(Node):
         ranks: ClassVar[dict[str, int]] = {"a": 1}
         seen: int = 0

@@ -20,7 +20,7 @@ class After(Node):
         self.limit, self.count = 3, 1
 
 
-def test_it_is_part_of_a_digest_only_where_it_is_given() -> None:
+def test_it_is_part_of_a_digest_only_if_it_is_given() -> None:
     digest = World.of(Before("n", 1)).digest()
     assert World.of(After("n", 1)).digest() == digest != World.of(After("n", 1, limit=0)).digest()
 

@@ -62,7 +62,7 @@ def test_disjoint_agrees_with_trying_all_sets(seed: int) -> None:
 @pytest.mark.parametrize(
     ("phase_1", "phase_2", "meets"), [(4, 2, False), (5, 2, True), (6, 1, True), (3, 3, False)]
 )
-def test_sizes_meet_where_they_add_up_to_more_than_all(
+def test_thresholds_intersect_if_they_add_up_to_more_than_all_nodes(
     phase_1: int, phase_2: int, meets: bool
 ) -> None:
     found = disjoint(sizes(NODES, phase_1), sizes(NODES, phase_2))
@@ -75,7 +75,7 @@ def test_many_equal_votes_are_counted_and_not_tried() -> None:
     assert disjoint(sizes(many, 100), sizes(many, 100)) == (tuple(many[:100]), tuple(many[100:]))
 
 
-def test_the_quorums_of_a_grid_meet_each_other_and_not_themselves() -> None:
+def test_the_two_systems_of_a_grid_intersect_each_other_but_not_themselves() -> None:
     rows, cover = grid([["a", "b", "c"], ["d", "e", "f"]])
     assert disjoint(rows, cover) is None
     assert disjoint(rows, rows) == (("a", "b", "c"), ("d", "e", "f"))
@@ -92,6 +92,6 @@ def test_quorums_may_be_listed() -> None:
     assert not one.holds(["a", "d", "e"])
 
 
-def test_an_empty_list_of_quorums_is_refused() -> None:
+def test_an_empty_list_of_quorums_is_rejected() -> None:
     with pytest.raises(QuorumError, match="give at least one"):
         listed()

@@ -84,7 +84,7 @@ def test_a_call_and_its_answer_are_choices_and_make_the_history() -> None:
     assert world.is_quiescent
 
 
-def test_what_a_script_asks_depends_on_the_answers() -> None:
+def test_a_script_s_requests_depend_on_the_responses() -> None:
     def doubling(to: str) -> Any:
         answer = yield call(to, Ping("start"))
         yield call(to, Ping(answer * 2))
@@ -203,7 +203,7 @@ def asking(to: str, kind: str) -> Any:
         (asking, ("s", "list"), ["call 1", "mutable", "tuple for a list"]),
     ],
 )
-def test_a_mistake_of_a_script_is_named_with_the_remedy(
+def test_a_script_s_usage_error_is_named_with_advice(
     function: Callable[..., Any], arguments: tuple[Any, ...], parts: list[str]
 ) -> None:
     with pytest.raises((ProtocolError, HandlerRaised)) as refused:
@@ -212,7 +212,7 @@ def test_a_mistake_of_a_script_is_named_with_the_remedy(
 
 
 @pytest.mark.parametrize("value", [Bag((1,)), float("nan")], ids=["hooked", "nan"])
-def test_what_a_script_asks_is_compared_by_content(value: Any) -> None:
+def test_a_script_s_requests_are_compared_by_value(value: Any) -> None:
     def asking_for(to: str) -> Any:
         yield call(to, Ping(Bag((1,)) if isinstance(value, Bag) else float("nan")))
 
@@ -224,7 +224,7 @@ def forgetful() -> Any:
     call("n", Ping())
 
 
-def test_a_request_that_is_made_and_not_yielded_is_refused() -> None:
+def test_a_request_that_is_not_yielded_is_rejected() -> None:
     line = forgetful.__code__.co_firstlineno + 2
     with pytest.raises(
         ProtocolError, match=rf"script c, line {line}: `call\('n', Ping\(\)\)` does"
@@ -289,7 +289,7 @@ def test_a_node_that_crashed_with_an_open_call_may_ask_again_after_its_restart()
 
 
 @pytest.mark.parametrize("record", ["invoke", "complete"])
-def test_what_a_node_records_in_the_history_is_immutable_and_the_error_names_the_handler(
+def test_recorded_operations_must_be_immutable_and_the_error_names_the_handler(
     record: str,
 ) -> None:
     def body(node: Any, host: Host) -> None:

@@ -64,7 +64,7 @@ def test_a_timeout_may_fire_at_any_moment_while_its_call_is_open_and_only_then()
     assert (texts(answered), answered.is_quiescent) == ([], True)
 
 
-def test_a_call_without_a_timeout_waits_for_ever() -> None:
+def test_a_call_without_a_timeout_waits_forever() -> None:
     def patient() -> Any:
         yield call("s", Ping())
 
@@ -90,7 +90,7 @@ def test_on_an_ordered_network_a_late_answer_makes_way() -> None:
     assert world.step("deliver s -> c answer Grant(token=1) to call 1").in_flight == ()
 
 
-def test_what_timed_out_may_have_taken_effect_or_not() -> None:
+def test_a_timed_out_call_may_or_may_not_have_taken_effect() -> None:
     class Store(Node):
         value: int | None = None
 
@@ -175,7 +175,7 @@ def test_a_script_that_raises_after_a_post_is_a_violation_with_the_choice_that_d
 # -- bound responses -----------------------------------------------------------------------------
 
 
-def test_what_the_code_puts_into_the_outbox_is_sent_in_the_step_that_runs_it() -> None:
+def test_outbox_requests_are_sent_in_the_step_that_adds_them() -> None:
     def holding() -> Any:
         first = yield call("s", Ping())
         yield sleep(1)
@@ -196,7 +196,7 @@ def test_what_the_code_puts_into_the_outbox_is_sent_in_the_step_that_runs_it() -
     assert [each.result for each in world.history.calls] == [Grant(1), Grant(2)]
 
 
-def test_what_is_yielded_as_well_is_an_ordinary_call() -> None:
+def test_an_outbox_request_that_is_also_yielded_is_an_ordinary_call() -> None:
     def holding() -> Any:
         grant = yield call("s", Ping())
         answer = yield grant.release()
@@ -212,7 +212,7 @@ def test_what_is_yielded_as_well_is_an_ordinary_call() -> None:
     assert texts(world) == ["invoke c -> s Ping(value='released') as call 3"]
 
 
-def test_a_release_in_a_finally_block_is_part_of_the_run_only_where_the_run_gets_there() -> None:
+def test_a_release_in_a_finally_block_is_sent_only_if_the_run_reaches_it() -> None:
     def holding() -> Any:
         grant = yield call("s", Ping())
         try:
@@ -245,14 +245,16 @@ class Junk:
         (lambda: sleep((1, 2, 3)), ["not a range"]),
     ],
 )
-def test_what_is_no_time_is_refused_with_the_remedy(make: Any, parts: list[str]) -> None:
+def test_an_invalid_delay_is_rejected_with_advice(make: Any, parts: list[str]) -> None:
     with pytest.raises(ProtocolError) as refused:
         make()
     assert [part for part in parts if part not in str(refused.value)] == []
 
 
 @pytest.mark.parametrize("request_", [post("z", Ping()), call("z", Ping())], ids=["post", "call"])
-def test_a_request_to_nobody_is_refused_wherever_it_is_made(request_: Post | Request) -> None:
+def test_a_request_to_an_unknown_node_is_rejected_wherever_it_is_made(
+    request_: Post | Request,
+) -> None:
     def yields_it() -> Any:
         yield request_
 
@@ -260,7 +262,7 @@ def test_a_request_to_nobody_is_refused_wherever_it_is_made(request_: Post | Req
         world_of(yields_it).choices()
 
 
-def test_what_is_no_request_does_not_go_into_the_outbox() -> None:
+def test_the_outbox_accepts_only_requests() -> None:
     def waits() -> Any:
         yield sleep(1)
         yield sleep(1)
@@ -274,7 +276,7 @@ def test_what_is_no_request_does_not_go_into_the_outbox() -> None:
 # -- the live form ---------------------------------------------------------------------------------
 
 
-def test_a_live_script_asks_what_the_search_asks() -> None:
+def test_a_live_script_makes_the_same_requests_as_in_a_search() -> None:
     def client() -> Any:
         grant = yield call("s", Ping(), timeout=2)
         yield sleep((0.1, 0.5))

@@ -86,7 +86,7 @@ def test_a_counterexample_is_drawn_and_its_trace_replayed() -> None:
     assert replay(loads(text, "t.trace"), Path()).exact
 
 
-def test_in_time_each_rings_after_its_own_delay() -> None:
+def test_in_a_simulation_each_fires_after_its_own_delay() -> None:
     simulation = Simulation(two_jobs(), trace=True).run(5)
     assert [str(choice) for choice in simulation.schedule] == [SECOND, FIRST]
     assert [choice.at for choice in simulation.schedule] == [10**9, 2 * 10**9]
@@ -147,7 +147,7 @@ def test_a_timer_is_cancelled_by_its_name_or_by_its_data(
     assert Simulation(world).run(0.5).world["n"].timers == left
 
 
-def test_a_timer_with_data_rings_no_earlier_than_bounds_by_its_name_allow() -> None:
+def test_a_timer_with_data_fires_no_earlier_than_the_bounds_for_its_name_allow() -> None:
     schedule = [
         Choice(Kind.FIRE, "n", what=what, at=at) for what, at in (("go", 10**8), ("t 'a'", 10**9))
     ]
@@ -164,7 +164,7 @@ class Wrong(Node):
     def ring(self, host: Host) -> None: ...
 
 
-def test_data_without_a_delay_is_told_how_to_write_it() -> None:
+def test_data_without_a_delay_is_rejected_with_advice() -> None:
     with pytest.raises(ProtocolError, match=r"set_timer\(name, data, seconds=\.\.\.\)"):
         World.of(Wrong("n"))
 
@@ -195,7 +195,7 @@ class Peer(Node):
         self.doubted.add(peer)
 
 
-def test_names_in_the_data_are_exchanged_with_interchangeable_nodes() -> None:
+def test_symmetry_reduction_renames_nodes_in_the_data() -> None:
     names = ("n1", "n2", "n3")
 
     def peers(symmetric: bool = True) -> World:

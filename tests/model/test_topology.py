@@ -78,7 +78,7 @@ def test_the_default_is_a_local_network_that_does_not_keep_order() -> None:
     assert (bare.default, bare.delivery, bare.links) == (local_network(), ordered(), {})
 
 
-def test_what_joined_is_added_to_a_world_in_order_of_joining() -> None:
+def test_members_are_added_to_a_world_in_order_of_joining() -> None:
     network = Network(delivery=ordered())
     c = network.join(Sink("c"))
     network.join(Script("b", asks, "c"))
@@ -140,7 +140,7 @@ def test_worlds_of_one_scenario_share_their_links() -> None:
         (lambda: Network().connect_all("abc", FAST), ["connect_all('abc')", "a list"]),
     ],
 )
-def test_what_is_no_node_or_no_link_is_refused_with_the_remedy(
+def test_an_invalid_node_or_link_is_rejected_with_advice(
     make: Callable[[], Any], parts: list[str]
 ) -> None:
     with pytest.raises(ScenarioError) as refused:
@@ -155,13 +155,13 @@ def test_two_of_one_name_do_not_join() -> None:
         network.join(Script("a", asks, "b"))
 
 
-def test_a_link_to_a_node_that_is_not_there_is_refused_before_anything_runs() -> None:
+def test_a_link_to_an_unknown_node_is_rejected_before_anything_runs() -> None:
     network = Network("east")
     network.add_link("a", "z", FAST)
     with pytest.raises(ScenarioError, match=r"'east'.*from a to z names 'z'.*it has a, b"):
         World.of(Sink("a"), Sink("b"), network=network)
 
 
-def test_no_node_at_all_is_refused() -> None:
+def test_a_world_without_nodes_is_rejected() -> None:
     with pytest.raises(ScenarioError, match="has no nodes"):
         World.of(network=Network())

@@ -45,7 +45,7 @@ reads = pytest.mark.parametrize(
 
 
 @reads
-def test_a_field_that_depends_on_the_surroundings_is_named(read: Callable[[], Any]) -> None:
+def test_a_field_that_depends_on_the_environment_is_named(read: Callable[[], Any]) -> None:
     with pytest.raises(DeterminismError) as refused:
         one_node(lambda node, host: setattr(node, "value", read())).choices()
 
@@ -54,7 +54,7 @@ def test_a_field_that_depends_on_the_surroundings_is_named(read: Callable[[], An
 
 
 @reads
-def test_a_message_that_depends_on_the_surroundings_is_told(read: Callable[[], Any]) -> None:
+def test_a_message_that_depends_on_the_environment_is_reported(read: Callable[[], Any]) -> None:
     with pytest.raises(DeterminismError, match="the messages it sent differed"):
         one_node(lambda node, host: host.send("n", Ping(read()))).choices()
 
@@ -68,13 +68,13 @@ def test_a_message_that_depends_on_the_surroundings_is_told(read: Callable[[], A
     ],
     ids=["timer", "raise", "options"],
 )
-def test_other_differences_are_told_too(body: Any, part: str) -> None:
+def test_other_differences_are_reported_too(body: Any, part: str) -> None:
     with pytest.raises(DeterminismError) as refused:
         one_node(lambda node, host: body(node, host) and None).choices()
     assert part in str(refused.value)
 
 
-def test_a_script_that_depends_on_the_surroundings_is_caught() -> None:
+def test_a_script_that_depends_on_the_environment_is_caught() -> None:
     class Server(Node):
         @on(Ping)
         def ping(self, host: Host, sender: str, ping: Ping) -> None: ...
@@ -86,7 +86,7 @@ def test_a_script_that_depends_on_the_surroundings_is_caught() -> None:
         World.of(Server("n"), Script("c", script)).choices()
 
 
-def test_a_guard_that_depends_on_the_surroundings_is_caught() -> None:
+def test_a_guard_that_depends_on_the_environment_is_caught() -> None:
     class Guarded(Node):
         @action(when=lambda self: next(numbers) % 2)
         def act(self, host: Host) -> None: ...
@@ -95,7 +95,7 @@ def test_a_guard_that_depends_on_the_surroundings_is_caught() -> None:
         World.of(Guarded("n")).choices()
 
 
-def test_a_handler_that_reads_only_its_own_passes() -> None:
+def test_a_deterministic_handler_passes() -> None:
     def body(node: Any, host: Host) -> None:
         node.value = (host.name, host.peers, len(node.log), host.choose([1, 2]))
         host.set_timer("tick")
@@ -103,7 +103,7 @@ def test_a_handler_that_reads_only_its_own_passes() -> None:
     assert len(one_node(body).choices()) == 2
 
 
-def test_the_surroundings_are_put_back_even_after_an_error() -> None:
+def test_the_real_functions_are_restored_even_after_an_error() -> None:
     before = (builtins.id, builtins.hash, os.stat)
 
     def fail() -> None:
@@ -117,7 +117,7 @@ def test_the_surroundings_are_put_back_even_after_an_error() -> None:
 
 
 @pytest.mark.parametrize("interrupted", [1, 2], ids=["as it begins", "as it ends"])
-def test_the_surroundings_are_put_back_whenever_ctrl_c_comes(
+def test_the_real_functions_are_restored_whenever_ctrl_c_comes(
     monkeypatch: pytest.MonkeyPatch, interrupted: int
 ) -> None:
     before, put, calls = (builtins.hash, builtins.id), determinism._put, count(1)
@@ -135,7 +135,7 @@ def test_the_surroundings_are_put_back_whenever_ctrl_c_comes(
     assert (builtins.hash, builtins.id) == before
 
 
-def test_the_surroundings_are_put_back_where_two_threads_shift_them() -> None:
+def test_the_real_functions_are_restored_if_two_threads_replace_them() -> None:
     before = (builtins.hash, builtins.id)
     is_inside = threading.Event()
 

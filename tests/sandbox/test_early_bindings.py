@@ -36,7 +36,7 @@ print(until_raised(lambda: World.of(program("main", main, clock, folder="data"))
 """
 
 
-def test_what_was_taken_before_the_first_world_is_led_to_the_run(tmp_path) -> None:
+def test_functions_bound_before_the_first_world_are_intercepted(tmp_path) -> None:
     (tmp_path / "service.py").write_text(SERVICE)
     command = [sys.executable, "service.py"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)

@@ -140,9 +140,7 @@ def _around() -> type[Node]:
         (_around(), "`seen` in the closure of"),
     ],
 )
-def test_what_is_kept_outside_the_fields_is_named_in_each_check(
-    kind: Callable[[str], Node], place: str
-) -> None:
+def test_hidden_state_is_named_in_each_check(kind: Callable[[str], Node], place: str) -> None:
     prop = always(lambda: World.of(kind("a"), Sender("s")))(lambda world: True)
     for _ in range(2):
         with pytest.raises(DeterminismError, match="verdicts could be wrong") as refused:
@@ -176,7 +174,7 @@ def counting() -> Iterator[int]:
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_what_holds_state_is_looked_into(held: Any, change: Callable[[Any], Any]) -> None:
+def test_objects_that_hold_state_are_inspected(held: Any, change: Callable[[Any], Any]) -> None:
     class Holds(Node):
         @on(Go)
         def go(self, host: Host, sender: str, message: Go) -> None:
@@ -211,7 +209,7 @@ class RemembersByHand(Node):
         self.value = known[3]
 
 
-def test_a_cache_is_free_where_it_is_one_or_is_declared_to_be() -> None:
+def test_a_functools_cache_or_a_declared_cache_is_allowed() -> None:
     assert check(always(lambda: World.of(Remembers("a"), Sender("s")))(lambda world: True)).holds
 
     def allowed() -> World:
@@ -251,7 +249,7 @@ class ReadsACachedDict(Node):
         self.value = members("b")["b"]
 
 
-def test_what_a_cached_function_gave_is_not_to_be_changed() -> None:
+def test_mutating_a_cached_result_is_rejected() -> None:
     for kind, place in ((InACachedList, "registry"), (InACachedDict, "members")):
         prop = always(lambda kind=kind: World.of(kind("a"), Sender("s")))(lambda world: True)
         for _ in range(2):
@@ -262,7 +260,7 @@ def test_what_a_cached_function_gave_is_not_to_be_changed() -> None:
     assert check(reads).holds
 
 
-def test_what_changes_between_two_searches_is_no_state_of_a_handler() -> None:
+def test_a_change_between_two_searches_is_not_hidden_state() -> None:
     prop = always(lambda: World.of(InItsClass("a")))(lambda world: True)
     for number in range(2):
         InItsClass.seen = number
@@ -282,7 +280,7 @@ def test_known_limit_state_in_a_function_of_c_is_not_found() -> None:
     assert check(prop).holds
 
 
-def test_known_limit_state_that_is_put_back_is_not_found() -> None:
+def test_known_limit_state_that_is_restored_is_not_found() -> None:
     class PutsBack(Node):
         late: bool = False
 

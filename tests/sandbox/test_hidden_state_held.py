@@ -68,12 +68,12 @@ STEPS = {
 
 
 @pytest.mark.parametrize("where", STEPS)
-def test_what_is_changed_there_is_refused(where):
+def test_changing_such_state_is_rejected(where):
     with pytest.raises(DeterminismError, match="Stepping changes"):
         verdict_with(STEPS[where])
 
 
-def test_what_is_only_read_there_is_free():
+def test_reading_such_state_is_allowed():
     table = {"get": {1: 2}.get, "space": types.SimpleNamespace(most=functools.partial(max, 1))}
     table["itself"] = table
     assert verdict_with(lambda node: table["space"].most(table["get"](1), *node._seen)).holds

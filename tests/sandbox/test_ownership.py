@@ -116,7 +116,7 @@ PATCHER = """
 """
 
 
-def test_what_a_program_patches_stays_in_its_run(package, monkeypatch) -> None:
+def test_a_program_s_patches_stay_in_its_run(package, monkeypatch) -> None:
     monkeypatch.setattr("string.digits", "0123456789")
     assert verdict_on(program("main", package("patcher", main=PATCHER).main)).holds
     assert importlib.import_module("string").digits == "0123456789"

@@ -89,7 +89,7 @@ def _in_a_folder_of_its_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_a_call_that_reaches_outside_is_refused_by_its_name_and_its_line(name: str) -> None:
+def test_an_external_call_is_rejected_with_its_name_and_line(name: str) -> None:
     for _ in range(2):
         with pytest.raises(DeterminismError) as refused:
             one_node(lambda node, host: CALLS[name]() and None).choices()
@@ -102,7 +102,7 @@ def test_a_call_that_reaches_outside_is_refused_by_its_name_and_its_line(name: s
 
 
 @pytest.mark.parametrize("caught", [Exception, BaseException])
-def test_a_handler_cannot_swallow_a_refusal(caught: type[BaseException]) -> None:
+def test_a_handler_cannot_swallow_a_rejection(caught: type[BaseException]) -> None:
     def body(node: Any, host: Host) -> None:
         try:
             node.value = random.random()
@@ -113,7 +113,7 @@ def test_a_handler_cannot_swallow_a_refusal(caught: type[BaseException]) -> None
         one_node(body).choices()
 
 
-def test_each_check_of_a_rare_branch_is_refused() -> None:
+def test_a_call_in_a_rare_branch_is_rejected_in_every_check() -> None:
     for _ in range(20):
         rare = one_node(lambda node, host: setattr(node, "value", random.random() < 0.001))
         with pytest.raises(DeterminismError):
@@ -140,12 +140,12 @@ class Newer(Node):
         return {"term": random.randint(1, 1)}
 
 
-def test_so_is_one_in_a_message_that_is_made_there() -> None:
+def test_a_call_in_a_message_s_constructor_is_rejected() -> None:
     with pytest.raises(DeterminismError, match=r"calls time\.time"):
         one_node(lambda node, host: host.send("n", Stamped())).choices()
 
 
-def test_so_is_one_in_a_guard() -> None:
+def test_a_call_in_a_guard_is_rejected() -> None:
     class Guarded(Node):
         @action(when=lambda self: random.random() < 2)
         def act(self, host: Host) -> None: ...
@@ -154,7 +154,7 @@ def test_so_is_one_in_a_guard() -> None:
         World.of(Guarded("n")).choices()
 
 
-def test_so_is_one_in_a_client_script() -> None:
+def test_a_call_in_a_client_script_is_rejected() -> None:
     class Server(Node):
         @on(Ping)
         def ping(self, host: Host, sender: str, ping: Ping) -> None: ...
@@ -167,7 +167,7 @@ def test_so_is_one_in_a_client_script() -> None:
 
 
 @pytest.mark.parametrize("policy", [simulated(seed=1), swarm(seed=1, runs=2, until=2.0)])
-def test_so_is_one_in_a_simulation(policy: Any) -> None:
+def test_a_call_in_a_simulation_is_rejected(policy: Any) -> None:
     class Rare(Node):
         def on_start(self, host: Host) -> None:
             host.set_timer("tick", 0.1)
@@ -182,16 +182,14 @@ def test_so_is_one_in_a_simulation(policy: Any) -> None:
         check(prop, by=policy)
 
 
-def test_so_is_one_in_an_upgrade() -> None:
+def test_a_call_in_an_upgrade_is_rejected() -> None:
     faults = Faults(crashes=1, restarts=1, upgrades=(("n", Newer),))
     world = World.of(Older("n"), faults=faults).step("crash n")
     with pytest.raises(DeterminismError, match=r"Newer\.migrate on n calls random\.randint"):
         world.choices()
 
 
-def test_what_depends_on_nothing_outside_is_free(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_deterministic_calls_are_allowed(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     (tmp_path / "settings").write_text("5")
     log = logging.getLogger("free")
     log.addHandler(logging.FileHandler(tmp_path / "log", delay=True))
@@ -231,12 +229,12 @@ def test_a_scenario_can_allow_a_kind_and_the_verdict_says_so() -> None:
         one_node(lambda node, host: random.seed(1), allows="time").choices()
 
 
-def test_an_unknown_kind_is_refused_with_those_there_are() -> None:
+def test_an_unknown_kind_is_rejected_with_the_valid_ones() -> None:
     with pytest.raises(ScenarioError, match=r"'clocks' is not a kind .*; choose from time, chance"):
         one_node(lambda node, host: None, allows=["clocks"])
 
 
-def test_other_surroundings_can_answer_in_the_place_of_what_is_real() -> None:
+def test_another_sandbox_can_emulate_calls() -> None:
     class Fixed(Surroundings):
         def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
             if reach.name == "datetime.now":
@@ -268,7 +266,7 @@ def test_a_program_finds_its_functions_as_they_were() -> None:
     assert first == (random.Random(5).random(), first[1])
 
 
-def test_another_thread_is_not_surrounded() -> None:
+def test_another_thread_is_not_sandboxed() -> None:
     seen = []
     begin, end = threading.Event(), threading.Event()
 
@@ -295,7 +293,7 @@ def test_known_limit_a_file_that_is_open_already_can_be_written_to(tmp_path: Pat
     assert (tmp_path / "open").read_text() == "xx"
 
 
-def test_a_callback_of_the_collector_may_read_the_clock_in_the_midst_of_a_handler() -> None:
+def test_a_gc_callback_may_read_the_clock_during_a_handler() -> None:
     times = []
 
     class Collects(Node):
@@ -334,6 +332,6 @@ def test_a_handler_may_look_up_keys_that_are_hashed_by_text_or_address() -> None
 
 
 @pytest.mark.parametrize("key", [Level.LOW, TOKEN], ids=["text", "address"])
-def test_it_may_not_keep_such_a_hash(key) -> None:
+def test_a_handler_may_not_store_such_a_hash(key) -> None:
     with pytest.raises(DeterminismError, match="not deterministic"):
         one_node(lambda node, host: setattr(node, "value", hash(key) % 2)).choices()

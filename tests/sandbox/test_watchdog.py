@@ -23,7 +23,7 @@ print("still here")
 
 
 @pytest.mark.skipif(not hasattr(signal, "setitimer"), reason="the system has no such timer")
-def test_a_signal_that_comes_when_the_watch_is_over_does_no_harm() -> None:
+def test_a_signal_after_the_watchdog_has_stopped_is_harmless() -> None:
     made = subprocess.run(
         [sys.executable, "-c", _LATE], env=os.environ, capture_output=True, text=True, check=False
     )

@@ -76,7 +76,7 @@ CASES: list[tuple[Any, dict[str, Any], tuple[str, ...]]] = [
 
 
 @pytest.mark.parametrize(("prop", "arguments", "assumed"), CASES)
-def test_what_links_do_in_time_alone_is_told_where_it_matters(
+def test_ignored_link_behaviour_is_reported_if_it_matters(
     prop: Any, arguments: dict[str, Any], assumed: tuple[str, ...]
 ) -> None:
     verdict = check(prop.over(greeting, **{"delivery": unordered(), **arguments}))
@@ -84,7 +84,9 @@ def test_what_links_do_in_time_alone_is_told_where_it_matters(
     assert tuple(note for note in verdict.notes if "assuming" in note) == assumed
 
 
-def test_it_is_told_by_random_searches_and_by_proofs_and_not_where_nothing_is_judged() -> None:
+def test_random_searches_and_proofs_report_it_too_but_a_search_without_properties_does_not() -> (
+    None
+):
     prop = nothing.over(greeting, delivery=ordered(), loss=0.1)
     assert check(prop, by=pct(seed=1, runs=2)).notes == (LOSES,)
     unordered_twice = nothing.over(greeting, delivery=unordered(), duplicate=0.1)
@@ -92,7 +94,7 @@ def test_it_is_told_by_random_searches_and_by_proofs_and_not_where_nothing_is_ju
     assert explore(prop.scenario).notes == ()
 
 
-def test_a_scenario_that_draws_by_chance_stands_for_others() -> None:
+def test_a_random_scenario_is_reported_as_an_assumption() -> None:
     def drawn(seed: int | None) -> World:
         return World.of(Greeter("a", heard=random.Random(seed).random() < 2), Greeter("b"))
 

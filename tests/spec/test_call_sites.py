@@ -55,7 +55,7 @@ def test_a_report_with_the_expected_verdicts_is_true():
     assert explore(lamp, reachable(lamp)(lambda world: world["a"].lit))
 
 
-def test_telling_it_from_none_still_works():
+def test_testing_it_for_none_still_works():
     chosen, kept = _dark or None, [*filter(None, [None, _dark])]
     assert [chosen] == kept == [_dark]
     report = explore(lamp, _dark)

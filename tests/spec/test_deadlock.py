@@ -253,7 +253,7 @@ def test_done_must_be_a_function():
         no_deadlock(table, done=True)
 
 
-def test_a_random_fault_that_is_yet_to_come_hides_no_deadlock():
+def test_a_pending_random_fault_does_not_hide_a_deadlock():
     stuck = no_deadlock(World.of(Node("a")), done=lambda world: False)
     faults = [randomly(Pause("a"), every=2, lasting=0.1)]
     assert check(stuck, by=simulated(runs=5, until=20, faults=faults)).broken

@@ -48,17 +48,17 @@ REFUSED = r"it calls random\.random\(\) .*it may depend only on the states that 
 @pytest.mark.parametrize(
     "by", [bfs(), uniform(seed=1), simulated(seed=1, runs=1, until=3), smt()], ids=str
 )
-def test_chance_in_a_property_is_refused_by_every_policy(by: Any) -> None:
+def test_randomness_in_a_property_is_rejected_by_every_policy(by: Any) -> None:
     with pytest.raises(PropertyError, match=REFUSED):
         check(always(one)(lucky), by=by)
 
 
-def test_chance_in_a_bound_is_refused() -> None:
+def test_randomness_in_a_bound_is_rejected() -> None:
     with pytest.raises(PropertyError, match=REFUSED):
         check(always(one)(lambda world: True), within=lucky)
 
 
-def test_chance_in_a_monitor_is_refused() -> None:
+def test_randomness_in_a_monitor_is_rejected() -> None:
     @monitor(one)
     class Lucky:
         def __call__(self, world: World, name: str) -> bool:
@@ -68,7 +68,7 @@ def test_chance_in_a_monitor_is_refused() -> None:
         check(Lucky, by=simulated(seed=1, runs=1, until=3))
 
 
-def test_a_monitor_that_hides_what_was_refused_is_named_and_no_other() -> None:
+def test_only_the_monitor_that_swallows_a_rejection_is_named() -> None:
     @monitor(one)
     class Hides:
         def __call__(self, world: World, name: str) -> bool:
@@ -85,5 +85,5 @@ def test_a_monitor_that_hides_what_was_refused_is_named_and_no_other() -> None:
         explore(one, Hides, Innocent, by=simulated(seed=1, runs=1, until=3))
 
 
-def test_a_property_may_tell_how_long_it_takes() -> None:
+def test_a_property_may_read_a_clock() -> None:
     assert check(always(one)(lambda world: time.perf_counter() > 0)).holds

@@ -61,12 +61,12 @@ def history(*results: int) -> History:
     return History.timed([(f"c{at}", Write(at), 0, 9, each) for at, each in enumerate(results)])
 
 
-def test_a_state_that_is_changed_in_place_is_judged_as_a_new_one() -> None:
+def test_a_model_may_change_its_state_in_place() -> None:
     assert linearize(history(1, 2, 3), Bag()).holds
     assert linearize(history(3, 3, 3), Bag()).broken
 
 
-def test_the_first_state_is_the_same_for_the_next_check() -> None:
+def test_the_initial_state_is_the_same_for_the_next_check() -> None:
     bag = Bag()
     assert [linearize(history(1, 2), bag).holds for _ in range(3)] == [True] * 3
     assert Bag.initial == {"written": []}
@@ -109,9 +109,7 @@ COPIES: list[Callable[[Any], Any]] = [
 
 @pytest.mark.parametrize("copied", COPIES)
 @pytest.mark.parametrize("by", [None, smt(search=False)])
-def test_what_is_read_of_a_copy_is_read(
-    copied: Callable[[World], World], by: Policy | None
-) -> None:
+def test_reads_of_a_copy_are_tracked(copied: Callable[[World], World], by: Policy | None) -> None:
     prop = always(two)(lambda world: copied(world)["a"].count < 3)
     assert check(prop, by=by).broken
 
@@ -127,14 +125,14 @@ def test_two_views_of_one_node_are_one(by: Policy | None) -> None:
 
 
 @pytest.mark.parametrize("by", [None, smt(search=False), simulated()])
-def test_views_before_and_after_a_step_are_equal_where_nothing_changed(by: Policy | None) -> None:
+def test_views_before_and_after_a_step_are_equal_if_nothing_changed(by: Policy | None) -> None:
     moves = step_always(two)(lambda before, after: before["a"] != after["a"])
     assert not check(moves, by=by).holds  # b moves, too
     rests = step_always(two)(lambda before, after: before["a"] == after["a"])
     assert check(rests, by=by).broken
 
 
-def test_messages_are_equal_by_content() -> None:
+def test_messages_are_compared_by_value() -> None:
     kept, other = (set(World.of(Greeter("a"), Counter("b")).in_flight) for _ in range(2))
     assert kept
     assert kept == other
@@ -162,7 +160,7 @@ def test_a_property_that_counts_its_calls_is_named() -> None:
         check(patient)
 
 
-def test_a_property_that_remembers_what_it_read_is_named() -> None:
+def test_a_property_that_keeps_earlier_values_is_named() -> None:
     @always(two)
     def grows(world: World, seen: list[int] = []) -> bool:  # noqa: B006
         seen.append(world["a"].count)
@@ -193,7 +191,7 @@ class Queue(Node):
         self.jobs.append(len(self.jobs))
 
 
-def test_a_property_that_changes_a_node_in_time_is_named() -> None:
+def test_a_property_that_changes_a_node_in_a_simulation_is_named() -> None:
     @always(lambda: World.of(Queue("q")))
     def tidies(world: World) -> bool:
         while world["q"].jobs:

@@ -66,13 +66,13 @@ def stamped(step: int) -> World:
     return World.of(Oracle("oracle", step=step), Script("a", asking), Script("b", asking))
 
 
-def test_results_that_are_too_many_to_list_are_judged_in_a_search() -> None:
+def test_results_that_are_too_many_to_list_are_checked_in_a_search() -> None:
     assert check(linearizable(stamped, Stamps(), step=10)).holds
     assert "not linearizable" in str(check(linearizable(stamped, Stamps(), step=0)))
 
 
 @pytest.mark.parametrize("given", [None, (0, 1), [(0, 1, 2)]])
-def test_what_is_no_outcomes_is_refused(given: Any) -> None:
+def test_invalid_outcomes_are_rejected(given: Any) -> None:
     class Wrong(Pool):
         def outcomes(self, state: Any, operation: Any) -> Any:
             return given
@@ -81,7 +81,7 @@ def test_what_is_no_outcomes_is_refused(given: Any) -> None:
         linearize(in_turn((1, None)), Wrong())
 
 
-def test_an_object_that_remembers_outside_its_state_is_refused() -> None:
+def test_a_model_with_hidden_state_is_rejected() -> None:
     class Counting(Pool):
         count = 0
 

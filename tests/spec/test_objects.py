@@ -151,5 +151,5 @@ def test_a_result_said_to_be_unreachable_comes_from_no_order_of_the_others(
         (KeyValue("b"), Get("x"), "a", [Append("x", "a"), PutIf("x", "b", "c"), Delete("x")]),
     ],
 )
-def test_what_nobody_writes_is_unreachable(object, operation, result, others) -> None:
+def test_a_value_that_is_never_written_is_unreachable(object, operation, result, others) -> None:
     assert object.unreachable(object.initial, operation, result, others)

@@ -38,16 +38,14 @@ def saying(sort: Any, answer: Any) -> Property:
     [(None, ["None", "return"]), ("", ["''"]), (0, ["0"]), (1, ["1"]), ([], ["[]"])],
     ids=repr,
 )
-def test_an_answer_that_is_no_judgement_is_refused(
-    sort: Any, answer: Any, parts: list[str]
-) -> None:
+def test_an_invalid_return_value_is_rejected(sort: Any, answer: Any, parts: list[str]) -> None:
     with pytest.raises(PropertyError) as refused:
         check(saying(sort, answer))
     wanted = ["property said returned", "True", "False", *parts]
     assert [part for part in wanted if part not in str(refused.value)] == []
 
 
-def test_a_reason_is_no_answer_to_whether_something_is_reachable() -> None:
+def test_a_reachable_property_may_not_return_a_message() -> None:
     with pytest.raises(PropertyError, match=r"returned 'why'.*return True or False"):
         check(saying(reachable, "why"))
 
@@ -65,7 +63,7 @@ def test_a_text_is_the_reason_of_the_verdict() -> None:
     assert check(saying(always, "because")).reason == "because"  # type: ignore[attr-defined]
 
 
-def test_a_property_keeps_the_name_and_the_words_of_its_function() -> None:
+def test_a_property_keeps_the_name_and_the_docstring_of_its_function() -> None:
     @always(chain)
     def stays(world: World) -> bool:
         """It stays."""
@@ -81,7 +79,7 @@ def below_four(world: World) -> bool:
     return bool(world["n"].count < 4)
 
 
-def test_a_property_may_be_asked_over_another_scenario() -> None:
+def test_a_property_may_be_checked_over_another_scenario() -> None:
     longer = below_four.over(chain, limit=9, name="longer")
 
     assert check(below_four).holds
@@ -115,7 +113,7 @@ def without_parentheses() -> Any:
 
 
 @pytest.mark.parametrize("use", [without_parentheses, lambda: always(3), lambda: always(None)])
-def test_a_decorator_without_a_scenario_is_refused(use: Callable[[], Any]) -> None:
+def test_a_decorator_without_a_scenario_is_rejected(use: Callable[[], Any]) -> None:
     with pytest.raises(Exception, match=r"a scenario|@always\(scenario\)") as refused:
         use()
     assert refused.type.__module__.startswith("happysim")
@@ -145,7 +143,7 @@ def by_one(before: World, after: World) -> bool:
         ((by_one,), None),
     ],
 )
-def test_properties_together_break_where_one_does_and_say_which(
+def test_a_conjunction_fails_if_a_part_does_and_names_it(
     props: tuple[Property, ...], reason: str | None
 ) -> None:
     every = together(chain, *props)
@@ -155,14 +153,14 @@ def test_properties_together_break_where_one_does_and_say_which(
     assert all(each.name in str(every.__doc__) for each in props)
 
 
-def test_properties_together_are_judged_over_a_scenario_of_their_own() -> None:
+def test_a_conjunction_is_checked_over_its_own_scenario() -> None:
     every = together(chain, below_four, name="every", limit=9)
     assert (every.name, str(every.scenario)) == ("every", "chain(limit=9)")
     assert check(every).broken
     assert check(every.over(chain)).holds
 
 
-def test_of_properties_together_the_one_that_raises_is_named() -> None:
+def test_the_part_of_a_conjunction_that_raises_is_named() -> None:
     @always(chain)
     def raising(world: World) -> bool:
         return bool(world["nobody"])
@@ -181,7 +179,7 @@ def test_of_properties_together_the_one_that_raises_is_named() -> None:
     ],
     ids=["none", "worlds and steps", "reachable", "a function"],
 )
-def test_only_properties_of_one_sort_are_judged_together(props: tuple[Any, ...]) -> None:
+def test_a_conjunction_needs_properties_of_one_kind(props: tuple[Any, ...]) -> None:
     with pytest.raises(PropertyError, match=r"together\(.*all be `always` or all be"):
         together(chain, *props)
 

@@ -42,7 +42,7 @@ def three():
     return World.of(*map(Ticker, "abc"))
 
 
-def test_a_part_of_several_runs_only_for_what_it_reads():
+def test_a_part_of_a_conjunction_runs_only_if_its_inputs_change():
     asked = []
     first = always(three)(lambda world: asked.append(world["a"].n) is None)
     rest = always(three)(lambda world: all(each.heard <= each.n for each in world.nodes()))
@@ -54,7 +54,7 @@ def test_a_part_of_several_runs_only_for_what_it_reads():
 
 @pytest.mark.parametrize("sort", [always, step_always])
 @pytest.mark.parametrize("most", [0, 2, 3])
-def test_several_say_what_one_function_of_them_says(sort, most):
+def test_a_conjunction_agrees_with_a_single_function_of_its_parts(sort, most):
     local = sort(three)(lambda *worlds: worlds[-1]["a"].heard <= most)
     wide = sort(three)(lambda *worlds: len(worlds[-1].in_flight_to("b")) <= most or "too many")
     both = together(three, local, together(three, wide, local, name="inner"))

@@ -84,7 +84,7 @@ looks = pytest.mark.parametrize("look", [look for _, look in LOOKS], ids=[n for 
 
 
 @looks
-def test_a_property_is_judged_again_wherever_what_it_looks_at_differs(
+def test_a_property_is_evaluated_again_if_anything_that_it_reads_differs(
     look: Callable[[World], Any],
 ) -> None:
     first = look(busy())
@@ -103,7 +103,7 @@ def test_a_property_is_judged_again_wherever_what_it_looks_at_differs(
     assert check(stays_the_same, max_depth=6, history=True).broken
 
 
-def test_a_step_property_is_judged_again_wherever_either_world_differs() -> None:
+def test_a_step_property_is_evaluated_again_if_either_world_differs() -> None:
     @step_always(chain)
     def never_comes_to_rest(before: World, after: World) -> bool:
         return not after.is_quiescent
@@ -125,7 +125,7 @@ def test_a_step_there_and_the_step_back_are_two_steps() -> None:
     assert len(check(never_back_to_the_start).schedule) == 2  # type: ignore[attr-defined,arg-type]
 
 
-def test_what_is_read_next_may_depend_on_what_was_read_before() -> None:
+def test_a_read_may_depend_on_earlier_reads() -> None:
     @always(busy)
     def guarded(world: World) -> bool:
         if not world["s"].asked:

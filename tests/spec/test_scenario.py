@@ -53,7 +53,7 @@ def nowhere() -> dict[str, World]:
         ),
     ],
 )
-def test_what_is_no_scenario_is_refused(make: Callable[[], Any], parts: list[str]) -> None:
+def test_an_invalid_scenario_is_rejected(make: Callable[[], Any], parts: list[str]) -> None:
     with pytest.raises(ScenarioError) as refused:
         explore(make)
     assert [part for part in parts if part not in str(refused.value)] == []
@@ -89,7 +89,7 @@ def test_a_world_brought_from_other_tables_is_the_same_world() -> None:
     }
 
 
-def test_durable_fields_may_differ_where_nodes_crash() -> None:
+def test_durable_fields_may_differ_if_nodes_crash() -> None:
     # A crash keeps them, so their initial values are not part of the shape.
     report = explore(
         lambda: {str(n): World.of(Kept("n", 0, n), faults=Faults(crashes=1)) for n in (1, 2)}
@@ -115,7 +115,7 @@ def test_a_scenario_is_named_by_its_function_and_arguments() -> None:
         ("tests.support.nodes:", "no scenario"),
     ],
 )
-def test_a_name_that_leads_nowhere_says_where_it_ends(name: str, part: str) -> None:
+def test_an_unknown_scenario_name_says_which_part_is_missing(name: str, part: str) -> None:
     with pytest.raises(ScenarioError, match=part):
         load(name, {})
 
@@ -140,7 +140,7 @@ def greeted(*before: str) -> World:
     return World.of(Kept("n"), Greeter("g")).after(*before)
 
 
-def test_a_loosened_first_world_has_just_started_too() -> None:
+def test_a_loosened_initial_state_has_just_started_too() -> None:
     """A simulation must start its nodes, and know when their timers were set."""
     fresh = scenario_of(greeted).loosened().worlds[""]
     assert fresh.tables.first == fresh.numbers

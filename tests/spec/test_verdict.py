@@ -35,7 +35,7 @@ def test_a_verdict_is_exactly_one_of_three_and_says_why(verdict: Verdict, text: 
     assert verdict.broken == text.startswith("Broken")
 
 
-def test_a_verdict_is_no_bool() -> None:
+def test_a_verdict_is_not_a_bool() -> None:
     with pytest.raises(TypeError, match=r"verdict\.holds"):
         assert Holds(fine)
 

@@ -80,7 +80,7 @@ def test_clients_and_histories_go_on_from_where_they_were(
     assert 0 < calls[0] < 20 * CALLS
 
 
-def test_a_script_that_answers_lead_apart_is_run_anew() -> None:
+def test_a_script_is_rerun_if_its_responses_diverge() -> None:
     def asks(ask: Callable[[int], Any]) -> Generator[Any, Any, None]:
         first = yield ask(1)
         second = yield ask(2)

@@ -19,7 +19,7 @@ def found(prop: Property) -> Broken:
     return shrink_in_time(verdict)
 
 
-def test_a_mistake_that_needs_little_time_is_shown_in_little_time() -> None:
+def test_a_bug_that_needs_little_time_is_shown_in_a_short_run() -> None:
     long = check(a_restart_forgets_the_tokens)
     assert isinstance(long, Broken)
     short = shortened(long)
@@ -32,7 +32,7 @@ def test_a_mistake_that_needs_little_time_is_shown_in_little_time() -> None:
 
 
 @pytest.mark.parametrize("prop", [a_read_is_stale_by_another_clock])
-def test_what_reads_clocks_stays_as_it_happened(prop: Property) -> None:
+def test_a_run_that_reads_clocks_is_not_rebuilt(prop: Property) -> None:
     long = found(prop)
     assert len(long.schedule or ()) > 60
     assert shortened(long) is long

@@ -252,7 +252,7 @@ CHANGES = {
 
 
 @pytest.mark.parametrize(("old", "new", "broken", "drift"), CHANGES.values(), ids=CHANGES)
-def test_a_change_of_code_is_told_by_the_node_and_field_that_drifted_first(
+def test_a_code_change_is_reported_by_the_first_node_and_field_that_diverged(
     project: Project, old: str, new: str, broken: bool, drift: str
 ) -> None:
     trace = project.trace()
@@ -263,7 +263,7 @@ def test_a_change_of_code_is_told_by_the_node_and_field_that_drifted_first(
     assert replayed.exact is not drift
 
 
-def test_a_choice_that_is_missing_is_told_with_what_was_enabled(project: Project) -> None:
+def test_a_missing_choice_is_reported_with_the_enabled_ones(project: Project) -> None:
     trace = project.trace()
     project.change("Put(self.sent)", "Put(self.sent + 1)")
     replayed = project.replay(trace)
@@ -285,7 +285,7 @@ def test_a_choice_that_is_missing_is_told_with_what_was_enabled(project: Project
     assert len(gone.missing) == 5
 
 
-def test_a_message_that_says_something_else_now_does_not_pass_for_mended(project: Project) -> None:
+def test_a_changed_message_does_not_look_like_a_fix(project: Project) -> None:
     trace = project.trace()
     project.change("Put(self.sent)", "Put(self.sent * 10)")
     replayed = project.replay(trace)
@@ -299,7 +299,7 @@ def test_a_message_that_says_something_else_now_does_not_pass_for_mended(project
     assert not project.replay(trace).broken
 
 
-def test_a_trace_whose_names_are_gone_does_not_pass_for_mended(project: Project) -> None:
+def test_a_trace_with_stale_names_does_not_look_like_a_fix(project: Project) -> None:
     trace = project.trace()
     project.change("Put", "Add")
     found = project.replay(trace)
@@ -509,7 +509,7 @@ HOSTILE = {
 
 
 @pytest.mark.parametrize(("prop", "scenario", "argument", "why"), HOSTILE.values(), ids=HOSTILE)
-def test_what_is_no_property_of_the_project_is_refused_and_nothing_runs(
+def test_a_name_outside_the_project_s_properties_is_rejected_and_nothing_runs(
     project: Project,
     monkeypatch: pytest.MonkeyPatch,
     tmp_path_factory: pytest.TempPathFactory,
@@ -546,7 +546,7 @@ def test_only_the_module_that_a_trace_names_is_imported(project: Project) -> Non
         assert set(sys.modules) - before == {"orders"}
 
 
-def test_a_module_that_cannot_be_imported_is_told(project: Project) -> None:
+def test_a_module_that_cannot_be_imported_is_reported(project: Project) -> None:
     trace = project.trace()
     project.change("from happysim import", "from nowhere import")
     with pytest.raises(
@@ -563,7 +563,7 @@ def test_a_module_that_cannot_be_imported_is_told(project: Project) -> None:
         ("return {}", r"one_client\(\) returned no worlds"),
     ],
 )
-def test_a_scenario_without_a_world_is_told(project: Project, body: str, why: str) -> None:
+def test_a_scenario_without_a_world_is_reported(project: Project, body: str, why: str) -> None:
     trace = project.trace()
     project.change('return World.of(Store("store"), Client("c1"))', body)
     with pytest.raises(TraceError, match=rf"a\.trace, line 3: {why}"):

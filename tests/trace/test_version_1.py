@@ -20,7 +20,7 @@ TRACES = sorted((ROOT / "tests/trace/version_1").glob("*.trace"))
 
 
 @pytest.mark.parametrize("path", TRACES, ids=lambda path: path.stem)
-def test_it_happens_again_as_recorded(path: Path) -> None:
+def test_it_replays_as_recorded(path: Path) -> None:
     trace = read(path)
     assert path.read_text().startswith("happysim trace 1\n")
     replayed = replay(trace, ROOT)
@@ -30,7 +30,7 @@ def test_it_happens_again_as_recorded(path: Path) -> None:
     assert loads(dumps(trace)) == trace
 
 
-def test_it_happens_again_in_time() -> None:
+def test_it_replays_in_virtual_time() -> None:
     (timed,) = (path for path in TRACES if "budgets: unlimited" in path.read_text())
     assert replay_trace(read(timed), ROOT).broken
 

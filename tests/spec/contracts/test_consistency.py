@@ -69,7 +69,7 @@ def test_brute_force_agrees() -> None:
 
 
 @pytest.mark.parametrize("guarantee", GUARANTEES)
-def test_each_guarantee_rules_out_what_the_other_three_allow(guarantee: str) -> None:
+def test_each_guarantee_forbids_a_history_that_the_other_three_allow(guarantee: str) -> None:
     text = BREAKS[guarantee]
     assert judged(text, ",".join({*GUARANTEES} - {guarantee})).holds
     assert f"({guarantee})" in judged(text, "session").explanation
@@ -128,7 +128,7 @@ def test_a_few_wrong_calls_are_found_among_many() -> None:
 
 
 @pytest.mark.parametrize("contract", ["sequential", "read your writes"])
-def test_a_session_goes_on_after_a_call_that_was_given_up(contract: str) -> None:
+def test_a_session_continues_after_a_timed_out_call(contract: str) -> None:
     def holds(read: int) -> bool:
         grown = History().invoke("a", Write(1)).complete("a", None).invoke("a", Write(2))
         grown = grown.abandon("a").invoke("a", Read()).complete("a", read)
@@ -149,7 +149,7 @@ def test_clients_whose_names_look_like_lanes_are_not_one() -> None:
     assert judged("rack/1 x=1, rack/2 x?0").holds
 
 
-def test_the_verdict_tells_of_calls_of_one_client_that_have_no_order() -> None:
+def test_the_verdict_counts_a_client_s_unordered_calls() -> None:
     touching = History.timed([("a", Write(1), 0, 1, None), ("a", Read(), 1, 2, 0)])
     assert "one client unordered: 1" in consistency(touching, Register(0), "session").explanation
 
@@ -163,7 +163,7 @@ def test_a_limit_leaves_it_unknown(contract: str, limit: Any) -> None:
         bool(found)
 
 
-def test_a_contract_that_does_not_fit_is_refused() -> None:
+def test_an_inapplicable_model_is_rejected() -> None:
     with pytest.raises(HistoryError, match="'causal' is not a consistency model for calls"):
         judged("a x=1", "causal")
     with pytest.raises(HistoryError, match=r"not to Cas\(expect=0"):

@@ -35,7 +35,7 @@ def is_linearizable(history: History, object: Any) -> bool:
 @pytest.mark.parametrize(("object", "operations"), OBJECTS)
 @settings(max_examples=sized(20, 60))
 @given(data=st.data())
-def test_every_history_on_the_way_is_judged_as_the_checker_does(object, operations, data) -> None:
+def test_every_prefix_gets_the_same_verdict_as_from_the_checker(object, operations, data) -> None:
     frontiers, history = Frontiers(object), History()
     # The same history as a search builds it, with a link to its predecessor.
     batches = Numbering()
@@ -64,7 +64,7 @@ def test_every_history_on_the_way_is_judged_as_the_checker_does(object, operatio
     assert Frontiers(object).fit(history) is is_linearizable(history, object)
 
 
-def test_a_history_too_long_to_be_judged_so_is_left_to_the_checker() -> None:
+def test_a_history_that_is_too_long_is_left_to_the_checker() -> None:
     history = History()
     for value in range(40):
         history = history.invoke("a", Write(value)).complete("a", None)
@@ -73,7 +73,7 @@ def test_a_history_too_long_to_be_judged_so_is_left_to_the_checker() -> None:
     assert is_linearizable(history, Register(0))
 
 
-def test_more_ways_than_are_worth_following_are_left_to_the_checker() -> None:
+def test_a_frontier_that_is_too_wide_is_left_to_the_checker() -> None:
     history = History()
     for number in range(8):
         history = history.invoke(f"w{number}", Write(number))
@@ -83,7 +83,7 @@ def test_more_ways_than_are_worth_following_are_left_to_the_checker() -> None:
     assert is_linearizable(history, Register(0))
 
 
-def test_histories_that_share_lanes_and_frontiers_are_told_apart_and_judged_rightly() -> None:
+def test_histories_that_share_lanes_and_frontiers_stay_distinct_and_get_the_right_verdict() -> None:
     draw, batches, register = random.Random(1), Numbering(), Register(0)
     table, frontiers = HistoryTable(batches), Frontiers(register)
     numbers, verdicts = {History(): 0}, []

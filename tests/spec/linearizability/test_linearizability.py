@@ -326,7 +326,7 @@ def test_open_calls_that_are_alike_are_not_tried_in_every_order() -> None:
 # --- explanations ---
 
 
-def test_a_refusal_shows_the_longest_order_and_why_no_call_can_follow() -> None:
+def test_a_violation_shows_the_longest_order_and_why_no_call_can_follow() -> None:
     history = record(
         *((A, Write(1)), (A, None), (D, Write(3)), (B, Write(2)), (C, Read()), (C, 2)),
         *((A, Read()), (A, 1), (B, None), (B, Read()), (B, 2)),
@@ -390,7 +390,7 @@ class HalfKeyed(Queue):
         (HalfKeyed(), r"HalfKeyed.key\(\) gives None for \('take',\) but a key for other"),
     ],
 )
-def test_an_object_that_breaks_its_contract_is_an_error(object, message) -> None:
+def test_an_invalid_model_is_an_error(object, message) -> None:
     history = record((A, ("put", 1)), (A, None), (A, ("take",)), (A, 1))
 
     with pytest.raises(ObjectError, match=message):
@@ -409,7 +409,7 @@ def test_a_state_machine_that_was_written_to_be_replicated_is_an_object_too() ->
     assert linearize(record(*asked, (A, 2)), Total()).outcome is NO
 
 
-def test_what_is_no_history_is_an_error_that_says_how_to_make_one() -> None:
+def test_a_non_history_is_an_error_with_advice() -> None:
     with pytest.raises(HistoryError, match=r"a list is not a History; .*History.timed\("):
         linearize([(A, Read(), 1, 2, None)], Register())  # type: ignore[arg-type]
 

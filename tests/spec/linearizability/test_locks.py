@@ -16,7 +16,7 @@ class SearchedLock(Lock):
     """The patterns are not applied to a subclass."""
 
 
-def test_what_is_seen_is_found_by_a_search_too() -> None:
+def test_a_search_confirms_each_pattern_violation() -> None:
     draw, seen = random.Random(3), Counter[tuple[bool, bool]]()
     for _ in range(600):
         calls = []
@@ -33,7 +33,7 @@ def test_what_is_seen_is_found_by_a_search_too() -> None:
     assert min(seen[True, True], seen[False, False]) > 50
 
 
-def test_two_that_have_it_at_once_are_named() -> None:
+def test_two_simultaneous_holders_are_named() -> None:
     steps = [Acquire(), Release()] * 50 + [Acquire(), Acquire(), Release()]
     calls = [TimedCall("a", each, 2 * at, 2 * at + 1, True) for at, each in enumerate(steps)]
     assert evident_violation(calls, Lock()).calls == (100, 101)

@@ -20,7 +20,7 @@ class SearchedQueue(Queue):
     """The patterns are not applied to a subclass."""
 
 
-def test_four_mistakes_are_all_that_a_queue_can_make() -> None:
+def test_four_patterns_cover_all_violations_of_a_queue() -> None:
     """They are complete if all calls have returned, and sound even with open calls."""
     draw, seen = random.Random(8), Counter[tuple[bool, bool]]()
     for _ in range(700):
@@ -49,7 +49,7 @@ def test_a_value_that_was_added_twice_leaves_it_to_the_search() -> None:
     assert evident_violation([*calls, TimedCall("b", Dequeue(), 4, 5, None)], Queue()) is None
 
 
-def test_what_takes_a_search_too_long_is_seen_at_once() -> None:
+def test_a_pattern_refutes_a_history_that_is_too_hard_for_the_search() -> None:
     """Thirty concurrent enqueues may have any order, and one value was dequeued twice."""
     rows = [f"a{value},enqueue,{value},0,9,ok" for value in range(30)]
     rows += ["b,dequeue,7,10,12,ok", "c,dequeue,7,11,13,ok"]

@@ -77,7 +77,7 @@ def unique(random: Random) -> list[Any]:
     ]
 
 
-def test_unique_values_are_judged_as_a_search_does(kernel: str) -> None:
+def test_the_check_for_unique_values_agrees_with_the_search(kernel: str) -> None:
     random, found = Random(5, "unique"), {True: 0, False: 0}
     for _ in range(800):
         calls = unique(random)
@@ -106,7 +106,7 @@ def crowd(clients: int, read: int) -> list[Any]:
 
 
 @pytest.mark.parametrize("clients", [30, 300])
-def test_many_overlapping_writes_are_no_matter_where_each_has_its_value(
+def test_many_overlapping_writes_are_cheap_if_their_values_are_unique(
     kernel: str, clients: int
 ) -> None:
     assert linearize(History.timed(crowd(clients, 1)), Register(0)).holds
@@ -170,7 +170,7 @@ def test_a_limit_of_time_or_memory_leaves_the_outcome_unknown_and_says_how_far_i
 
 
 @pytest.mark.parametrize("asked", [(Write(1), Write(1)), (Write(1), Write(0)), (Cas(0, 1),)])
-def test_where_a_value_may_be_there_twice_a_search_has_to_judge(kernel: str, asked: Any) -> None:
+def test_a_value_that_may_occur_twice_needs_a_search(kernel: str, asked: Any) -> None:
     """That includes the initial value, and a value that another operation produces."""
     calls = [(f"c{at}", operation, at, at + 5, None) for at, operation in enumerate(asked)]
     (part,) = parts_of(History.timed(calls).events, CasRegister(0))

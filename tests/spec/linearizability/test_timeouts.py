@@ -129,7 +129,7 @@ def _fits(order: tuple[int, ...], spans: Any, later: list[set[int]]) -> bool:
     return True
 
 
-def test_the_search_finds_an_order_where_there_is_one() -> None:
+def test_the_search_finds_an_order_if_one_exists() -> None:
     random = Random(7, "histories")
     found = {True: 0, False: 0}
     for _ in range(1000):

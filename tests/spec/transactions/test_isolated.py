@@ -41,14 +41,14 @@ def test_a_transaction_has_its_answer_and_its_place() -> None:
 
 
 @pytest.mark.parametrize("result", [None, DONE[:1], (("r", "y", ()), ("append", "x", 1))])
-def test_another_answer_is_refused(result: Any) -> None:
+def test_an_invalid_response_is_rejected(result: Any) -> None:
     with pytest.raises(
         HistoryError, match="respond with all of them, with the result in each read"
     ):
         transactions_of(history(result))
 
 
-def test_a_history_without_transactions_is_refused() -> None:
+def test_a_history_without_transactions_is_rejected() -> None:
     with pytest.raises(HistoryError, match=r"let clients call Transact\(\("):
         transactions_of(History().invoke("a", Read()))
 
@@ -79,7 +79,7 @@ def two_clients(forgets: bool = False) -> World:
     return World.of(store, Script("a", adding, 1), Script("b", adding, 2))
 
 
-def test_a_search_judges_the_transactions_of_scripts() -> None:
+def test_a_search_checks_the_transactions_of_scripts() -> None:
     assert check(isolated(two_clients, "strict")).holds
     verdict = check(isolated(two_clients, "snapshot", forgets=True))
     assert "not snapshot isolation: lost update (G-single)" in str(verdict)

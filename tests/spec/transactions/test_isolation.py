@@ -249,7 +249,7 @@ def timed(*rows: Any) -> list[Transaction]:
     return [Transaction(*row) for row in rows]
 
 
-def test_time_counts_where_the_level_says_so() -> None:
+def test_real_time_counts_only_if_the_level_says_so() -> None:
     """A stale read is a violation only if the level includes real-time or session order."""
     write, read = [("append", "x", 1)], [("r", "x", [])]
     apart = timed(("a", write, 0, 1), ("b", read, 2, 3))
@@ -294,7 +294,7 @@ def test_a_published_cycle_goes_through_the_order_of_one_client() -> None:
     assert len(found.anomalies[0].transactions) == 4
 
 
-def test_what_was_aborted_did_not_happen_and_what_is_unknown_may_have() -> None:
+def test_an_aborted_transaction_has_no_effect_and_an_unknown_one_may_have() -> None:
     assert isolation(transactions("append x 1!", "r x")).holds
     assert isolation(transactions("append x 1?", "r x")).holds
     assert isolation(transactions("append x 1?", "r x 1")).holds
@@ -413,18 +413,18 @@ READ = ("r", "x", [1])
         ([("a", [("w", "x", None)])], "serializable", "a key holds before any write; write anoth"),
     ],
 )
-def test_bad_input_is_refused_with_what_to_write(given: Any, level: str, said: str) -> None:
+def test_bad_input_is_rejected_with_advice(given: Any, level: str, said: str) -> None:
     with pytest.raises(HistoryError) as caught:
         isolation(given, level)
     assert said in str(caught.value)
 
 
-def test_equal_values_of_other_types_are_others() -> None:
+def test_equal_values_of_different_types_are_distinct() -> None:
     assert isolation([("a", [("w", "x", 1)]), ("b", [("r", "x", True)])]).broken
     assert isolation([("a", [("w", "x", (1,))]), ("b", [("r", "x", (1,))])]).holds
 
 
-def test_it_is_one_of_three_things() -> None:
+def test_the_result_has_three_outcomes() -> None:
     found = isolation([])
     assert found.holds
     with pytest.raises(TypeError, match=r"use `\.holds`"):

@@ -67,7 +67,7 @@ def happysim(folder: Path, seed: int, *words: str) -> str:
     return done.stdout + done.stderr
 
 
-def test_a_trace_on_which_the_order_of_a_set_decided_says_so(tmp_path: Path) -> None:
+def test_a_trace_that_depends_on_set_order_says_so(tmp_path: Path) -> None:
     (tmp_path / "properties").mkdir()
     (tmp_path / "properties" / "sets.py").write_text(SETS)
     happysim(tmp_path, 1, "check", "--save", "traces")
@@ -92,5 +92,7 @@ def test_a_trace_on_which_the_order_of_a_set_decided_says_so(tmp_path: Path) -> 
         (None, "1", False),
     ],
 )
-def test_only_the_same_parts_are_another_order(was: str | None, now: str, is_told: bool) -> None:
+def test_only_the_same_tokens_count_as_a_reordering(
+    was: str | None, now: str, is_told: bool
+) -> None:
     assert bool(advice_on(was, now)) is is_told

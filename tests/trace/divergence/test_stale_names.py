@@ -68,6 +68,6 @@ WORLD = World.of(
         ("pause p", ""),
     ],
 )
-def test_a_name_that_is_gone_is_told(choice: str, says: str) -> None:
+def test_a_name_that_no_longer_exists_is_reported(choice: str, says: str) -> None:
     assert stale_name(choice, WORLD).startswith(says)
     assert bool(stale_name(choice, WORLD)) is bool(says)

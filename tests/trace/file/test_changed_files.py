@@ -71,9 +71,7 @@ def changes_of_text(draw: st.DrawFn) -> tuple[int, int, str]:
 @given(change=changes_of_text())
 @example(change=(0, 0, "\ufeff"))
 @settings(max_examples=sized(100, 400), derandomize=True, deadline=None)
-def test_no_change_of_a_few_characters_passes_for_a_mended_mistake(
-    saved: Saved, change: tuple[int, int, str]
-) -> None:
+def test_no_small_edit_looks_like_a_fix(saved: Saved, change: tuple[int, int, str]) -> None:
     place, length, piece = change
     at = place % len(saved.text)
     changed = saved.text[:at] + piece + saved.text[at + length :]
@@ -82,13 +80,13 @@ def test_no_change_of_a_few_characters_passes_for_a_mended_mistake(
 
 @given(place=st.integers(0, 2000), byte=st.integers(0, 255))
 @settings(max_examples=sized(50, 150), derandomize=True, deadline=None)
-def test_no_changed_byte_does(saved: Saved, place: int, byte: int) -> None:
+def test_no_changed_byte_looks_like_a_fix(saved: Saved, place: int, byte: int) -> None:
     content = bytearray(saved.text.encode())
     content[place % len(content)] = byte
     assert not saved.passes_for_mended(bytes(content))
 
 
-def test_no_choice_that_is_gone_doubled_or_elsewhere_does(saved: Saved) -> None:
+def test_no_deleted_repeated_or_moved_choice_looks_like_a_fix(saved: Saved) -> None:
     head, *choices = re.split(r"(?m)^(?=deliver|fire|end)", saved.text)
     for at, choice in enumerate(choices[:-1]):
         rest = choices[:at] + choices[at + 1 :]
@@ -109,7 +107,7 @@ def test_no_choice_that_is_gone_doubled_or_elsewhere_does(saved: Saved) -> None:
         ("deliver c1 -> store Write(token=1)", "deliver c1 -> store Write(token=3)"),
     ],
 )
-def test_no_choice_in_place_of_another_does(saved: Saved, old: str, new: str) -> None:
+def test_no_replaced_choice_looks_like_a_fix(saved: Saved, old: str, new: str) -> None:
     assert old in saved.text
     assert not saved.passes_for_mended(saved.text.replace(old, new, 1).encode())
 
@@ -135,7 +133,7 @@ HARMLESS = {
 
 
 @pytest.mark.parametrize("change", HARMLESS.values(), ids=HARMLESS)
-def test_what_changes_nothing_is_read(saved: Saved, change: object) -> None:
+def test_a_harmless_edit_is_accepted(saved: Saved, change: object) -> None:
     path = saved.root / "harmless.trace"
     path.write_bytes(change(saved.text))  # type: ignore[operator]
     assert read(path) == loads(saved.text)

@@ -101,7 +101,7 @@ def meeting(lines: tuple[str, ...]) -> World:
     reason=texts,
 )
 @settings(max_examples=sized(50, 150))
-def test_what_is_written_reads_back(
+def test_a_trace_round_trips(
     lines: tuple[str, ...], picks: list[int], argument: Any, reason: str
 ) -> None:
     world, schedule = meeting(lines), []
@@ -122,7 +122,7 @@ def test_what_is_written_reads_back(
     assert repr(trace.arguments[0][1]) == repr(argument)
 
 
-def test_the_first_world_names_the_fields_that_differ_from_their_defaults() -> None:
+def test_the_initial_state_names_the_fields_that_differ_from_their_defaults() -> None:
     first = record(Run((), (meeting(("hi",)),)), prop="p:q", scenario="p:s").first
     assert dict(first.changed) == {
         "host:1.lines": "('hi',)",
@@ -142,7 +142,7 @@ class Odd(Node):
 @pytest.mark.parametrize(
     "value", [float("inf"), float("nan"), len, object(), frozenset({1}), [{"a": {1: print}}], [Odd]]
 )
-def test_an_argument_that_is_no_literal_is_refused_by_name_and_value(value: Any) -> None:
+def test_a_non_literal_argument_is_rejected_with_its_name_and_value(value: Any) -> None:
     with pytest.raises(TraceError, match=r"^argument key of the scenario is .*, which a trace"):
         record(Run((), (meeting(()),)), prop="p:q", scenario="p:s", arguments=[("key", value)])
 
@@ -154,7 +154,7 @@ def test_an_argument_keeps_its_type(value: Any) -> None:
     assert (type(read_back), repr(read_back)) == (type(value), repr(value))
 
 
-def test_a_text_of_two_lines_is_refused() -> None:
+def test_a_text_of_two_lines_is_rejected() -> None:
     world = World.of(Odd("n"))
     run = Run((Choice(Kind.FIRE, "n", what="two\nlines"),), (world, world))
     with pytest.raises(TraceError, match=r"printable single-line text, not 'fire n two\\n"):
@@ -163,13 +163,13 @@ def test_a_text_of_two_lines_is_refused() -> None:
 
 @pytest.mark.parametrize("name", ["", "p", "p:", ":q", "p:no spaces", "p/q:r", "..p:q", "p:q\n"])
 @pytest.mark.parametrize("header", ["prop", "scenario"])
-def test_a_name_that_leads_nowhere_is_refused(header: str, name: str) -> None:
+def test_a_name_that_cannot_be_imported_is_rejected(header: str, name: str) -> None:
     names = {"prop": "p:q", "scenario": "p:s", header: name}
     with pytest.raises(TraceError, match=r"is not a `module:name` that a replay can import"):
         dumps(record(Run((), (meeting(()),)), **names))
 
 
-def test_a_file_that_no_module_could_be_called_after_is_to_be_renamed() -> None:
+def test_a_file_without_a_valid_module_name_must_be_renamed() -> None:
     with pytest.raises(TraceError, match="rename the file"):
         dumps(record(Run((), (meeting(()),)), prop="a name:q", scenario="a name:s"))
 
@@ -238,7 +238,7 @@ end
 """
 
 
-def test_a_run_in_time_is_read_with_how_it_would_have_gone_on() -> None:
+def test_a_timed_trace_is_read_with_its_course() -> None:
     trace = loads(IN_TIME)
     assert (trace.steps[0].at, trace.steps[0].sent) == (4_000_449_622, 4 * 10**9)
     assert trace.course == Course(
@@ -259,7 +259,7 @@ def test_a_run_in_time_is_read_with_how_it_would_have_gone_on() -> None:
         ("sent at 4 s", "sent 4 s", "a step, ` @ ` and its digest"),
     ],
 )
-def test_what_is_wrong_with_a_time_is_said_by_line(old: str, new: str, why: str) -> None:
+def test_an_invalid_time_is_reported_with_its_line(old: str, new: str, why: str) -> None:
     with pytest.raises(TraceError, match=re.escape(why)):
         loads(IN_TIME.replace(old, new))
 
@@ -305,7 +305,7 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize(("line", "old", "new", "why"), MALFORMED.values(), ids=MALFORMED)
-def test_a_malformed_trace_is_refused_by_file_and_line(
+def test_a_malformed_trace_is_rejected_with_file_and_line(
     line: int, old: str, new: str, why: str
 ) -> None:
     assert old in TEXT
@@ -317,7 +317,7 @@ def test_a_malformed_trace_is_refused_by_file_and_line(
     assert len(said) < 300
 
 
-def test_a_trace_cut_short_anywhere_is_refused() -> None:
+def test_a_trace_truncated_anywhere_is_rejected() -> None:
     for size in range(len(TEXT) - 1):  # all but the last line's end
         with pytest.raises(TraceError, match=r"^trace, line \d+: "):
             loads(TEXT[:size])

@@ -65,7 +65,7 @@ values = hashable | st.lists(hashable, max_size=3).flatmap(
 
 @given(values)
 @settings(max_examples=sized(100, 300))
-def test_the_text_of_any_content_is_known_for_one(value: Any) -> None:
+def test_the_text_of_any_value_is_recognized(value: Any) -> None:
     text = describe(freeze(value))
     assert as_described(text) == text
     assert message_as_described(f"Say(text={text}) as call 3") == f"Say(text={text}) as call 3"
@@ -89,9 +89,7 @@ SAVED = {
 
 
 @pytest.mark.parametrize(("saved", "sent"), SAVED.items())
-def test_a_choice_that_an_editor_has_changed_is_known_with_what_was_meant(
-    saved: str, sent: str
-) -> None:
+def test_a_choice_that_an_editor_has_changed_gets_a_suggestion(saved: str, sent: str) -> None:
     assert not is_choice(saved)
     assert as_meant(saved) == sent
 
@@ -114,7 +112,7 @@ def test_a_choice_that_an_editor_has_changed_is_known_with_what_was_meant(
         ("answer  1 to call 2", "answer 1 to call 2"),
     ],
 )
-def test_a_text_that_no_message_has_is_known(text: str, meant: str) -> None:
+def test_a_non_canonical_message_is_detected(text: str, meant: str) -> None:
     assert message_as_described(text) == meant != text
 
 
@@ -123,7 +121,7 @@ def test_a_text_that_no_message_has_is_known(text: str, meant: str) -> None:
     ["launch a", "heal now", "partition a|b", "partition a", "crash a loosing 1", "crash",
      "restart a wipped", "start a b", "fill a b", "fire a", "deliver a -> b", "deliver b Get()"],
 )  # fmt: skip
-def test_what_no_world_offers_is_no_choice(text: str) -> None:
+def test_invalid_syntax_is_not_a_choice(text: str) -> None:
     assert not is_choice(text)
 
 

@@ -25,7 +25,7 @@ end
 """
 
 
-def test_a_file_that_is_no_text_or_not_there_is_refused(tmp_path: Path) -> None:
+def test_a_binary_or_missing_file_is_rejected(tmp_path: Path) -> None:
     latin = tmp_path / "latin.trace"
     latin.write_bytes(b"happysim trace 1\n\xff")
     for path in (latin, tmp_path, tmp_path / "nope.trace", tmp_path / "nope" / "nope.trace"):
@@ -89,7 +89,7 @@ def test_an_interrupted_save_leaves_nothing_behind(
     assert not list((tmp_path / "lock").iterdir())
 
 
-def test_a_folder_that_cannot_be_written_to_is_told(tmp_path: Path) -> None:
+def test_an_unwritable_folder_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(TraceError, match=r"file/lock/unfenced--\w+\.trace: cannot be written: "):
         save(loads(TEXT), tmp_path / "file")

@@ -540,7 +540,7 @@ def renumbered(world: World) -> World:
     return renumber(world, Tables(tables.processes, tables.network, tables.faults))
 
 
-def test_changes_between_worlds_of_other_nodes_are_refused() -> None:
+def test_changes_between_worlds_of_other_nodes_are_rejected() -> None:
     with pytest.raises(ScenarioError, match="got lock, store, c1, c2 and s, a"):
         changes(two_clients(), splitters())
 
@@ -580,6 +580,6 @@ def test_messages_are_matched_to_the_step_that_sent_them(
     assert sent_at(run) == sent
 
 
-def test_what_a_run_raised_is_known_without_a_property() -> None:
+def test_a_run_s_exception_is_known_without_a_property() -> None:
     assert raised(lock_run()) is None
     assert str(raised(follow(splitters(), RAISING))).startswith("Asker.share on a raised Value")

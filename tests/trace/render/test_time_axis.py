@@ -24,7 +24,7 @@ def test_a_time_between_two_moments_is_placed_in_proportion() -> None:
     assert axis.place(9.0) == axis.place(3.0)
 
 
-def test_ticks_say_times_in_a_unit_that_fits_and_tell_them_apart() -> None:
+def test_ticks_use_a_fitting_unit_and_have_distinct_labels() -> None:
     axis = TimeAxis([0.139215, 0.148758, 0.148858], is_timed=True)
     assert axis.label.startswith("milliseconds")
     assert [text for _, text in axis.ticks(0.05)] == ["0", "139.22", "148.76", "148.86"]

@@ -52,7 +52,7 @@ def test_a_run_without_times_is_drawn_by_its_steps() -> None:
     assert made.messages == [Message(1, 0, 2, 1, "Tick(number=1)")]
 
 
-def test_what_hits_several_links_at_once_is_told_once() -> None:
+def test_a_fault_on_several_links_is_labelled_once() -> None:
     simulation = Simulation(
         ticking(to=("n1", "n2")), trace=True, faults=[at(1.5, Swizzle(("n1",)))]
     )
@@ -103,7 +103,9 @@ def test_a_plot_is_the_same_file_each_time(tmp_path: Path) -> None:
     assert (tmp_path / "one.svg").read_bytes() == (tmp_path / "two.svg").read_bytes()
 
 
-def test_what_cannot_be_drawn_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_plot_that_cannot_be_drawn_says_why(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib", None)
     with pytest.raises(PlotError, match="pip install matplotlib"):
         plot(run(), tmp_path / "p.png")

@@ -63,7 +63,7 @@ def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed:
     assert shrink_in_time(small).schedule == small.schedule
 
 
-def test_what_a_bad_link_did_is_not_left_without_it() -> None:
+def test_a_link_fault_is_kept_if_its_effects_are_needed() -> None:
     """A late message needs its clog, and a copy the link that made it."""
     clogged = shrink_in_time(found(a_write_comes_late))
     assert befell(clogged) == ["clog n1 -> n3", "release n1 -> n3"]
@@ -74,7 +74,7 @@ def test_what_a_bad_link_did_is_not_left_without_it() -> None:
     assert {f"{each.source} -> {each.node}" for each in copies} <= links
 
 
-def test_losses_by_chance_are_shown_where_they_matter() -> None:
+def test_random_losses_are_kept_only_if_they_matter() -> None:
     broken = found(same_term_double_vote, by=swarm(seed=1, runs=30, until=8.0))
     small = shrink_in_time(broken)
     check_happens(small)
@@ -85,7 +85,7 @@ def test_losses_by_chance_are_shown_where_they_matter() -> None:
     assert losses(small) <= losses(broken)
 
 
-def test_progress_hears_of_each_better_run() -> None:
+def test_progress_is_called_with_each_better_run() -> None:
     broken = found(a_log_is_lost_in_a_crash)
     heard: list[object] = []
     assert shrink_in_time(broken, progress=heard.append).schedule == heard[-1]

@@ -39,7 +39,7 @@ IMPOSSIBLE = {"a_message_crosses_a_partition", "one_end_heals_another_partition"
 
 
 @pytest.mark.parametrize("path", timed(), ids=lambda path: path.stem)
-def test_a_saved_trace_happens_in_time(path: Path) -> None:
+def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
     trace = read(path)
     if trace.prop.partition(":")[2] in IMPOSSIBLE:
         with pytest.raises(TraceError, match="cannot happen: it is lost"):
@@ -74,7 +74,7 @@ def recorded(prop: Any, **options: Any) -> Trace:
         (two_copies_differ, {"by": swarm(seed=1, runs=30, until=8.0)}),
     ],
 )
-def test_what_a_simulation_found_happens_in_time(prop: Any, options: Any) -> None:
+def test_a_simulation_s_counterexample_replays_in_virtual_time(prop: Any, options: Any) -> None:
     trace = recorded(prop, **options)
     replayed = replay_trace(trace, ROOT)
     assert replayed.broken
@@ -88,7 +88,7 @@ def test_a_trace_without_times_says_so_by_line() -> None:
         replay_trace(read(path), ROOT)
 
 
-def test_a_choice_that_cannot_happen_then_is_told_with_its_trace() -> None:
+def test_a_choice_that_is_impossible_at_its_time_is_reported_with_its_trace() -> None:
     trace = next(read(path) for path in timed() if "nothing_arrives" in path.name)
     steps = list(trace.steps)
     steps[1] = replace(steps[1], at=steps[0].at + 7)
