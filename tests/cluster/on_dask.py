@@ -30,7 +30,7 @@ def all_commit(world):
     return all(each.state == "committed" for each in world.nodes())
 
 
-def told(properties, by, progress=None):
+def outcome_of(properties, by, progress=None):
     report = explore(properties[0].scenario, *properties, by=by, progress=progress)
     verdicts = [
         [str(each), *(f"{one.at} {one}" for one in getattr(each, "schedule", None) or ())]
@@ -60,12 +60,12 @@ def main(runs, managers):
         managers_agree.over(messages, managers=managers),
         reachable(messages, managers=managers)(all_commit),
     ]
-    here, killed = [told(in_time, swarm(**how)), told(judged, bfs())], []
+    here, killed = [outcome_of(in_time, swarm(**how)), outcome_of(judged, bfs())], []
     with loopback_cluster(2) as client:
         address = f"dask:{client.scheduler.address}"
         there = [
-            told(in_time, swarm(**how, executor=address), killing(client, runs // 4, killed)),
-            told(judged, bfs(executor=client), killing(client, managers + 2, killed)),
+            outcome_of(in_time, swarm(**how, executor=address), killing(client, runs // 4, killed)),
+            outcome_of(judged, bfs(executor=client), killing(client, managers + 2, killed)),
         ]
     return {"here": here, "there": there, "killed": killed}
 

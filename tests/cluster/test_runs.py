@@ -60,22 +60,22 @@ def load(tmp_path, monkeypatch):
     del sys.modules["dice"]
 
 
-def told(dice, progress=None, **how):
+def outcome_of(dice, progress=None, **how):
     report = explore(dice.table, dice.no_seven, by=simulated(1, 60, **how), progress=progress)
     verdict = report[dice.no_seven]
     return report.steps, report.depth, str(verdict), verdict.notes
 
 
-def test_a_worker_runs_the_code_of_now_though_it_has_no_file_of_it(pool, load):
+def test_a_worker_runs_the_current_code_without_having_its_file(pool, load):
     found = []
     for text in (DICE, DICE.replace("20", "6")):
         dice = load(text)
-        found.append(told(dice, executor=pool))
-        assert found[-1] == told(dice, workers=1)
+        found.append(outcome_of(dice, executor=pool))
+        assert found[-1] == outcome_of(dice, workers=1)
     assert [each[2][:6] for each in found] == ["Broken", "Unknow"]
 
 
-def test_a_failure_is_told_while_the_runs_go_on(load):
+def test_a_failure_is_reported_while_the_runs_continue(load):
     class Listener(list):
         def __call__(self, so_far):
             self.append(so_far.depth)
@@ -85,30 +85,30 @@ def test_a_failure_is_told_while_the_runs_go_on(load):
 
     dice, heard = load(), Listener()
     with ThreadPoolExecutor(2) as threads:
-        told(dice, heard, executor=threads, keep_going=True)
+        outcome_of(dice, heard, executor=threads, keep_going=True)
     assert heard == list(range(1, 61))
-    assert heard.early == told(dice, workers=1)[1::2]
+    assert heard.early == outcome_of(dice, workers=1)[1::2]
 
 
 def test_a_pool_whose_worker_dies_costs_only_time(load, caplog):
     dice = load()
     with new_pool() as dying:
         dying.submit(os._exit, 1)
-        assert told(dice, executor=dying) == told(dice, workers=1)
+        assert outcome_of(dice, executor=dying) == outcome_of(dice, workers=1)
     assert "continuing without it" in caplog.text
 
 
-def test_what_a_later_run_raises_is_raised_here(pool, load):
+def test_an_exception_in_a_later_run_is_raised_locally(pool, load):
     dice = load(DICE.replace("(SIDES)", "(SIDES) == 7 and time.time()"))
     with pytest.raises(DeterminismError, match=r"time\.time"):
-        told(dice, executor=pool)
+        outcome_of(dice, executor=pool)
 
 
-def test_code_that_is_not_as_its_file_is_noticed(pool, load):
+def test_code_that_differs_from_its_file_is_detected(pool, load):
     dice = load()
     dice.Die.on_start = lambda self, host: None
     with pytest.raises(ClusterError, match="run 0 behaved differently"):
-        told(dice, executor=pool)
+        outcome_of(dice, executor=pool)
 
 
 SCRIPT = """
@@ -125,7 +125,7 @@ def printed(source, *arguments):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def test_classes_that_are_in_no_file_travel_too():
+def test_classes_without_a_source_file_are_shipped():
     assert printed(DICE, "spawn", "600").startswith("Broken")
 
 
@@ -134,7 +134,7 @@ def test_a_budget_ends_a_handler_in_a_worker_that_was_forked_for_it():
     assert "the time ran out" in printed(endless, "fork", "1")
 
 
-def test_another_version_of_happysim_is_refused():
+def test_another_version_of_happysim_is_rejected():
     with pytest.raises(ClusterError, match="install the same versions"):
         run_task("Python 3.11 with happysim 0", int)
 
@@ -146,6 +146,6 @@ def test_the_check_of_determinism_leaves_the_threads_of_an_executor_alone():
 
 
 @pytest.mark.parametrize("executor", [4, "dask:", "processes", ThreadPoolExecutor])
-def test_what_is_no_executor_is_refused(executor):
+def test_an_invalid_executor_is_rejected(executor):
     with pytest.raises(ScenarioError, match=r"expected a concurrent\.futures\.Executor"):
         simulated(executor=executor)

@@ -52,7 +52,7 @@ def test_it_agrees_with_the_reference_on_random_protocols(examples, monkeypatch)
     agrees()
 
 
-def told(*properties, by, **bounds):
+def outcome_of(*properties, by, **bounds):
     report = explore(messages, *properties, by=by, **bounds)
     verdicts = [(str(each), getattr(each, "schedule", None)) for each in report.verdicts.values()]
     return report.worlds, report.steps, report.depth, report.stopped, verdicts
@@ -69,9 +69,11 @@ def two_commit(world):
     [None, lambda world: len(world.in_flight) != 5, lambda world: len(world.choices()) != 2],
 )
 @pytest.mark.parametrize("prop", [managers_agree, two_commit])
-def test_it_ends_at_the_same_world(prop, within, max_worlds):
+def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):
     bounds = {"within": within, "max_worlds": max_worlds}
-    assert told(prop, by=bfs(executor=AtOnce()), **bounds) == told(prop, by=bfs(), **bounds)
+    assert outcome_of(prop, by=bfs(executor=AtOnce()), **bounds) == outcome_of(
+        prop, by=bfs(), **bounds
+    )
 
 
 @pytest.mark.parametrize(
@@ -81,25 +83,25 @@ def test_it_ends_at_the_same_world(prop, within, max_worlds):
 )
 def test_any_task_can_be_done_by_a_new_worker_or_again(harm):
     both = managers_agree, two_commit
-    assert told(*both, by=bfs(executor=AtOnce(3, harm))) == told(*both, by=bfs())
+    assert outcome_of(*both, by=bfs(executor=AtOnce(3, harm))) == outcome_of(*both, by=bfs())
 
 
 def test_threads_search_without_dead_messages_and_leave_no_file(tmp_path):
     with ThreadPoolExecutor(3) as pool:
-        found = told(managers_agree, by=bfs(executor=pool, disk=tmp_path, reduce=True))
-    assert found == told(managers_agree, by=bfs(reduce=True))
+        found = outcome_of(managers_agree, by=bfs(executor=pool, disk=tmp_path, reduce=True))
+    assert found == outcome_of(managers_agree, by=bfs(reduce=True))
     assert not list(tmp_path.iterdir())
 
 
-def test_fingerprints_come_with_their_odds():
-    worlds = told(by=bfs())[0]
+def test_fingerprints_report_their_collision_probability():
+    worlds = outcome_of(by=bfs())[0]
     said = str(check(managers_agree, by=bfs("fingerprint", executor=AtOnce())))
     assert f"96-bit fingerprints ({worlds} states, collision " in said
     assert f"{worlds**2 / 2**97:.1e}" in said
 
 
 @pytest.mark.parametrize("damage", [lambda data: bytes(len(data)), lambda data: data[:-1]])
-def test_a_damaged_file_is_no_proof(damage):
+def test_a_damaged_file_gives_unknown(damage):
     def harm(task, job, *given):
         for path in job.folder.glob("requests.3.0") if task is tasks.take else ():
             path.write_bytes(damage(path.read_bytes()))

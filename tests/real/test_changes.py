@@ -137,7 +137,9 @@ def weight(edits: list[Edit]) -> int:
 
 
 @pytest.mark.parametrize("make_key", [str, int])
-def test_a_change_of_a_large_dict_costs_what_changed(make_key: Any, monkeypatch: Any) -> None:
+def test_edits_of_a_large_dict_are_proportional_to_the_change(
+    make_key: Any, monkeypatch: Any
+) -> None:
     table = {make_key(number): number for number in range(3_000)}
     followed = Followed(table)
     followed.step()
@@ -149,7 +151,7 @@ def test_a_change_of_a_large_dict_costs_what_changed(make_key: Any, monkeypatch:
         assert weight(followed.step()) < 300
 
 
-def test_a_log_and_a_snapshot_cost_what_changed(monkeypatch: Any) -> None:
+def test_edits_of_a_log_and_a_snapshot_are_proportional_to_the_change(monkeypatch: Any) -> None:
     state = tuple((number, "value") for number in range(3_000))
     box = Box(Put("snapshot", state), [Put("entry", number) for number in range(3_000)])
     followed, looked_at = Followed(box), []

@@ -131,7 +131,9 @@ async def killed(plans: list[Plan], moment: int, folder: Path) -> tuple[Any, ...
 
 
 @pytest.mark.parametrize("seed", range(sized(3, 100)))
-def test_the_search_reaches_what_a_kill_at_each_sync_leaves(seed: int, tmp_path: Path) -> None:
+def test_the_search_reaches_the_disk_state_after_a_kill_at_each_sync(
+    seed: int, tmp_path: Path
+) -> None:
     random = Random(seed, "plans")
     plans = [drawn(random) for _ in NAMES]
     left = set()

@@ -69,7 +69,7 @@ class Store(Node):
 
 
 @really
-async def test_raft_goes_on_without_its_leader(tmp_path):
+async def test_raft_continues_after_its_leader_crashes(tmp_path):
     names = ("n1", "n2", "n3")
 
     def ask(command):
@@ -85,7 +85,7 @@ async def test_raft_goes_on_without_its_leader(tmp_path):
 
 
 @really
-async def test_a_restart_keeps_durable_fields_alone_and_calls_make_a_history(tmp_path):
+async def test_a_restart_keeps_only_durable_fields_and_calls_are_recorded(tmp_path):
     async with spawn(Store("a"), folder=tmp_path / "new/folder", history=True) as nodes:
         await asyncio.gather(*(nodes.call("a", Put(key, 1)) for key in "xy"))
         await nodes.crash("a")
@@ -132,7 +132,7 @@ asyncio.run(main())
 
 
 @really
-async def test_what_a_killed_process_had_answered_is_on_its_disk(tmp_path):
+async def test_acknowledged_writes_survive_a_kill(tmp_path):
     server = await asyncio.create_subprocess_exec(
         sys.executable,
         "-c",
@@ -179,7 +179,7 @@ class Alarms(Node):
 
 
 @really
-async def test_timers_and_actions_go_by_the_clock():
+async def test_timers_and_actions_follow_the_real_clock():
     async with spawn(Alarms("a"), action_seconds=0) as nodes:
         await nodes.until(lambda: "acted" in nodes["a"].rung)
     assert nodes["a"].rung == ["kept", "set anew", "acted"]
@@ -203,7 +203,7 @@ class Collector(Node):
 
 
 @really
-async def test_objects_of_listed_classes_travel_and_last(tmp_path):
+async def test_objects_of_listed_classes_are_sent_and_stored(tmp_path):
     with pytest.raises(SpawnError, match=r"classes=\[Token\]"):
         await spawn(Collector("a"), folder=tmp_path).__aenter__()
     for count in (1, 2):
@@ -227,7 +227,7 @@ HELLO = b'["happysim/1", "c", "a"]\n'
     ],
 )
 @really
-async def test_what_is_no_message_ends_its_connection_alone(sent, said, tmp_path, caplog):
+async def test_an_invalid_message_closes_only_its_connection(sent, said, tmp_path, caplog):
     async with spawn(Store("a"), folder=tmp_path) as nodes:
         reader, writer = await asyncio.open_connection(*nodes.addresses["a"])
         writer.write(sent)
@@ -238,7 +238,7 @@ async def test_what_is_no_message_ends_its_connection_alone(sent, said, tmp_path
 
 
 @really
-async def test_with_tls_only_who_has_a_certificate_is_heard(tmp_path):
+async def test_tls_rejects_a_client_without_a_certificate(tmp_path):
     authority = pytest.importorskip("trustme").CA()
     listening = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     dialling, without = (ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) for _ in range(2))
@@ -292,6 +292,6 @@ async def test_an_address_that_is_taken_is_named():
         ({"tls": True}, "write tls="),
     ],
 )
-def test_what_cannot_run_is_refused_before_anything_does(how, said):
+def test_invalid_arguments_are_rejected_before_any_node_starts(how, said):
     with pytest.raises(SpawnError, match=said):
         spawn(Store("a"), Store("b"), **how)

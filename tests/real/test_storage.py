@@ -90,7 +90,7 @@ def test_rarer_values_are_read_as_they_were_written():
     assert Encoding().read(json.loads(json.dumps(Encoding().written(frozen)))) == frozen
 
 
-def test_a_log_costs_its_entries_and_what_is_overwritten_goes(tmp_path):
+def test_appends_are_incremental_and_overwritten_data_is_compacted(tmp_path):
     def sizes():
         with closing(sqlite3.connect(tmp_path / "n.sqlite")) as file:
             return [size for (size,) in file.execute("SELECT length(data) FROM writes")]

@@ -58,7 +58,7 @@ def test_a_nested_class_gains_and_reorders_fields(tmp_path: Any) -> None:
     assert run(tmp_path).values == expected
 
 
-def test_so_does_a_named_tuple(tmp_path: Any) -> None:
+def test_a_named_tuple_gains_and_reorders_fields(tmp_path: Any) -> None:
     old = globals()["Point"] = namedtuple("Point", "x y")
     run(tmp_path, old(x=1, y=2))
     globals()["Point"] = namedtuple("Point", "y x z", defaults=[3])
@@ -95,7 +95,7 @@ def test_fields_are_renamed_and_dropped_on_request(tmp_path: Any) -> None:
         run(tmp_path, renamed={"payee": "to"})
 
 
-def test_the_same_goes_for_the_durable_fields_of_a_node(tmp_path: Any) -> None:
+def test_durable_fields_of_a_node_are_added_and_renamed(tmp_path: Any) -> None:
     run(tmp_path, 1)
 
     class Box(Node):

@@ -62,7 +62,7 @@ def options(world: World, timer: str = "one") -> list[str]:
     return [text for each, text in zip(world.choices(), found, strict=True) if each.what == timer]
 
 
-def test_an_equivocator_may_tell_each_receiver_something_else_once() -> None:
+def test_an_equivocator_may_alter_one_message_of_a_broadcast() -> None:
     world = talk(equivocates=1)
     assert options(world) == [
         "'honest', 'honest'",
@@ -75,7 +75,7 @@ def test_an_equivocator_may_tell_each_receiver_something_else_once() -> None:
     assert options(said, "two") == [""]
 
 
-def test_what_an_equivocator_says_can_be_given_and_may_depend_on_the_receiver() -> None:
+def test_equivocations_can_be_customised_per_receiver() -> None:
     def louder(say: Say, to: str) -> list[Say]:
         return [Say(say.number + 10), Say(say.number + 20)] if to == "c" else []
 
@@ -103,7 +103,7 @@ def test_a_forger_speaks_under_the_name_of_a_peer() -> None:
     assert heard["b"].heard == [("c", 1), ("a", 1)]
 
 
-def test_a_replayer_sends_again_what_it_has_sent() -> None:
+def test_a_replayer_resends_an_earlier_message() -> None:
     said = talk(replays=1).step("fire a one choosing 'nothing more'")
     again = said.step("fire a two choosing 'Say(number=1) to c again'")
     assert [(m.target, m.message.number) for m in again.in_flight] == [
@@ -114,7 +114,7 @@ def test_a_replayer_sends_again_what_it_has_sent() -> None:
     ]
 
 
-def test_a_lying_server_answers_its_client_otherwise_or_not_at_all() -> None:
+def test_a_lying_server_alters_or_omits_its_response() -> None:
     class Server(Node):
         @on(Say)
         def say(self, host: Host, sender: str, say: Say) -> None:
@@ -143,12 +143,12 @@ def test_the_same_lies_of_the_same_nodes_are_the_same_class() -> None:
         ({"replays": True}, "a budget is a whole number"),
     ],
 )
-def test_lies_that_make_no_sense_are_refused(lies: dict[str, Any], complaint: str) -> None:
+def test_invalid_byzantine_budgets_are_rejected(lies: dict[str, Any], complaint: str) -> None:
     with pytest.raises(ProtocolError, match=complaint):
         byzantine(Talker, **lies)
 
 
-def test_a_field_that_is_in_the_way_is_named() -> None:
+def test_a_field_with_a_reserved_name_is_rejected() -> None:
     class Quiet(Node):
         silent_left: int = 0
 
@@ -176,7 +176,7 @@ def test_lies_are_drawn_in_a_simulation_and_the_run_replays_without_time(seed: i
         (broken.a_deposit_counts_twice, protocols.no_deposit_counts_twice),
     ],
 )
-def test_what_believes_too_much_breaks_in_a_simulation_too(prop: Any, correct: Any) -> None:
+def test_a_simulation_also_finds_byzantine_bugs(prop: Any, correct: Any) -> None:
     found = check(prop, by=simulated(1, runs=200, until=5))
     assert isinstance(found, Broken)
     assert not check(correct, by=simulated(1, runs=sized(40, 200), until=5)).broken

@@ -50,7 +50,7 @@ def test_different_seeds_draw_different_cores() -> None:
     assert len({draw_core(rough(), Random(seed, "core")) for seed in range(20)}) > 3
 
 
-def test_the_core_is_restarted_and_goes_on() -> None:
+def test_the_core_is_restarted_and_resumed() -> None:
     simulation = rough(*LASTING.values())
     heal_core(simulation, ("m1", "m2", "m3"))
     simulation.run(1.0)
@@ -58,7 +58,7 @@ def test_the_core_is_restarted_and_goes_on() -> None:
     assert simulation.world["m2"].meets
 
 
-def test_the_core_comes_back_and_hears_each_other_though_no_fault_says_why_it_did_not() -> None:
+def test_healing_the_core_also_ends_manual_faults_and_link_loss() -> None:
     simulation = Simulation(club(5), link=lambda link: link.with_(loss=1.0)).run(1.0)
     simulation.crash("m1")
     simulation.pause("m2")
@@ -69,7 +69,7 @@ def test_the_core_comes_back_and_hears_each_other_though_no_fault_says_why_it_di
     assert reached(simulation) == {(one, two) for one in core for two in core if one != two}
 
 
-def test_who_is_not_of_the_core_stays_down_or_paused_though_its_fault_had_an_end() -> None:
+def test_faults_outside_the_core_become_permanent() -> None:
     simulation = rough(*LASTING.values())
     before = simulation.world["m2"].number
     heal_core(simulation, ("m3", "m4", "m5"))
@@ -78,14 +78,14 @@ def test_who_is_not_of_the_core_stays_down_or_paused_though_its_fault_had_an_end
     assert simulation.world["m2"].number == before
 
 
-def test_no_fault_begins_any_more() -> None:
+def test_no_fault_begins_after_the_core_is_healed() -> None:
     simulation = Simulation(club(5), faults=[at(3.0, Crash("m3"))]).run(2.0)
     heal_core(simulation, ("m3", "m4", "m5"))
     simulation.run(2.0)
     assert simulation.world["m3"].is_up
 
 
-def test_a_partition_is_over_for_the_core_alone() -> None:
+def test_a_partition_heals_only_inside_the_core() -> None:
     simulation = rough(Partition(["m1", "m4"], ["m2", "m3", "m5"]))
     heal_core(simulation, ("m1", "m2", "m3"))
     simulation.run(0.05)  # between two greetings
@@ -98,7 +98,7 @@ def test_a_partition_is_over_for_the_core_alone() -> None:
     assert heard.isdisjoint({("m4", "m2"), ("m2", "m4"), ("m1", "m5"), ("m5", "m1")})
 
 
-def test_what_is_live_only_with_everyone_up_is_caught_with_a_quorum() -> None:
+def test_a_quorum_core_catches_a_protocol_that_needs_all_nodes() -> None:
     faults = [at(1.0, Crash("m1")), at(1.0, Pause("m2")), at(1.0, Crash("m3"))]
     prop = a_majority_meets.over(club, needed=2)
     policy = simulated(seed=1, runs=5, until=2.0, faults=faults, calm=5.0)
@@ -109,7 +109,7 @@ def test_what_is_live_only_with_everyone_up_is_caught_with_a_quorum() -> None:
     assert check(a_majority_meets, by=policy).unknown
 
 
-def test_each_demand_that_is_not_met_is_told_with_what_is_missing() -> None:
+def test_each_unmet_liveness_property_is_reported_with_its_reason() -> None:
     simulation = Simulation(club(3, needed=3)).run(1.0)
     other = a_majority_meets.over(club, name="other")
     unmet = unmet_after(simulation, [a_majority_meets, other], 2.0)
@@ -117,7 +117,7 @@ def test_each_demand_that_is_not_met_is_told_with_what_is_missing() -> None:
     assert unmet == [(a_majority_meets, told), (other, told)]
 
 
-def test_demands_come_true_each_at_a_moment_of_its_own() -> None:
+def test_liveness_properties_may_come_true_at_different_times() -> None:
     @eventually(ticking)
     def in_the_middle(world: World) -> bool:
         return len(world["n1"].seen) == 3
@@ -136,7 +136,7 @@ def test_an_unknown_core_is_an_error() -> None:
 
 
 @pytest.mark.parametrize(("plain", "committed"), [(True, 4), (False, 50)])
-def test_known_limit_a_plain_leader_that_hears_nobody_leads_for_ever(
+def test_known_limit_a_plain_leader_that_receives_nothing_never_steps_down(
     plain: bool, committed: int
 ) -> None:
     """Found by a swarm: the others hear n2 and start no election, but n2 hears no replies."""

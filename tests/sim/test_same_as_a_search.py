@@ -98,7 +98,9 @@ SAID = {
     max_examples=sized(12, 30), suppress_health_check=list(HealthCheck), phases=[Phase.generate]
 )
 @given(cases(), st.integers(0, 1000), st.sampled_from(sorted(SAID)))
-def test_a_run_is_judged_as_its_schedule_is(case: Case, seed: int, what: str) -> None:
+def test_a_run_and_its_untimed_replay_get_the_same_verdict(
+    case: Case, seed: int, what: str
+) -> None:
     """Both fail at the same step, although a simulation skips unchanged properties."""
     sort, says = SAID[what]
     prop = sort(case.scenario)(lambda *worlds: bool(says(case.judged[0], *worlds)))
@@ -118,10 +120,10 @@ def test_a_run_is_judged_as_its_schedule_is(case: Case, seed: int, what: str) ->
 )
 @given(cases(), st.integers(0, 1000))
 def test_the_same_seed_gives_the_same_run(case: Case, seed: int) -> None:
-    def told() -> list[str]:
+    def timed_steps() -> list[str]:
         return [f"{choice.at} {choice}" for choice in run(case, seed).schedule]
 
-    assert told() == told()
+    assert timed_steps() == timed_steps()
 
 
 @needs_native
@@ -159,7 +161,7 @@ def test_both_kernels_take_the_same_steps_at_the_same_times(case: Case, seed: in
         ),
     ],
 )
-def test_what_becomes_of_messages_that_were_held_back_is_told_when_it_happens(
+def test_drops_and_duplicates_of_clogged_messages_are_recorded_in_order(
     delivery: Delivery, faults: list[At]
 ) -> None:
     world = ticking(Link(constant(0.01), duplicate=1.0), delivery=delivery)
@@ -171,7 +173,7 @@ def test_what_becomes_of_messages_that_were_held_back_is_told_when_it_happens(
     assert replay_in_time(world, simulation.schedule).schedule == simulation.schedule
 
 
-def test_what_a_world_in_mid_run_has_sent_is_copied_before_it_arrives() -> None:
+def test_a_duplicate_of_an_initial_message_is_recorded_before_its_delivery() -> None:
     world = ticking(Link(constant(0.01), duplicate=1.0), count=1).after("fire source next")
     simulation = Simulation(world, trace=True).run(10)
     assert follow(loosened(world), simulation.schedule).world["n1"].seen == [1, 1]

@@ -91,7 +91,7 @@ def wild(case: Case, seed: int) -> Simulation:
     return wild_run(case, seed, faults[: random.below(6)], disks)
 
 
-def told(simulation: Simulation) -> list[str]:
+def timed_steps(simulation: Simulation) -> list[str]:
     return [f"{choice.at} {choice}" for choice in simulation.schedule]
 
 
@@ -101,14 +101,14 @@ def told(simulation: Simulation) -> list[str]:
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )
 @given(cases(), st.integers(0, 1000))
-def test_a_recorded_run_of_a_random_protocol_happens_again(case: Case, seed: int) -> None:
+def test_a_recorded_run_of_a_random_protocol_replays_exactly(case: Case, seed: int) -> None:
     """The schedule, the fields, the status, the timers and the history all agree."""
     run = wild(case, seed)
     judged = [] if run.broken is None else [run.broken[0]]
     again = replay_in_time(case.scenario(), run.schedule, *judged)
     for kind in sorted({choice.kind.value for choice in run.schedule}):
         event(f"{case.network.kind} {kind}")
-    assert told(again) == told(run)
+    assert timed_steps(again) == timed_steps(run)
     assert [Choice.parse(str(choice), choice.at) for choice in run.schedule] == list(run.schedule)
     assert again.broken == run.broken
     then, now = run.world, again.world
@@ -120,14 +120,14 @@ def test_a_recorded_run_of_a_random_protocol_happens_again(case: Case, seed: int
 
 def happens_again(run: Simulation, **options: Any) -> Simulation:
     again = replay_in_time(run.first_world, run.schedule, **options)
-    assert told(again) == told(run)
+    assert timed_steps(again) == timed_steps(run)
     assert again.world.lines() == run.world.lines()
     assert again.world.history == run.world.history
     return again
 
 
 @pytest.mark.parametrize("seed", range(sized(3, 8)))
-def test_what_befell_disks_befalls_them_again(seed: int) -> None:
+def test_disk_faults_replay_exactly(seed: int) -> None:
     faults: list[Any] = [
         randomly(Crash(), every=6.0, lasting=0.7),
         randomly(LoseUnsynced(), every=5.0, lasting=9.0),
@@ -144,7 +144,7 @@ def test_what_befell_disks_befalls_them_again(seed: int) -> None:
     policy = Disk(sync_seconds=(0.0, 0.02))
     run = Simulation(world, seed=seed, faults=faults, disks=policy, trace=True).run(60.0)
     happens_again(run)
-    said = " ".join(told(run))
+    said = " ".join(timed_steps(run))
     assert [word for word in ("losing", "tearing", "rotten", "full") if word not in said] == []
 
 
@@ -167,7 +167,7 @@ def test_a_handler_that_finds_its_disk_full_may_read_its_clock_then() -> None:
     assert happens_again(run).world["n"].full_at == [NS]
 
 
-def test_a_start_that_is_no_choice_may_read_the_clock_where_there_is_one() -> None:
+def test_an_implicit_start_may_read_the_clock() -> None:
     class Dated(Node):
         started_at: int = -1
 
@@ -179,7 +179,7 @@ def test_a_start_that_is_no_choice_may_read_the_clock_where_there_is_one() -> No
     assert happens_again(run).world["n"].started_at == 0
 
 
-def test_a_node_that_was_upgraded_is_upgraded_again() -> None:
+def test_upgrades_replay_exactly() -> None:
     world = pair(limit=1000, ignores_unknown=True)
     faults = [randomly(Upgrade(to=Counter2), every=3.0, lasting=1.0)]
     run = Simulation(world, seed=1, faults=faults, trace=True).run(20.0)
@@ -187,7 +187,7 @@ def test_a_node_that_was_upgraded_is_upgraded_again() -> None:
     happens_again(run)
 
 
-def test_a_run_of_raft_happens_again_with_its_calm_phase() -> None:
+def test_a_run_of_raft_replays_with_its_fault_free_period() -> None:
     policy: Any = scenario_of(five_simulated).bounds.by
     run = simulate(
         five_simulated,
@@ -255,7 +255,9 @@ NEXT = "fire source next"
         ([(0.5, "clock source by 1 s"), (0.6, "crash n1")], "must fire by 0.5"),
     ],
 )
-def test_what_cannot_happen_is_refused_and_why(steps: list[tuple[float, str]], why: str) -> None:
+def test_an_impossible_step_is_rejected_with_a_reason(
+    steps: list[tuple[float, str]], why: str
+) -> None:
     with pytest.raises(ScheduleError, match=re.escape(why)):
         replayed(ticking(), *steps)
 
@@ -277,13 +279,13 @@ def test_what_cannot_happen_is_refused_and_why(steps: list[tuple[float, str]], w
         [(0, "link source -> n1 is bad"), (1, NEXT), (1.6, TICK)],
     ],
 )
-def test_what_befell_links_and_clocks_is_heeded(steps: list[tuple[float, str]]) -> None:
+def test_link_and_clock_faults_in_a_schedule_take_effect(steps: list[tuple[float, str]]) -> None:
     run = replayed(ticking(), *steps)
     assert run.world["n1"].seen == [1]
-    assert told(run) == [f"{round(seconds * NS)} {text}" for seconds, text in steps]
+    assert timed_steps(run) == [f"{round(seconds * NS)} {text}" for seconds, text in steps]
 
 
-def test_a_refusal_says_what_could_have_happened() -> None:
+def test_a_rejection_lists_the_possible_steps() -> None:
     with pytest.raises(ScheduleError) as error:
         replayed(ticking(), (1, NEXT), (1.5, "fire n1 ring"))
     assert str(error.value) == (
@@ -294,7 +296,7 @@ def test_a_refusal_says_what_could_have_happened() -> None:
     )
 
 
-def test_a_choice_without_a_time_is_refused() -> None:
+def test_a_choice_without_a_time_is_rejected() -> None:
     with pytest.raises(ScheduleError, match=r"step 1, fire source next, has no time: give it"):
         replay_in_time(ticking(), [replace(at_(1, NEXT), at=None)])
 
@@ -309,7 +311,7 @@ def test_on_an_ordered_link_the_first_message_comes_first_or_is_dropped() -> Non
     assert run.world["n1"].seen == [2]
 
 
-def test_a_message_is_copied_on_a_network_that_copies_and_by_a_fault() -> None:
+def test_a_message_is_duplicated_by_the_network_or_by_a_fault() -> None:
     run = replayed(ticking(delivery=duplicating()), (1, NEXT), (1, TICK), (1.5, TICK))
     assert run.world["n1"].seen == [1, 1]
     copied = TICK.replace("deliver", "duplicate")
@@ -343,19 +345,19 @@ def test_a_node_reads_its_own_clock_and_its_timers_go_by_it() -> None:
         ({"ring": (2, None)}, 1, "has 1 s left"),
     ],
 )
-def test_timers_run_as_long_as_a_caller_says(timers: Any, seconds: float, why: str) -> None:
+def test_the_timers_argument_overrides_delays(timers: Any, seconds: float, why: str) -> None:
     with pytest.raises(ScheduleError, match=why) if why else nullcontext():
         replayed(World.of(Alarm("n")), (seconds, "fire n ring"), timers=timers)
 
 
-def test_a_timer_that_was_due_while_its_node_stood_still_rings_then() -> None:
+def test_a_timer_that_was_due_during_a_pause_must_fire_on_resume() -> None:
     pause, resume = (0.5, "pause source"), (3, "resume source")
     assert replayed(ticking(), pause, resume, (3, NEXT)).world["source"].sent == 1
     with pytest.raises(ScheduleError, match=r"timer next of source must fire by 3 s"):
         replayed(ticking(), pause, resume, (3.5, NEXT))
 
 
-def test_no_timer_is_overdue_where_deliveries_may_be_missing() -> None:
+def test_no_timer_is_overdue_in_an_incomplete_schedule() -> None:
     """A delivery that only resets a timer is not a step of a search, so traces omit it."""
     late = replayed(ticking(), (7, NEXT), complete=False)
     assert late.world["source"].sent == 1
@@ -390,13 +392,13 @@ def impatient() -> Any:
         ),
     ],
 )
-def test_a_client_is_as_patient_as_it_says(steps: list[tuple[float, str]], why: str) -> None:
+def test_client_sleeps_and_timeouts_are_enforced(steps: list[tuple[float, str]], why: str) -> None:
     world = World.of(Counter("n1"), Script("c1", impatient))
     with pytest.raises(ScheduleError, match=re.escape(why)):
         replayed(world, *steps)
 
 
-def test_a_world_in_mid_run_goes_on() -> None:
+def test_a_schedule_replays_from_a_world_in_mid_run() -> None:
     """Its timer was set at an unknown time, but must fire within its delay of one second."""
     world = ticking().after(NEXT)
     assert replayed(world, (0.3, TICK), (0.4, NEXT)).world["n1"].seen == [1]
@@ -404,7 +406,7 @@ def test_a_world_in_mid_run_goes_on() -> None:
         replayed(world, (1.2, TICK))
 
 
-def test_properties_are_judged_at_every_step_and_what_must_come_true_at_the_end() -> None:
+def test_invariants_are_checked_at_every_step_and_liveness_at_the_end() -> None:
     @always(ticking)
     def few(world: World) -> bool:
         return len(world["n1"].seen) < 1
@@ -437,7 +439,7 @@ class Deaf(Node):
         pass
 
 
-def test_a_run_is_quiescent_where_a_world_is() -> None:
+def test_a_replay_is_quiescent_exactly_if_its_world_is() -> None:
     """A message in flight prevents quiescence, unless delivering it has no effect."""
 
     @quiescent(ticking)
@@ -466,6 +468,6 @@ def test_a_run_is_quiescent_where_a_world_is() -> None:
         ({"timers": {"next": (2, 1)}}, "the minimum is negative, or above the maximum"),
     ],
 )
-def test_clocks_and_timers_that_make_no_sense_are_refused(options: Any, why: str) -> None:
+def test_invalid_clocks_and_timers_are_rejected(options: Any, why: str) -> None:
     with pytest.raises(ScenarioError, match=re.escape(why)):
         replay_in_time(ticking(), [], **options)

@@ -53,13 +53,13 @@ OTHERS = three(LockServer)
         ([*OTHERS, ViewService("v", NAMES, check_seconds=0.5)], "increase check_seconds"),
     ],
 )  # fmt: skip
-def test_who_could_never_work_is_refused(nodes: list[Node], says: str) -> None:
+def test_a_protocol_whose_timeouts_are_too_short_is_rejected(nodes: list[Node], says: str) -> None:
     world = World.of(*nodes, network=Network("space", default=satellite_network()))
     with pytest.raises(ScenarioError, match=f"Network 'space': .*{says}"):
         Simulation(world)
 
 
-def test_a_majority_that_is_near_will_do() -> None:
+def test_a_nearby_majority_is_accepted() -> None:
     network = Network(default=satellite_network())
     network.add_bidirectional_link("a", "b", Link(constant(0.02)))
     run = Simulation(World.of(*three(RaftNode), network=network), seed=1)
@@ -67,7 +67,7 @@ def test_a_majority_that_is_near_will_do() -> None:
     assert any(server.is_leader for server in run.world.nodes(RaftNode))
 
 
-def test_longer_timeouts_will_do() -> None:
+def test_longer_timeouts_are_accepted() -> None:
     world = World.of(
         *three(RaftNode, election_seconds=(2.0, 4.0)), network=Network(default=satellite_network())
     )
@@ -76,7 +76,7 @@ def test_longer_timeouts_will_do() -> None:
     assert any(server.is_leader for server in run.world.nodes(RaftNode))
 
 
-def test_a_leader_that_chooses_alone_waits_for_nobody() -> None:
+def test_a_leader_with_a_quorum_of_one_needs_no_round_trip() -> None:
     servers = three(MultiPaxosNode, progress_seconds=0.5, phase_1=3, phase_2=1)
     run = Simulation(World.of(*servers, network=Network(default=satellite_network())), seed=1)
     run.run(30.0)

@@ -65,7 +65,7 @@ def test_a_run_ends_with_the_step_that_breaks_a_property() -> None:
     assert str(simulation.schedule[-1]) == "deliver source -> n1 Tick(number=4)"
 
 
-def test_a_property_is_asked_again_only_where_what_it_read_has_changed() -> None:
+def test_a_property_is_evaluated_again_only_if_its_inputs_change() -> None:
     ASKED.clear()
     Simulation(ticking(count=3), properties=[few]).run(60).finish()
     # Evaluated initially, after each delivery and at the end, but not after timers.
@@ -142,7 +142,7 @@ def test_whatever_a_property_reads_is_noticed_at_its_step(
     assert simulation.seconds == seconds
 
 
-def test_a_property_of_steps_sees_what_was_before() -> None:
+def test_a_step_property_sees_the_previous_state() -> None:
     found = []
 
     @step_always(ticking)
@@ -178,7 +178,7 @@ def hasty() -> World:
     return World.of(Hasty("h"))
 
 
-def test_what_happens_before_any_time_has_passed_is_judged() -> None:
+def test_steps_at_time_zero_are_checked() -> None:
     @always(hasty)
     def does_nothing(world: World) -> bool:
         return world["h"].state == 0
@@ -186,7 +186,7 @@ def test_what_happens_before_any_time_has_passed_is_judged() -> None:
     assert check(does_nothing, by=simulated(until=1)).broken
 
 
-def test_a_property_of_steps_is_not_asked_where_there_was_none() -> None:
+def test_a_step_property_is_not_evaluated_without_a_step() -> None:
     @step_always(hasty)
     def goes_on(before: World, after: World) -> bool:
         return before["h"].state != after["h"].state
@@ -195,7 +195,7 @@ def test_a_property_of_steps_is_not_asked_where_there_was_none() -> None:
     assert check(goes_on, by=simulated(until=1)).unknown
 
 
-def test_what_was_in_flight_before_a_step_cannot_be_asked() -> None:
+def test_reading_in_flight_of_the_previous_state_is_an_error() -> None:
     @step_always(ticking)
     def asks(before: Any, after: Any) -> bool:
         return bool(len(before["n1"].seen) == 0 or before.in_flight == ())
@@ -218,7 +218,7 @@ class InOrder:
         return True
 
 
-def test_a_monitor_watches_one_run_from_its_first_world() -> None:
+def test_a_monitor_sees_one_run_from_its_initial_state() -> None:
     simulation = Simulation(ticking(), properties=[InOrder]).run(60)
     assert simulation.broken == (InOrder, "moved: source n1 source n1 source n1")
 
@@ -228,7 +228,7 @@ def ticking_for_a_while() -> World:
     return ticking()
 
 
-def test_a_monitor_and_a_demand_are_refused_by_a_policy_that_judges_no_runs() -> None:
+def test_monitors_and_liveness_are_rejected_by_a_strategy_without_runs() -> None:
     of_worlds = SimpleNamespace(explore=bfs().explore, judges_runs=False)
 
     for prop in (InOrder, in_the_end):
@@ -244,7 +244,9 @@ def in_the_end(world: World) -> bool | str:
 
 
 @pytest.mark.parametrize(("until", "calm", "met"), [(3.0, 3.0, True), (2.0, 1.0, False)])
-def test_a_demand_must_be_met_within_its_time(until: float, calm: float, met: bool) -> None:
+def test_a_liveness_property_must_come_true_within_the_fault_free_period(
+    until: float, calm: float, met: bool
+) -> None:
     verdict = check(in_the_end, by=simulated(until=until, calm=calm))
     assert verdict.broken is not met
     if not met:
@@ -258,7 +260,7 @@ def asks_and_waits() -> World:
     return World.of(Counter("n1"), Script("c1", ask))
 
 
-def test_quiescence_and_histories_are_judged_at_the_end() -> None:
+def test_quiescence_and_histories_are_checked_at_the_end() -> None:
     @quiescent(asks_and_waits)
     def nothing_left(world: World) -> bool:
         return len(world.history.completed) == 0
@@ -284,7 +286,7 @@ def test_quiescence_and_histories_are_judged_at_the_end() -> None:
 @pytest.mark.parametrize(
     ("loss", "fault"), [(0.5, None), (0.0, Partition(["source"], ["n1"])), (0.0, Crash("n1"))]
 )
-def test_what_a_loss_leaves_undone_for_ever_is_followed_without_time_too(
+def test_quiescence_after_message_loss_replays_untimed(
     delivery: Delivery, loss: float, fault: Any
 ) -> None:
     link = Link(constant(0.01), loss=loss)
@@ -300,7 +302,7 @@ def test_what_a_loss_leaves_undone_for_ever_is_followed_without_time_too(
     assert kinds.count(Kind.FIRE) == 5 == kinds.count(Kind.DELIVER) + kinds.count(Kind.DROP)
 
 
-def test_rest_is_found_again_where_a_handler_reads_its_clock() -> None:
+def test_a_quiescence_violation_shrinks_if_a_handler_reads_its_clock() -> None:
     @quiescent(lambda: World.of(Alarm("a")))
     def it_never_rang(world: World) -> bool:
         return not world["a"].rang
@@ -322,7 +324,7 @@ class Sleepy(Counter):
             self.seen.append(tick.number)
 
 
-def test_what_came_too_early_is_lost_where_it_could_come_again() -> None:
+def test_a_quiescence_violation_after_an_ignored_message_replays() -> None:
     scenario = World.of(Source("source", ("n1",), 1), Sleepy("n1"))
     prop = quiescent(scenario)(lambda world: bool(world["n1"].seen))
     verdict = check(prop, by=simulated(until=10))
@@ -346,20 +348,20 @@ class Idler(Node):
         self.count += 1
 
 
-def test_one_that_stands_still_and_could_act_has_not_come_to_rest() -> None:
+def test_a_paused_node_with_an_enabled_action_is_not_quiescent() -> None:
     assert Simulation(World.of(Idler("n"))).run(10).is_quiescent
     assert not Simulation(World.of(Idler("n")), faults=[at(0, Pause("n"))]).run(10).is_quiescent
 
 
 @pytest.mark.parametrize("fault", [Pause("n1"), Clog("source", "n1"), FreezeClock("source")])
-def test_a_run_that_a_fault_holds_up_has_not_come_to_rest(fault: Any) -> None:
+def test_a_run_that_a_fault_blocks_is_not_quiescent(fault: Any) -> None:
     prop = quiescent(ticking)(all_came)
     report = explore(ticking, prop, by=simulated(until=60, faults=[at(3.5, fault)]))
     assert report[prop].unknown
     assert report.warnings == ("all_came had nothing to check",)
 
 
-def test_what_is_reached_is_told_with_a_run_that_reaches_it() -> None:
+def test_a_reachable_property_gets_a_witness() -> None:
     @reachable(ticking)
     def three(world: World) -> bool:
         return len(world["n1"].seen) == 3
@@ -369,13 +371,13 @@ def test_what_is_reached_is_told_with_a_run_that_reaches_it() -> None:
     assert str(verdict.schedule[-1]) == "deliver source -> n1 Tick(number=3)"  # type: ignore[attr-defined]
 
 
-def test_a_verdict_of_runs_is_unknown_where_nothing_was_found() -> None:
+def test_the_verdict_is_unknown_if_no_run_fails() -> None:
     verdict = check(few, by=simulated(runs=3, until=2))
     assert verdict.unknown
     assert str(verdict) == "Unknown (no violation in 3 simulated runs)"
 
 
-def test_a_broken_run_is_shrunk_to_what_matters() -> None:
+def test_a_failing_run_is_shrunk_to_the_shortest_schedule() -> None:
     verdict = check(few, by=simulated(until=60, faults=[at(0.5, Crash("n1"), lasting=0.1)]))
     from_run = len(verdict.schedule)  # type: ignore[attr-defined]
     best = shrink(verdict)  # type: ignore[arg-type]

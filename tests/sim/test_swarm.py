@@ -52,7 +52,7 @@ from tests.sim.clubs import Member, club
 # -- what is drawn --------------------------------------------------------------------------------
 
 
-def test_knobs_are_a_function_of_the_seed_and_the_number_of_the_run() -> None:
+def test_a_configuration_depends_only_on_the_seed_and_the_run_number() -> None:
     policies = [swarm(seed=seed, arguments={"size": (1, 3, 5)}) for seed in (1, 1, 2)]
     drawers = [each.drawer(scenario_of(club)) for each in policies]
     drawn = [[draw(number).description for number in range(20)] for draw in drawers]
@@ -60,7 +60,7 @@ def test_knobs_are_a_function_of_the_seed_and_the_number_of_the_run() -> None:
     assert len({*drawn[0], *drawn[2]}) == 40
 
 
-def test_every_weather_fault_and_argument_is_drawn() -> None:
+def test_every_profile_fault_and_argument_is_drawn() -> None:
     policy = swarm(seed=1, arguments={"size": (1, 3, 5)})
     knobs = list(map(policy.drawer(scenario_of(club)), range(200)))
     assert {each.description.split(",")[0] for each in knobs} == set(WEATHERS)
@@ -78,7 +78,7 @@ def test_an_argument_that_is_drawn_needs_no_default() -> None:
     assert check(in_twos, by=swarm(seed=1, runs=9, until=1, arguments={"size": (1, 5)})).broken
 
 
-def test_a_wild_network_has_no_faults_and_one_fault_is_one() -> None:
+def test_profiles_limit_the_number_of_faults() -> None:
     for knobs in map(swarm(seed=1).drawer(scenario_of(club)), range(100)):
         weather = knobs.description.split(",")[0]
         if weather == "unreliable network only":
@@ -98,7 +98,7 @@ def test_times_are_in_proportion_to_the_protocols_own_timers() -> None:
     assert all(one.every == pytest.approx(100 * other.every, rel=0.02) for one, other in pairs)
 
 
-def test_disks_lose_unsynced_writes_only_where_the_world_says_so() -> None:
+def test_disks_lose_unsynced_writes_only_if_the_world_declares_it() -> None:
     plain, lossy = (swarm(seed=1).drawer(scenario_of(each)) for each in (club, lock_under_load))
     assert not any(plain(number).disks for number in range(20))
     assert {lossy(number).disks is None for number in range(20)} == {True, False}
@@ -114,7 +114,7 @@ def test_disks_lose_unsynced_writes_only_where_the_world_says_so() -> None:
         ({"core": "most"}, "core='most'"),
     ],
 )
-def test_what_is_no_setting_is_an_error(wrong: dict[str, Any], said: str) -> None:
+def test_an_invalid_setting_is_rejected(wrong: dict[str, Any], said: str) -> None:
     with pytest.raises(ScenarioError, match=said):
         swarm(**wrong)
 
@@ -122,7 +122,7 @@ def test_what_is_no_setting_is_an_error(wrong: dict[str, Any], said: str) -> Non
 # -- faults that a swarm needs --------------------------------------------------------------------
 
 
-def test_a_fault_of_who_is_at_work_befalls_a_node_right_after_its_step() -> None:
+def test_an_at_work_fault_hits_a_node_right_after_its_step() -> None:
     plan = randomly(Crash(), every=0.5, lasting=0.2, at_work=True)
     simulation = Simulation(club(5), seed=1, faults=[plan], trace=True).run(20.0)
     schedule = simulation.schedule
@@ -133,7 +133,7 @@ def test_a_fault_of_who_is_at_work_befalls_a_node_right_after_its_step() -> None
         assert schedule[at].node in {each.node for each in before}
 
 
-def test_a_partition_of_who_is_at_work_cuts_it_off() -> None:
+def test_an_at_work_partition_isolates_one_node() -> None:
     plan = randomly(Partition(), every=0.5, lasting=0.2, at_work=True)
     simulation = Simulation(club(5), seed=1, faults=[plan], trace=True).run(20.0)
     cuts = [str(choice) for choice in simulation.schedule if choice.kind is Kind.CUT]
@@ -178,7 +178,7 @@ class Adder(Node):
         self.total = 10 * self.total + request.amount
 
 
-def test_an_echo_lets_all_of_it_come_again_in_a_run_that_replays_without_time() -> None:
+def test_an_echo_duplicates_every_message_and_replays_untimed() -> None:
     world = World.of(Adder("m1"), Adder("m2"))
     simulation = Simulation(Scenario(lambda: world).loosened().worlds[""], seed=1, trace=True)
     fault = Echo("m1", "m2")
@@ -222,9 +222,7 @@ def test_a_crash_respects_how_many_may_be_down() -> None:
     ("fault", "told"),
     [(Crash("m2"), "crash m2"), (Partition(["m1", "m2"], ["m3"]), "cut m1 m2 | m3")],
 )
-def test_a_fault_that_names_its_nodes_befalls_no_other_whoever_is_at_work(
-    fault: Any, told: str
-) -> None:
+def test_an_at_work_fault_with_named_nodes_hits_only_those(fault: Any, told: str) -> None:
     plan = randomly(fault, every=0.5, lasting=0.2, at_work=True)
     schedule = Simulation(club(5), seed=1, faults=[plan], trace=True).run(20.0).schedule
     assert {str(each) for each in schedule if each.kind in (Kind.CRASH, Kind.CUT)} == {told}
@@ -283,7 +281,7 @@ class Forgetful(Node):
         self.seen = max(self.seen, sent.count)
 
 
-def test_what_a_run_reaches_is_witnessed_by_the_same_run() -> None:
+def test_a_witness_run_keeps_its_configuration() -> None:
     """This needs disks that lose unsynced writes, so the witness run must have them too."""
     nodes = [Forgetful(name="n1"), Forgetful(name="n2")]
     faults = Faults(crashes=unlimited, unsynced_loss=True)
@@ -303,7 +301,7 @@ def test_what_a_run_reaches_is_witnessed_by_the_same_run() -> None:
     assert a_write_is_forgotten.judge(last) is not None
 
 
-def test_a_run_is_made_again_by_its_own_seed() -> None:
+def test_a_run_is_reproduced_by_its_own_seed() -> None:
     """As run 0 of a swarm with that seed, with the same configuration and arguments."""
     _, found, _ = hunt(lock_simulation, lock_under_load, 20, server=wrong_lock.TakesAnyRelease)
     assert found is not None
@@ -318,7 +316,7 @@ def test_a_run_is_made_again_by_its_own_seed() -> None:
     assert again.schedule == found.schedule
 
 
-def test_a_seed_draws_the_world_too_where_a_scenario_has_several() -> None:
+def test_a_seed_also_selects_the_initial_state() -> None:
     def adding() -> dict[str, World]:
         return {f"{total}": World.of(Adder("m1", total=total), Adder("m2")) for total in range(5)}
 
@@ -394,7 +392,7 @@ def caught(name: str) -> tuple[int, Broken | None, float]:
     return hunt(*SCENARIOS[where], RUNS, **{argument: kind})
 
 
-def test_every_wrong_variant_is_hunted() -> None:
+def test_every_buggy_variant_is_listed() -> None:
     bases = (RaftNode, LockServer, FencedStore)
     known = {
         name
@@ -406,7 +404,7 @@ def test_every_wrong_variant_is_hunted() -> None:
 
 
 @pytest.mark.parametrize("name", QUICK)
-def test_a_mistake_is_found_in_a_few_runs(name: str) -> None:
+def test_a_bug_is_found_in_a_few_runs(name: str) -> None:
     runs, verdict, _ = caught(name)
     assert verdict is not None
     assert verdict.of.name == HUNTS[name][1]
@@ -415,7 +413,7 @@ def test_a_mistake_is_found_in_a_few_runs(name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", HUNTS)
-def test_a_mistake_is_found_within_two_hundred_runs(name: str) -> None:
+def test_a_bug_is_found_within_two_hundred_runs(name: str) -> None:
     runs, verdict, seconds = caught(name)
     assert verdict is not None
     assert verdict.schedule is not None
@@ -430,7 +428,7 @@ def test_a_mistake_is_found_within_two_hundred_runs(name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("where", SCENARIOS)
-def test_a_thousand_runs_of_what_is_right_are_clean(where: str) -> None:
+def test_a_thousand_runs_of_a_correct_protocol_pass(where: str) -> None:
     runs, verdict, seconds = hunt(*SCENARIOS[where], 1000)
     print(f"{where}: {runs} runs, {seconds:.0f} s")  # noqa: T201
     assert verdict is None, f"{verdict}; {verdict.notes}"
@@ -440,7 +438,7 @@ def test_a_thousand_runs_of_what_is_right_are_clean(where: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize("name", sorted(ELUSIVE))
-def test_a_rare_mistake_is_found_from_a_world_in_mid_run(name: str, seed: int) -> None:
+def test_a_rare_bug_is_found_from_a_world_in_mid_run(name: str, seed: int) -> None:
     """The runs start with a reply from an earlier term in flight, as the exhaustive search does.
 
     The reply must survive three elections among five servers and then be counted, which two hundred

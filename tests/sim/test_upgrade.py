@@ -121,7 +121,7 @@ def test_a_class_may_say_how_fields_are_converted() -> None:
     assert "a.low = 2" in world.after("crash a", "restart a as Halves").lines()
 
 
-def test_what_migrate_has_no_place_for_is_an_error() -> None:
+def test_an_unknown_field_from_migrate_is_an_error() -> None:
     class Careless(Node):
         @classmethod
         def migrate(cls, fields: dict[str, Any]) -> dict[str, Any]:
@@ -152,7 +152,7 @@ def test_a_message_that_a_node_does_not_handle_is_an_error_or_dropped() -> None:
         ((("a", int),), "<class 'int'> is not a subclass of Node"),
     ],
 )
-def test_upgrades_that_make_no_sense_are_refused(upgrades: Any, complaint: str) -> None:
+def test_invalid_upgrades_are_rejected(upgrades: Any, complaint: str) -> None:
     with pytest.raises(ScenarioError, match=complaint):
         pair(*upgrades)
 
@@ -201,7 +201,7 @@ def test_an_unknown_message_stops_a_simulation_that_does_not_drop_it() -> None:
         Simulation(pair(), faults=[at(2.5, Upgrade("a", Counter2), lasting=1)]).run(12)
 
 
-def test_a_simulation_asks_for_upgrades_that_its_world_does_not_declare() -> None:
+def test_a_simulation_rejects_an_undeclared_upgrade() -> None:
     bare = World.of(Counter("a"))
     with pytest.raises(ScenarioError, match=r"upgrades=\(\('a', Counter2\),\)"):
         Simulation(bare, faults=[at(1, Upgrade("a", Counter2))])

@@ -30,7 +30,7 @@ from tests.sim.clubs import a_majority_meets, club, nobody_greets_for_ever, nobo
 ROOT = Path(__file__).parents[2]
 
 
-def told(workers: int) -> list[Any]:
+def outcome_of(workers: int) -> list[Any]:
     """Return everything that a swarm reports about a lock service with a bug."""
     caught: Property = only_time_takes_a_lock_from_its_holder.over(
         lock_under_load, server=TakesAnyRelease
@@ -47,7 +47,7 @@ def told(workers: int) -> list[Any]:
 
 
 def test_the_number_of_workers_changes_no_result() -> None:
-    assert told(1) == told(2) == told(4)
+    assert outcome_of(1) == outcome_of(2) == outcome_of(4)
 
 
 def processes_of(runs: int) -> set[int]:
@@ -56,20 +56,20 @@ def processes_of(runs: int) -> set[int]:
         return set(found)
 
 
-def test_where_there_is_another_thread_nothing_is_forked() -> None:
+def test_nothing_is_forked_if_there_is_another_thread() -> None:
     assert len(processes_of(9)) == 2
-    alone, over = told(2), threading.Event()
+    alone, over = outcome_of(2), threading.Event()
     other = threading.Thread(target=over.wait)
     other.start()
     try:
         assert processes_of(9) == {os.getpid()}
-        assert told(2) == alone
+        assert outcome_of(2) == alone
     finally:
         over.set()
         other.join()
 
 
-def test_neither_a_watch_nor_a_progress_line_keeps_workers_away() -> None:
+def test_neither_the_watchdog_nor_a_progress_line_prevents_forking() -> None:
     console = Console(file=io.StringIO(), force_terminal=True)
     taken = signal.signal(signal.SIGALRM, lambda number, frame: None)
     try:
@@ -83,7 +83,7 @@ def test_neither_a_watch_nor_a_progress_line_keeps_workers_away() -> None:
 
 @pytest.mark.slow
 def test_the_hash_seed_changes_no_result() -> None:
-    program = "from tests.sim.test_workers import told; print(*told(1), sep='\\n')"
+    program = "from tests.sim.test_workers import outcome_of; print(*outcome_of(1), sep='\\n')"
     said = {
         subprocess.run(
             [sys.executable, "-c", program],
@@ -95,7 +95,7 @@ def test_the_hash_seed_changes_no_result() -> None:
         ).stdout
         for seed in sized(("1",), ("0", "1", "2"))
     }
-    assert said == {"\n".join(map(str, told(2))) + "\n"}
+    assert said == {"\n".join(map(str, outcome_of(2))) + "\n"}
 
 
 @pytest.mark.parametrize("workers", [1, 2, 3])
@@ -113,7 +113,7 @@ def test_the_first_failure_is_the_last_run(workers: int) -> None:
 
 
 @pytest.mark.parametrize("workers", [1, 2])
-def test_who_keeps_going_learns_the_first_run_of_each_failure(workers: int) -> None:
+def test_keep_going_reports_the_first_failing_run_of_each_property(workers: int) -> None:
     policy = swarm(runs=9, until=1.0, calm=1.0, workers=workers, keep_going=True, menu=())
     impossible = a_majority_meets.over(club, name="impossible", needed=3)
     again = a_majority_meets.over(club, name="again", needed=3)
@@ -139,7 +139,7 @@ def test_an_interrupt_gives_the_verdict_of_the_runs_so_far(workers: int) -> None
     assert (report.depth, report.stopped) == (3, "interrupt")
 
 
-def test_what_a_run_raises_is_raised_in_its_turn() -> None:
+def test_the_exception_of_a_run_is_raised_in_order() -> None:
     def job(number: int) -> int:
         if number == 5:
             raise ZeroDivisionError(f"run {number}")
@@ -152,7 +152,7 @@ def test_what_a_run_raises_is_raised_in_its_turn() -> None:
                 next(found)
 
 
-def test_a_worker_that_was_killed_is_an_error_of_ours() -> None:
+def test_a_killed_worker_raises_a_happysim_error() -> None:
     parent = os.getpid()
 
     def job(number: int) -> int:

@@ -67,7 +67,7 @@ def compared(monkeypatch: pytest.MonkeyPatch, seeds: range) -> tuple[int, int]:
     return decided, runs
 
 
-def test_random_protocols_are_judged_as_by_exhaustive_search(
+def test_verdicts_on_random_protocols_match_exhaustive_search(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     decided, runs = compared(monkeypatch, range(FIRST + 3, FIRST + sized(8, 14)))
@@ -76,7 +76,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(
 
 
 @pytest.mark.slow
-def test_five_hundred_random_protocols_are_judged_as_by_exhaustive_search(
+def test_verdicts_on_five_hundred_random_protocols_match_exhaustive_search(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     decided, runs = compared(monkeypatch, range(FIRST, FIRST + 500))

@@ -25,7 +25,7 @@ PROPERTIES = [
 
 
 @pytest.mark.parametrize("prop", thinned(PROPERTIES, 2), ids=lambda prop: prop.name)
-def test_a_proof_and_a_search_say_the_same_of_disks_that_fail(prop: Property) -> None:
+def test_solver_and_search_agree_on_disk_faults(prop: Property) -> None:
     proved, searched = check(prop, by=smt()), check(prop, by=bfs())
     assert not proved.unknown
     assert proved.holds == searched.holds
@@ -77,9 +77,7 @@ class Careful(Node):
         (Faults(fills=1, crashes=1, down_max=0), True),
     ],
 )
-def test_a_proof_and_a_search_say_the_same_of_disks_that_are_full(
-    faults: Faults, holds: bool
-) -> None:
+def test_solver_and_search_agree_on_full_disks(faults: Faults, holds: bool) -> None:
     def pair() -> World:
         return World.of(Careful("a"), Careful("b"), faults=faults)
 

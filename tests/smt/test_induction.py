@@ -112,7 +112,7 @@ def test_an_invariant_proves_what_it_implies() -> None:
     assert str(check(two_winners, by=by)) == "Broken (no reachable state satisfies it (proved))"
 
 
-def test_a_step_out_of_an_invariant_is_shown() -> None:
+def test_a_counterexample_to_induction_is_shown() -> None:
     verdict = check(one_winner.over(election, kind=Forgetful), by=induction(votes_are_given))
     assert verdict.unknown
     # A voter crashes and forgets, or its answer arrives after it has.
@@ -123,7 +123,7 @@ def test_a_step_out_of_an_invariant_is_shown() -> None:
     assert sum(note.startswith("after: ") for note in verdict.notes) == 1
 
 
-def test_a_property_that_is_no_invariant_by_itself_needs_a_stronger_one() -> None:
+def test_a_property_that_is_not_inductive_needs_a_stronger_invariant() -> None:
     assert "one_winner is not inductive" in str(check(one_winner, by=induction()))
 
 
@@ -153,7 +153,7 @@ def test_a_wrong_invariant_proves_nothing(invariant: Any, reason: str) -> None:
     assert reason in str(verdict)
 
 
-def test_a_property_broken_in_the_first_world_is_broken() -> None:
+def test_a_violation_in_the_initial_state_is_broken() -> None:
     verdict = check(always(election)(somebody_has_asked), by=induction())
     assert str(verdict) == "Broken (in 0 steps, shortest): c1 has not asked"
 
@@ -161,7 +161,7 @@ def test_a_property_broken_in_the_first_world_is_broken() -> None:
 # -- Paxos ----------------------------------------------------------------------------------------
 
 
-class Remembers(Acceptor):
+class WithVoteHistory(Acceptor):
     """Keeps the ballots of all its votes, as a history variable for the invariant."""
 
     voted: frozenset[int] = durable(frozenset())
@@ -177,7 +177,7 @@ ACCEPTORS = ("a1", "a2", "a3")
 
 def two_ballots(phase1: int = 2, phase2: int = 2) -> World:
     """Ballot 1 is p1's, and ballot 2 is p2's."""
-    return synod(phase1=phase1, phase2=phase2, acceptor=Remembers)
+    return synod(phase1=phase1, phase2=phase2, acceptor=WithVoteHistory)
 
 
 def accepts_are_votes(world: World) -> bool:
@@ -202,7 +202,7 @@ def p2_is_free_where_a_quorum_is(world: World) -> bool:
 PAXOS = (accepts_are_votes, promises_are_kept, p2_is_free_where_a_quorum_is)
 
 
-def test_paxos_agrees_by_the_invariant_of_its_proof() -> None:
+def test_paxos_agreement_is_proved_from_its_inductive_invariant() -> None:
     assert str(check(agreement.over(two_ballots), by=induction(*PAXOS))) == "Holds (proved)"
 
 
@@ -212,7 +212,7 @@ def test_each_part_of_the_invariant_is_needed(left_out: int) -> None:
     assert check(agreement.over(two_ballots), by=induction(*rest)).unknown
 
 
-def test_quorums_that_need_not_meet_leave_agreement_unproved() -> None:
+def test_disjoint_quorums_leave_agreement_unproved() -> None:
     prop = agreement.over(two_ballots, phase1=1, phase2=2)
     verdict = check(prop, by=induction(*PAXOS))
     assert "the invariants do not imply agreement" in str(verdict)
@@ -277,7 +277,7 @@ def drawn(random: Random) -> Callable[[World], bool]:
 
 
 @pytest.mark.slow
-def test_random_invariants_are_judged_as_by_brute_force() -> None:
+def test_verdicts_on_random_invariants_match_brute_force() -> None:
     held = failed = 0
     for seed in range(sized(14, 40)):
         judged = [p for p in properties(seed, "unordered") if len(p.scenario.worlds) == 1]
@@ -347,7 +347,7 @@ def at_rest(world: World) -> bool:
         ),
     ],
 )
-def test_what_is_not_covered_is_unknown_and_says_why(
+def test_an_unsupported_case_is_unknown_with_a_reason(
     prop: Property, invariant: Any, options: dict[str, Any], reason: str
 ) -> None:
     verdict = check(prop, by=induction(invariant, **options))
@@ -368,7 +368,7 @@ def test_without_a_solver_nothing_is_proved(monkeypatch: pytest.MonkeyPatch) -> 
     assert "install the package z3-solver" in str(check(one_winner, by=induction()))
 
 
-def test_an_interrupt_ends_the_search_and_not_one_proof_of_it(
+def test_an_interrupt_ends_all_remaining_proofs(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     solves = []
@@ -386,6 +386,6 @@ def test_an_interrupt_ends_the_search_and_not_one_proof_of_it(
 
 
 @pytest.mark.parametrize("wrong", [lambda: induction("x"), lambda: induction(seconds=0)])  # type: ignore[arg-type]
-def test_options_that_make_no_sense_are_refused(wrong: Callable[[], Any]) -> None:
+def test_invalid_options_are_rejected(wrong: Callable[[], Any]) -> None:
     with pytest.raises(ScenarioError, match=r"induction\("):
         wrong()

@@ -68,7 +68,7 @@ def value(found: Margin | NoMargin) -> Any:
         (TRUST, "drift", Timing(drifts={"c1": 0, "c2": 0}), Fraction(1, 10)),
     ],
 )
-def test_the_margin_of_a_lease_is_what_algebra_gives(
+def test_the_margin_of_a_lease_matches_algebra(
     prop: Property, parameter: str, timing: Timing, by_hand: Any
 ) -> None:
     assert value(margin(prop, parameter, timing)) == by_hand
@@ -88,7 +88,7 @@ def test_a_bound_that_cannot_be_safe_within_its_range_is_never_safe() -> None:
     assert str(late) == "latency: never safe; its minimum is 1/2"
 
 
-def test_a_run_at_the_edge_happens_beyond_the_margin_and_not_below() -> None:
+def test_the_counterexample_is_realisable_only_beyond_the_margin() -> None:
     found = margin(TRUST, "drift")
     assert isinstance(found, Margin)
     assert found.value is not None
@@ -227,7 +227,7 @@ def who_complains_was_not_heard_or_is_answered(world: World) -> bool:
     return not (world["judge"].complaints and slow.asked and "answer" in slow.timers)
 
 
-def test_the_patience_of_a_client_is_a_timer_too() -> None:
+def test_a_client_timeout_counts_as_a_timer() -> None:
     """A latency of 0.5 s plus the server's second equals the client's timeout."""
     prop = who_complains_was_not_heard_or_is_answered
     assert value(margin(prop, "latency")) == Fraction(1, 2)
@@ -319,7 +319,7 @@ def reset() -> World:
         (TRUST, {"seconds": 1e-9}, "the time ran out"),
     ],
 )
-def test_what_is_not_covered_has_no_margin_and_says_why(
+def test_an_unsupported_case_has_no_margin_and_gives_a_reason(
     prop: Property, options: dict[str, Any], reason: str
 ) -> None:
     found = margin(prop, "drift", **options)
@@ -353,7 +353,7 @@ def test_an_interrupted_search_has_no_margin(monkeypatch: pytest.MonkeyPatch) ->
 @pytest.mark.parametrize(
     "options", [{"parameter": "luck"}, {"parameter": "timer"}, {"parameter": "drift", "safe": "up"}]
 )
-def test_a_parameter_that_there_is_not_is_refused(options: dict[str, Any]) -> None:
+def test_an_unknown_parameter_is_rejected(options: dict[str, Any]) -> None:
     with pytest.raises(ScenarioError, match="expected"):
         margin(TRUST, **options)
 
@@ -418,7 +418,7 @@ def nothing_is_answered_early(world: World) -> bool:
 
 
 @pytest.mark.parametrize("prop", [one_is_missed, nothing_is_answered_early])
-def test_a_message_sent_twice_travels_as_long_as_each_copy_may(prop: Property) -> None:
+def test_each_copy_of_a_message_has_its_own_latency_bound(prop: Property) -> None:
     """The first copy must arrive after half a second on a clock: 0.5 * (1 - drift) <= 0.1.
 
     The second copy must not substitute for it, nor one that is sent at that moment.

@@ -66,7 +66,7 @@ def by_name(verdicts: Any) -> dict[str, Any]:
     ("clock", "network"),
     [*(("integers", network) for network in NETWORKS), ("reals", "ordered"), ("bits", "unordered")],
 )
-def test_random_protocols_are_judged_as_by_exhaustive_search(network: str, clock: str) -> None:
+def test_verdicts_on_random_protocols_match_exhaustive_search(network: str, clock: str) -> None:
     decided = 0
     first = 100 * (1 + CLOCKS.index(clock))
     for seed in range(first, first + SEEDS):
@@ -86,7 +86,7 @@ def test_random_protocols_are_judged_as_by_exhaustive_search(network: str, clock
     assert decided >= (sized(28, 60) if network == "ordered" else sized(48, 100))
 
 
-def test_a_property_with_too_many_judgements_is_asked_in_turns(
+def test_a_property_with_too_many_combinations_is_evaluated_lazily(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(sys.modules["happysim.smt.local.wrong_states"], "_EVALUATIONS_MAX", 2)
@@ -134,7 +134,7 @@ def test_election_safety_of_raft_is_proved(size: int, terms: int, faults: Faults
     assert str(verdict) == "Holds (proved within the bound `within`)"
 
 
-def test_a_vote_that_is_not_durable_is_refuted_as_shortly_as_by_search() -> None:
+def test_a_volatile_vote_gives_a_counterexample_as_short_as_by_search() -> None:
     prop = single_leader_per_term(3, kind=VotesInMemory, faults=Faults(crashes=1))
     solved = check(prop, by=smt(), within=raft.max_term(1))
     searched = check(prop, by=bfs(), within=raft.max_term(1))
@@ -162,7 +162,7 @@ def test_fencing_is_proved_and_a_store_without_it_refuted() -> None:
 
 
 @pytest.mark.slow
-def test_a_short_run_is_found_where_the_local_states_have_no_end() -> None:
+def test_a_short_run_is_found_despite_infinitely_many_local_states() -> None:
     """Without a bound, tokens grow forever, because a duplicated request is granted again."""
     prop = lock.the_store_is_written_in_order_of_tokens.over(
         lock.two_workers, store=TrustsStaleWriters
@@ -212,7 +212,7 @@ def not_twice(world: World) -> bool:
     ("network", "duplicates", "choices"),
     [(unordered(), 0, None), (unordered(), 1, 4), (duplicating(), 0, 3)],
 )
-def test_copies_are_counted_where_the_network_makes_none(
+def test_copies_are_counted_unless_the_network_duplicates(
     network: Any, duplicates: int, choices: int | None
 ) -> None:
     prop = always(one_token, network=network, duplicates=duplicates)(not_twice)
@@ -250,7 +250,7 @@ def test_two_copies_that_are_in_flight_at_first_may_both_be_taken(network: Any) 
     assert str(verdict) == "Broken (in 2 steps, shortest)"
 
 
-def test_copies_are_counted_of_what_can_be_sent_twice() -> None:
+def test_copies_of_a_message_that_is_sent_twice_are_counted() -> None:
     """Limiting the total is not enough: the second copy must not arrive before it is sent."""
     assert str(check(takes_what_was_given, by=bfs())) == "Holds (exhaustive)"
     assert str(check(takes_what_was_given, by=smt())) == "Holds (proved)"
@@ -322,7 +322,7 @@ def a_fountain(network: Any) -> World:
     return World.of(Fountain("fountain"), Taker("taker"), network=network)
 
 
-def test_a_step_that_may_send_again_and_again_is_no_reason_for_a_proof() -> None:
+def test_a_repeatable_send_does_not_cause_a_false_proof() -> None:
     """The formula of all runs takes the step once, which only suffices with duplication."""
     assert check(always(a_fountain, network=duplicating())(not_twice), by=smt()).broken
     prop = always(a_fountain, network=unordered())(not_twice)
@@ -348,11 +348,11 @@ def two_hands() -> World:
     return World.of(Handed("left"), Handed("right"))
 
 
-def test_nodes_that_hold_the_same_values_in_another_order_may_not_trade_names() -> None:
+def test_nodes_with_the_same_states_in_another_order_are_not_symmetric() -> None:
     assert swaps(close(two_hands())) == []
 
 
-def test_nodes_that_may_trade_names_are_found_by_comparing_steps() -> None:
+def test_symmetric_nodes_are_found_by_comparing_steps() -> None:
     closure = close(raft.cluster(3), lambda world: None if raft.max_term(1)(world) else "outside")
     assert len(swaps(closure)) == 3
     assert swaps(close(a_clock())) == []
@@ -381,7 +381,7 @@ def never_late(world: World) -> bool:
     return world["n"].step < 5 and world["n"].starts < 2
 
 
-def test_the_fewest_steps_and_the_fewest_faults_are_two_things() -> None:
+def test_minimizing_steps_and_minimizing_faults_give_different_runs() -> None:
     short = check(never_late, by=smt())
     assert isinstance(short, Broken)
     assert [str(choice) for choice in short.schedule] == ["crash n", "restart n"]
@@ -403,7 +403,7 @@ def test_the_fewest_steps_and_the_fewest_faults_are_two_things() -> None:
         ("local.wrong_states", "_EVALUATIONS_MAX"),
     ],
 )
-def test_the_fewest_faults_are_asked_for_whatever_finds_a_run(
+def test_faults_are_minimized_whichever_method_finds_the_run(
     module: str, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The run may come from iterative deepening, a partial closure, or a lazy evaluation."""
@@ -416,7 +416,7 @@ def test_the_fewest_faults_are_asked_for_whatever_finds_a_run(
     assert (said, found or not said) == (module != "local.wrong_states", True)
 
 
-def test_few_rounds_prove_nothing_of_the_faults_of_longer_runs(
+def test_a_partial_closure_does_not_prove_the_faults_minimal(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(sys.modules["happysim.smt.runs.smt_prover"], "_EFFECTS_AT_FIRST", 1)
@@ -436,7 +436,7 @@ def never_started_again(world: World) -> bool:
     return world["n"].starts < 2
 
 
-def test_who_is_down_at_first_restarts_so_that_another_can_crash() -> None:
+def test_a_node_that_starts_down_restarts_so_that_another_can_crash() -> None:
     for by in (bfs(), smt()):
         verdict = check(never_started_again, by=by)
         assert isinstance(verdict, Broken)
@@ -457,7 +457,7 @@ def crashes_without_end() -> World:
     return World.of(Restarted("n"), Restarted("m"), faults=faults).after("crash m")
 
 
-def test_who_is_down_at_first_and_at_last_may_be_up_in_between() -> None:
+def test_a_node_that_starts_and_ends_down_may_be_up_in_between() -> None:
     """No message is sent, so unrolling has no other reason to return to the down state."""
     prop = always(crashes_without_end)(lambda world: world["m"].is_up or world["n"].starts < 2)
     for by in (bfs(), smt()):
@@ -549,7 +549,7 @@ def counts_for_ever(world: World) -> bool:
         ),
     ],
 )
-def test_what_is_not_covered_is_unknown_and_says_why(
+def test_an_unsupported_case_is_unknown_with_a_reason(
     prop: Property, options: dict[str, Any], reason: str
 ) -> None:
     assert str(prove(prop, **options)) == f"Unknown ({reason})"
@@ -571,7 +571,7 @@ def test_a_solver_out_of_time_is_unknown() -> None:
     assert "the time ran out" in str(verdict)
 
 
-def test_judging_ends_with_the_time_too() -> None:
+def test_property_evaluation_respects_the_deadline() -> None:
     closure = close(raft.cluster(3), lambda world: None if raft.max_term(2)(world) else "outside")
 
     def reads_all(world: World) -> str | None:
@@ -585,7 +585,7 @@ def test_judging_ends_with_the_time_too() -> None:
 @pytest.mark.parametrize(
     "options", [{"seconds": 0}, {"layers_max": 0}, {"clock": "sundial"}, {"least": "time"}]
 )
-def test_options_that_make_no_sense_are_refused(options: dict[str, Any]) -> None:
+def test_invalid_options_are_rejected(options: dict[str, Any]) -> None:
     with pytest.raises(ScenarioError, match=r"smt\("):
         smt(**options)
 
@@ -672,7 +672,7 @@ def never_turns_back_after_a_count(before: World, after: World) -> bool:
 @pytest.mark.parametrize(
     ("prop", "steps"), [(never_turns_after_a_token, 4), (never_turns_back_after_a_count, 3)]
 )
-def test_a_wrong_step_may_lead_back_to_where_its_process_was(prop: Property, steps: int) -> None:
+def test_a_violating_step_may_return_to_an_earlier_local_state(prop: Property, steps: int) -> None:
     for by in (bfs(), smt()):
         verdict = check(prop, by=by, within=lambda world: world["taker"].taken < 3)
         assert isinstance(verdict, Broken)
@@ -703,7 +703,7 @@ def two_after_three(world: World) -> bool:
 
 
 @pytest.mark.parametrize("depth", [5, 6, 9])
-def test_what_a_bound_lets_in_late_is_in_time_for_a_bounded_depth(depth: int) -> None:
+def test_a_step_that_enters_the_bound_late_counts_within_max_depth(depth: int) -> None:
     """The last of five steps is found in round 2, but is only inside the bound from round 4."""
     searched = check(never_two, by=bfs(), within=two_after_three, max_depth=depth)
     solved = check(never_two, by=smt(), within=two_after_three, max_depth=depth)
@@ -711,7 +711,7 @@ def test_what_a_bound_lets_in_late_is_in_time_for_a_bounded_depth(depth: int) ->
     assert not (searched.broken and solved.holds)
 
 
-def test_a_bound_that_judges_two_nodes_together_is_not_trusted_with_a_counterexample() -> None:
+def test_a_bound_that_relates_two_nodes_gives_unknown() -> None:
     prop = always(one_token, network=duplicating())(not_twice)
 
     def not_both(world: World) -> bool:
@@ -722,7 +722,7 @@ def test_a_bound_that_judges_two_nodes_together_is_not_trusted_with_a_counterexa
     assert str(verdict) == "Unknown (the bound `within` relates the states of several processes)"
 
 
-def test_an_ordered_network_is_proved_by_what_it_leaves_out() -> None:
+def test_an_ordered_network_is_proved_by_over_approximation() -> None:
     prop = always(one_token, network=ordered())(lambda world: world["taker"].taken < 3)
     assert check(prop, by=smt()).holds
 
@@ -750,7 +750,7 @@ def test_no_more_nodes_are_down_at_once_than_allowed(down_max: int) -> None:
 # -- determinism ---------------------------------------------------------------------------------
 
 
-def test_what_was_asked_before_changes_no_answer() -> None:
+def test_earlier_checks_change_no_result() -> None:
     """Earlier checks have no effect, whether by solver or search, and of whichever scenario."""
 
     def asked(*order: str) -> dict[str, list[str]]:

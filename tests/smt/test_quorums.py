@@ -59,7 +59,7 @@ def drawn(random: Random, depth: int = 2) -> Quorums:
 
 
 @pytest.mark.parametrize("seed", range(sized(6, 16)))
-def test_any_two_systems_are_judged_as_by_brute_force(seed: int) -> None:
+def test_random_quorum_systems_match_brute_force(seed: int) -> None:
     random = Random(seed)
     one, other = drawn(random), drawn(random)
     least = least_common(one, other)
@@ -96,7 +96,7 @@ def test_any_two_systems_are_judged_as_by_brute_force(seed: int) -> None:
         ),
     ],
 )
-def test_flexible_paxos_needs_only_its_two_phases_to_meet(
+def test_flexible_paxos_needs_only_its_two_phases_to_intersect(
     phase1: Quorums, phase2: Quorums, said: str
 ) -> None:
     found = intersect(phase1, phase2)
@@ -107,14 +107,14 @@ def test_flexible_paxos_needs_only_its_two_phases_to_meet(
         assert str(found) in (said, "{a} and {b} are disjoint")
 
 
-def test_rows_of_a_grid_do_not_meet_each_other() -> None:
+def test_rows_of_a_grid_do_not_intersect() -> None:
     row, cover = grid([["a", "b"], ["c", "d"]])
     assert not intersect(row).proved
     assert not intersect(cover).proved
     assert tolerance(row, cover).crashes == 1
 
 
-def test_a_majority_of_majorities_meets() -> None:
+def test_majorities_of_majorities_intersect() -> None:
     groups = [majority("a", "b", "c"), majority("d", "e", "f"), majority("g", "h", "i")]
     system = hierarchy(groups, 2)
     assert intersect(system).proved
@@ -134,7 +134,7 @@ def test_membership_may_change_by_one_server_and_not_by_two() -> None:
     assert reconfigure({"three": three, "joint": joint}, {"joint": joint}).proved
 
 
-def test_many_nodes_and_many_votes_are_judged_as_few_are() -> None:
+def test_many_nodes_and_large_weights_are_supported() -> None:
     """Clauses would be too slow for these majorities, and a stake may exceed a machine word."""
     names = [f"n{i}" for i in range(51)]
     assert intersect(majority(*names)).proved
@@ -178,12 +178,12 @@ def test_byzantine_quorums_need_3f_and_4f_more(count: int, byzantine: int) -> No
         tolerance,
     ],
 )
-def test_a_system_that_makes_no_sense_is_refused(wrong: object) -> None:
+def test_an_invalid_quorum_system_is_rejected(wrong: object) -> None:
     with pytest.raises(QuorumError, match=r"give|pass|expected|at least"):
         wrong()  # type: ignore[operator]
 
 
-def test_an_end_by_hand_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_solver_raises_keyboard_interrupt(monkeypatch: pytest.MonkeyPatch) -> None:
     """z3 catches Ctrl-C while it solves, and returns `unknown`."""
     z3 = load_z3()
     monkeypatch.setattr(z3.Solver, "check", lambda *_: z3.unknown)

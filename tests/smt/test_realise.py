@@ -98,7 +98,7 @@ ELECTION = {"election": ("0.15", "0.3")}
         2,
     ),
 )
-def test_a_realised_counterexample_happens_so_in_a_simulation(timing: Timing) -> None:
+def test_a_realised_counterexample_replays_in_a_simulation(timing: Timing) -> None:
     verdict = found(same_term_double_vote)
     run = realise(verdict, timing)
     assert isinstance(run, Realised)
@@ -110,7 +110,7 @@ def test_a_realised_counterexample_happens_so_in_a_simulation(timing: Timing) ->
     assert [choice.at for choice in simulation.schedule] == [c.at for c in run.schedule]
 
 
-def test_any_run_of_a_random_protocol_happens_where_little_is_bounded() -> None:
+def test_any_run_of_a_random_protocol_is_realisable_under_loose_bounds() -> None:
     kinds = set()
     for seed in range(sized(16, 40)):
         drift = "0.2" if seed % 2 else 0
@@ -128,14 +128,14 @@ def test_any_run_of_a_random_protocol_happens_where_little_is_bounded() -> None:
     assert {"act", "crash", "deliver", "drop", "duplicate", "fire", "invoke", "restart"} <= kinds
 
 
-def test_clocks_are_right_where_they_can_be() -> None:
+def test_clocks_get_no_drift_unless_it_is_needed() -> None:
     timing = Timing(latency=("0.001", "0.05"), drift="0.01")
     run = realise(found(same_term_double_vote), timing)
     assert isinstance(run, Realised)
     assert run.rates == {}
 
 
-def test_bounds_that_clash_are_told_and_none_of_them_can_be_spared() -> None:
+def test_conflicting_bounds_are_reported_as_a_minimal_set() -> None:
     verdict = found(a_stale_write_is_accepted)
     clash = realise(verdict, Timing(latency=("0.001", "0.05")))
     assert isinstance(clash, Unrealisable)
@@ -215,7 +215,7 @@ def test_a_message_is_one_of_the_copies_sent_and_a_timer_is_never_overdue(
         assert len(set(heard)) == len(heard)
 
 
-def test_a_copy_arrives_twice_only_where_the_network_makes_copies() -> None:
+def test_a_copy_arrives_twice_only_if_the_network_duplicates() -> None:
     schedule = [FIRE, HEAR, HEAR]
     timing = Timing(latency=(0, "0.5"))
     assert isinstance(realise_schedule(two_ticks(duplicating()), schedule, timing), Realised)
@@ -252,7 +252,7 @@ def race() -> World:
 @pytest.mark.parametrize(
     ("drift", "kind"), [("0.0476", Unrealisable), ("1/21", Undecided), ("0.0477", Realised)]
 )
-def test_a_slow_clock_lets_the_longer_timer_ring_first(drift: str, kind: type) -> None:
+def test_a_slow_clock_lets_the_longer_timer_fire_first(drift: str, kind: type) -> None:
     """1.1 (1 - d) <= 1 + d, so d >= 1/21. There both fire at 22/21 s, not a whole nanosecond."""
     run = realise_schedule(race(), ["fire tortoise ring", "fire hare ring"], Timing(drift=drift))
     assert isinstance(run, kind)
@@ -263,7 +263,7 @@ def test_a_slow_clock_lets_the_longer_timer_ring_first(drift: str, kind: type) -
         assert any("a second of hare's clock lasts 1 - 0.0476" in rule for rule in run.clash)
 
 
-def test_a_crash_ends_a_timer_and_a_restart_sets_it_anew() -> None:
+def test_a_crash_cancels_a_timer_and_a_restart_sets_it_again() -> None:
     late = ["crash hare", "fire tortoise ring", "restart hare", "fire hare ring"]
     assert isinstance(realise_schedule(race(), late, Timing()), Realised)
     early = ["crash hare", "restart hare", "fire tortoise ring", "fire hare ring"]
@@ -305,7 +305,9 @@ class Watch(Node):
         (2 * NS, Timing(offset=(1, 1)), True),
     ],
 )
-def test_what_a_clock_was_read_to_show_is_kept(reading: int, timing: Timing, happens: bool) -> None:
+def test_recorded_clock_readings_constrain_the_times(
+    reading: int, timing: Timing, happens: bool
+) -> None:
     choice = Choice(Kind.FIRE, "watch", what="ring", reading=str(reading))
     run = realise_schedule(World.of(Watch("watch")), [choice], timing)
     assert isinstance(run, Realised if happens else Unrealisable)
@@ -331,7 +333,7 @@ def snoozing() -> World:
     return World.of(Sender("sender"), Snoozer("ear", seconds=1.5))
 
 
-def test_a_timer_that_no_step_sets_anew_is_not_held_against_a_schedule() -> None:
+def test_a_hidden_timer_reset_makes_a_conflict_undecided() -> None:
     """The first tick may postpone the timer past the second, without being a choice."""
     late = [FIRE, FIRE, "fire ear ring"]
     said = realise_schedule(snoozing(), late, Timing())
@@ -367,7 +369,7 @@ ASK, ASKED = (
 
 
 @pytest.mark.parametrize(("most", "kind"), [("0.9", Unrealisable), ("1", Realised)])
-def test_a_client_waits_as_long_as_it_says(most: str, kind: type) -> None:
+def test_a_client_timeout_constrains_the_times(most: str, kind: type) -> None:
     """The first request only arrives after the second if its latency is at least a second."""
     late = ["fire c sleep", ASK[0], "fire c timeout", ASK[1], ASKED[1], ASKED[0]]
     run = realise_schedule(a_client(), late, Timing(latency=(0, most), drift="0.1"))
@@ -398,7 +400,7 @@ def test_the_links_of_a_network_bound_its_messages() -> None:
 # -- undecided results ---------------------------------------------------------------------------
 
 
-def test_a_verdict_without_a_schedule_is_refused() -> None:
+def test_a_verdict_without_a_schedule_is_rejected() -> None:
     verdict = check(always(race)(lambda world: True))
     with pytest.raises(ValueError, match="has no schedule"):
         realise(verdict, Timing())  # type: ignore[arg-type]
@@ -424,7 +426,7 @@ def test_an_interrupted_solve_is_undecided(monkeypatch: pytest.MonkeyPatch) -> N
     assert realise(found(same_term_double_vote), Timing()) == Undecided("interrupted")
 
 
-def test_what_changes_how_time_passes_is_left_alone() -> None:
+def test_a_schedule_with_a_timing_fault_is_undecided() -> None:
     said = realise_schedule(race(), [Choice(Kind.PAUSE, "hare")], Timing())
     assert str(said).startswith("undecided: pause hare is a timing fault")
 
@@ -443,6 +445,6 @@ def test_what_changes_how_time_passes_is_left_alone() -> None:
         {"offset": (1, 0)},
     ],
 )
-def test_bounds_that_make_no_sense_are_refused(wrong: dict[str, Any]) -> None:
+def test_invalid_bounds_are_rejected(wrong: dict[str, Any]) -> None:
     with pytest.raises(ScenarioError, match="Timing"):
         Timing(**wrong)

@@ -79,7 +79,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
         3,
     ),
 )
-def test_a_saved_counterexample_happens_in_time(name: str, timing: Timing, tmp_path: Path) -> None:
+def test_a_saved_counterexample_is_realisable(name: str, timing: Timing, tmp_path: Path) -> None:
     happens(realise_trace(saved(name), ROOT, timing), tmp_path)
 
 
@@ -109,7 +109,7 @@ def test_a_saved_counterexample_happens_in_time(name: str, timing: Timing, tmp_p
         ),
     ],
 )
-def test_what_the_bounds_rule_out_is_told_in_plain_words(name: str, clash: list[str]) -> None:
+def test_conflicting_bounds_are_described_in_plain_words(name: str, clash: list[str]) -> None:
     made = realise_trace(saved(name), ROOT, NEAR)
     assert isinstance(made.found, Unrealisable)
     assert sorted(made.found.clash) == sorted(clash)
@@ -129,9 +129,7 @@ LATE_IN_TIME = {name: (float(least), most) for name, (least, most) in LATE.items
 
 
 @pytest.mark.parametrize("name", ["an_old_claim_comes_back", "an_incarnation_is_made_up"])
-def test_what_swim_is_refuted_by_in_a_search_may_take_machines_that_are_late(
-    name: str, tmp_path: Path
-) -> None:
+def test_some_swim_counterexamples_need_late_timers(name: str, tmp_path: Path) -> None:
     """The schedule needs timers that fire much later than they were set to.
 
     With punctual timers, it is rejected.
@@ -151,7 +149,7 @@ def lease_trace() -> Trace:
     return trace_of(shrink(verdict))
 
 
-def test_a_lease_is_broken_in_time_by_clocks_beyond_the_margin_alone(tmp_path: Path) -> None:
+def test_a_lease_fails_only_with_drift_beyond_the_margin(tmp_path: Path) -> None:
     """10 (1 - d) = 9 (1 + d) + 2 ms where d = 1002/19000; see docs/leases.md."""
     trace = lease_trace()
     below, above = ("0.0527", "0.053")
@@ -201,7 +199,7 @@ def test_a_lease_of_raft_without_margin_takes_as_much_drift_as_algebra_says(
     assert (made.verdict is None) == (kind is Unrealisable)
 
 
-def test_a_stale_read_by_a_lease_without_margin_happens_in_time(tmp_path: Path) -> None:
+def test_a_stale_read_under_a_lease_without_margin_is_realisable(tmp_path: Path) -> None:
     """Clocks drift by at most the servers' configured `clock_drift` of 0.01."""
     timing = Timing(latency=SWIFT, drift="0.01")
     made = realise_trace(saved(LEASE), ROOT, timing, reorder=True)
@@ -216,9 +214,7 @@ def searched_lease() -> Any:
 @pytest.mark.parametrize(
     ("drift", "kind"), [("0", Unrealisable), ("0.01", Unrealisable), ("0.02", Realised)]
 )
-def test_a_lease_with_raft_s_own_margin_is_safe_while_clocks_are_as_good_as_they_were_said_to_be(
-    drift: str, kind: type
-) -> None:
+def test_the_lease_of_raft_is_safe_within_its_configured_drift(drift: str, kind: type) -> None:
     """A lease of E (1 - c) / (1 + c) ends by E (1 - d) if the drift d is at most c."""
     verdict = searched_lease()
     found = realise(verdict, Timing(latency=SWIFT, drift=drift), reorder=True)
@@ -228,7 +224,7 @@ def test_a_lease_with_raft_s_own_margin_is_safe_while_clocks_are_as_good_as_they
         assert run.broken == (verdict.of, verdict.reason)
 
 
-def test_a_property_that_explores_from_its_world_is_not_judged_in_time() -> None:
+def test_a_property_that_reads_successor_states_is_undecided() -> None:
     """`world.choices()` needs a search, because a simulation cannot try other successors."""
     made = realise_trace(saved("swim/a_cut_link_condemns_two"), ROOT, NEAR)
     assert isinstance(made.found, Undecided)
@@ -237,7 +233,7 @@ def test_a_property_that_explores_from_its_world_is_not_judged_in_time() -> None
     )
 
 
-def test_a_trace_that_breaks_nothing_any_more_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_trace_that_no_longer_fails_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Property, "judge", lambda self, *worlds: None)
     with pytest.raises(TraceError, match="is no longer violated: this schedule does not violate"):
         realise_trace(saved("lock/tokens_are_repeated_after_a_restart"), ROOT, NEAR)

@@ -28,7 +28,7 @@ def two_tokens(world: World) -> bool:
     return world["lock"].token <= 2
 
 
-def not_by_hand(test: Callable[..., None]) -> Callable[..., None]:
+def without_interrupt(test: Callable[..., None]) -> Callable[..., None]:
     """Turn a `KeyboardInterrupt` in `test` into a failure, so that it does not abort pytest."""
 
     @wraps(test)
@@ -55,7 +55,7 @@ def old_z3() -> ModuleType:
     ],
     ids=["missing", "too old"],
 )
-def test_without_a_z3_that_will_do_nothing_is_known(
+def test_a_missing_or_old_z3_gives_unknown(
     module: ModuleType | None, reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """This includes properties that z3 would prove or refute."""
@@ -84,8 +84,8 @@ def pigeons(count: int) -> Any:
     return solver
 
 
-@not_by_hand
-def test_effort_is_spent_to_the_last_and_says_so() -> None:
+@without_interrupt
+def test_an_exhausted_effort_is_reported() -> None:
     assert Effort(10_000_000).check(pigeons(4), 60) is False
     effort = Effort(100_000)
     assert effort.check(pigeons(9), 600) == "the effort limit was reached"
@@ -93,8 +93,8 @@ def test_effort_is_spent_to_the_last_and_says_so() -> None:
     assert effort.check(pigeons(2), 600) == "the effort limit was reached"
 
 
-@not_by_hand
-def test_effort_is_less_by_what_was_done() -> None:
+@without_interrupt
+def test_effort_decreases_by_the_work_done() -> None:
     effort = Effort(10_000_000)
     left = [10_000_000]
     for count in (3, 4, 5, 6):
@@ -106,15 +106,15 @@ def test_effort_is_less_by_what_was_done() -> None:
     assert spent == sorted(spent)
 
 
-@not_by_hand
-def test_a_limit_is_of_one_question_and_not_of_the_next_to_the_same_solver() -> None:
+@without_interrupt
+def test_a_limit_does_not_carry_over_to_the_next_query() -> None:
     solver = pigeons(6)
     assert Effort(1).check(solver, 60) == "the effort limit was reached"
     assert Effort().check(solver, 60) is False
 
 
-@not_by_hand
-def test_what_a_portion_spends_is_spent_of_the_whole() -> None:
+@without_interrupt
+def test_a_portion_is_charged_to_the_whole_budget() -> None:
     whole = Effort(10_000_000)
     for most in (10_000_000, 50_000_000):
         portion = whole.portion(most)
@@ -131,8 +131,8 @@ def test_what_a_portion_spends_is_spent_of_the_whole() -> None:
     assert Effort().portion(1_000).check(pigeons(9), 60) == "the effort limit was reached"
 
 
-@not_by_hand
-def test_an_end_by_a_limit_is_not_taken_for_one_by_hand() -> None:
+@without_interrupt
+def test_a_timeout_is_not_treated_as_an_interrupt() -> None:
     """z3 may call both "canceled"."""
     assert Effort().check(pigeons(12), 0.2) == "the time ran out"
     assert Effort().check(pigeons(4), 0) == "the time ran out"
@@ -156,8 +156,8 @@ class Cancelled:
         return 0
 
 
-@not_by_hand
-def test_an_end_by_hand_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
+@without_interrupt
+def test_a_cancelled_query_is_an_interrupt(monkeypatch: pytest.MonkeyPatch) -> None:
     for effort in (Effort(), Effort(1_000), Effort().portion(1_000)):
         with pytest.raises(KeyboardInterrupt):
             effort.check(Cancelled(), 60)
@@ -174,8 +174,8 @@ def test_an_end_by_hand_is_one(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("prop", [FENCED.over(lock.two_workers, store=TrustsStaleWriters)])
-@not_by_hand
-def test_too_little_effort_is_no_verdict_and_enough_is_one(prop: Property) -> None:
+@without_interrupt
+def test_too_little_effort_gives_unknown_and_enough_gives_a_verdict(prop: Property) -> None:
     little = [str(check(prop, by=smt(effort=2_000), within=two_tokens)) for _ in range(2)]
     assert little == ["Unknown (the effort limit was reached)"] * 2
     enough = check(prop, by=smt(effort=50_000_000), within=two_tokens)
@@ -183,6 +183,6 @@ def test_too_little_effort_is_no_verdict_and_enough_is_one(prop: Property) -> No
     assert str(enough) == str(check(prop, by=smt(), within=two_tokens))
 
 
-@not_by_hand
-def test_a_proof_without_a_question_takes_no_effort() -> None:
+@without_interrupt
+def test_a_proof_without_a_solver_query_takes_no_effort() -> None:
     assert isinstance(check(FENCED, by=smt(effort=1)), Holds)

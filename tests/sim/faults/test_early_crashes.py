@@ -63,7 +63,9 @@ def crashes_inside(world: World, fault: Any = CRASHES) -> set[str]:
 
 
 @pytest.mark.parametrize("prop", [money_stays, news_is_on_disk], ids=lambda prop: prop.name)
-def test_a_swarm_finds_such_a_crash_and_its_trace_replays(prop: Any, tmp_path: Path) -> None:
+def test_a_swarm_finds_a_crash_inside_a_handler_and_its_trace_replays(
+    prop: Any, tmp_path: Path
+) -> None:
     verdict = shrink_in_time(check(prop, by=swarm(1, runs=2000, until=5)))
     assert [bool(choice.crashing) for choice in verdict.schedule if choice.is_fault] == [True]
     assert replay(read(save(trace_of(verdict), tmp_path)), Path.cwd()).broken

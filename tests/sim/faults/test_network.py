@@ -41,7 +41,7 @@ def reach(simulation: Simulation) -> dict[str, set[str]]:
     return found
 
 
-def test_a_bridge_reaches_both_sides_and_they_reach_it_alone() -> None:
+def test_in_a_bridge_partition_only_the_bridge_reaches_both_sides() -> None:
     simulation = cluster()
     end = Bridge("n3", ["n1", "n2"], ["n4", "n5"]).begin(simulation)
     found = reach(simulation)
@@ -53,7 +53,7 @@ def test_a_bridge_reaches_both_sides_and_they_reach_it_alone() -> None:
 
 
 @pytest.mark.parametrize("count", [4, 5])
-def test_in_a_ring_each_reaches_a_majority_and_no_two_the_same(count: int) -> None:
+def test_in_a_ring_partition_each_node_reaches_a_different_majority(count: int) -> None:
     simulation = cluster(count)
     Ring(NAMES[:count]).begin(simulation)
     groups = [frozenset({name, *others}) for name, others in reach(simulation).items()]
@@ -78,13 +78,13 @@ def test_a_swizzle_clogs_one_by_one_and_opens_in_another_order() -> None:
     assert simulation.world["n1"].seen == [1, 2, 3, 4, 5]
 
 
-def test_a_link_gone_bad_is_itself_again_afterwards() -> None:
+def test_a_degraded_link_is_restored_afterwards() -> None:
     faults = [at(0.5, Degrade(lossy_network(1.0), "source", "n1"), lasting=2.0)]
     simulation = Simulation(ticking(Link(constant(0.01))), faults=faults).run(20)
     assert simulation.world["n1"].seen == [3, 4, 5]
 
 
-def test_of_faults_that_make_a_link_bad_the_latest_says_how_until_it_ends() -> None:
+def test_the_latest_of_overlapping_degradations_applies() -> None:
     lossy, slow = lossy_network(1.0), Link(constant(0.5))
     faults = [
         at(0.5, Degrade(lossy, "source", "n1"), lasting=3.0),
@@ -101,7 +101,7 @@ def test_of_faults_that_make_a_link_bad_the_latest_says_how_until_it_ends() -> N
 @pytest.mark.parametrize(
     "fault", [Partition(), Bridge(), Ring(), Swizzle(), Degrade(lossy_network(0.5))]
 )
-def test_what_is_drawn_names_nodes_and_depends_on_the_seed_alone(fault: Any) -> None:
+def test_drawn_faults_are_valid_and_depend_only_on_the_seed(fault: Any) -> None:
     simulation = cluster()
     drawn = [fault.drawn(simulation, Random(seed, "x")) for seed in range(20)]
     assert drawn == [fault.drawn(simulation, Random(seed, "x")) for seed in range(20)]
@@ -119,7 +119,7 @@ def test_what_is_drawn_names_nodes_and_depends_on_the_seed_alone(fault: Any) -> 
         Ring(NAMES),
     ],
 )
-def test_a_cut_spares_whom_it_keeps_from_none_of_the_others(fault: Any) -> None:
+def test_a_cut_spares_exactly_the_fully_connected_groups(fault: Any) -> None:
     simulation = cluster()
     fault.begin(simulation)
     found = reach(simulation)
@@ -144,6 +144,6 @@ def test_a_cut_spares_whom_it_keeps_from_none_of_the_others(fault: Any) -> None:
         (lambda: Degrade(lossy_network(0.5), "n1", "n9").check(cluster()), "'n9'"),
     ],
 )
-def test_what_names_nobody_is_refused(make: Any, says: str) -> None:
+def test_an_invalid_network_fault_is_rejected(make: Any, says: str) -> None:
     with pytest.raises(ScenarioError, match=says):
         make()

@@ -27,7 +27,7 @@ from tests.support.watch import Watch, beats
 
 
 @pytest.mark.parametrize("fault", [Skew(), Drift(), Jump(), FreezeClock(), Slow(), Pause()])
-def test_a_fault_without_a_name_is_drawn_and_the_run_is_the_same_again(fault: Fault) -> None:
+def test_a_fault_without_a_node_draws_one_reproducibly(fault: Fault) -> None:
     def run(seed: int) -> list[str]:
         world = World.of(Watch("n1"), Watch("n2"))
         often = [randomly(fault, every=3, lasting=2)]
@@ -59,13 +59,13 @@ def test_a_run_under_clock_faults_replays_without_time() -> None:
         (Clog(["n1"], "n2"), r"give the name of one process, not \['n1'\]"),
     ],
 )
-def test_a_fault_that_makes_no_sense_is_refused_at_once(fault: Fault, complaint: str) -> None:
+def test_an_invalid_node_fault_is_rejected_at_once(fault: Fault, complaint: str) -> None:
     with pytest.raises(ScenarioError, match=complaint):
         Simulation(World.of(Watch("n1")), faults=[at(1, fault)])
 
 
 @pytest.mark.parametrize("run", [simulate, simulated, swarm])
-def test_a_fault_after_the_end_of_the_run_is_refused(run: Callable[..., object]) -> None:
+def test_a_fault_after_the_end_of_the_run_is_rejected(run: Callable[..., object]) -> None:
     given = [World.of(Watch("n1"))] if run is simulate else []
     run(*given, until=5, faults=[at(5, Crash("n1"))])
     with pytest.raises(ScenarioError, match="this one never would; give an earlier time"):
@@ -77,7 +77,7 @@ def test_faults_may_come_from_a_generator() -> None:
     assert run.nemesis.count == 2
 
 
-def test_drifts_that_together_would_turn_a_clock_back_are_refused() -> None:
+def test_drifts_that_together_would_turn_a_clock_back_are_rejected() -> None:
     two = [at(1, Drift("n1", -0.6)), at(2, Drift("n1", -0.6))]
     with pytest.raises(ScenarioError, match="would have a drift of -6/5"):
         Simulation(World.of(Watch("n1")), faults=two).run(3)
@@ -124,13 +124,13 @@ def ends(*faults: At) -> list[str]:
         (Slow("n1", 1.5), Pause("n1"), ["5 resume n1"]),
     ],
 )
-def test_what_several_keep_down_or_still_is_let_go_by_the_last(
+def test_a_node_recovers_when_the_last_overlapping_fault_ends(
     first: Fault, second: Fault, wanted: list[str]
 ) -> None:
     assert ends(at(1.5, first, lasting=7.5), at(3, second, lasting=2)) == wanted
 
 
-def test_a_fault_lets_go_of_no_node_that_another_has_taken_since() -> None:
+def test_the_end_of_a_fault_does_not_undo_a_later_crash() -> None:
     simulation = Simulation(World.of(Watch("n1")), faults=[at(1, Crash("n1"), lasting=3)]).run(2)
     simulation.restart("n1")
     simulation.crash("n1")
@@ -186,7 +186,7 @@ def asked(*faults: object, seconds: float = 2) -> Simulation:
     return Simulation(world, faults=faults, trace=True).run(seconds)  # type: ignore[arg-type]
 
 
-def test_a_slow_node_handles_one_thing_after_another_and_answers_when_it_is_done() -> None:
+def test_a_slow_node_handles_events_in_sequence_and_replies_late() -> None:
     world = asked(at(0.05, Slow("worker", 0.1))).world
     plain = asked().world
     order = [number for _, number in plain["worker"].done if number >= 0]
@@ -203,13 +203,13 @@ def test_a_slow_node_handles_one_thing_after_another_and_answers_when_it_is_done
         assert started[number] + 100 <= answers[number] <= started[number] + 102 + delay
 
 
-def test_every_timer_of_a_slow_node_rings_late_and_none_is_lost() -> None:
+def test_every_timer_of_a_slow_node_fires_late_and_none_is_lost() -> None:
     _, times = beats(at(0.5, Slow("n1", 1.7)), seconds=12)
     # Each beat takes 1.7 s and the next is set at its start.
     assert times == pytest.approx([1, 2.7, 4.4, 6.1, 7.8, 9.5, 11.2])
 
 
-def test_a_node_that_was_paused_rings_every_timer_late_and_takes_all_that_came() -> None:
+def test_a_resumed_node_handles_its_waiting_messages_and_timers() -> None:
     simulation = asked(at(0.05, Pause("worker"), lasting=1))
     done = simulation.world["worker"].done
     assert {time for time, _ in done} == {1050}

@@ -86,7 +86,7 @@ FAULTS: dict[str, list[Any]] = {
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_a_recorded_run_happens_again_by_itself(name: str) -> None:
+def test_guided_replay_repeats_an_unchanged_run(name: str) -> None:
     world = first_world(scenario_of(talk).loosened(), "")
     run = FullyRecorded(world, seed=3, faults=FAULTS[name], trace=True).run(5)
     guide = Guide(run.schedule, trips_of(follow(world, run.schedule)))
@@ -114,7 +114,7 @@ def _travels(schedule: Any, world: World) -> list[float]:
     return [(each.came - each.sent) / 1e9 for each in trips if each.came is not None]
 
 
-def test_what_ends_the_faults_in_force_is_known() -> None:
+def test_the_ends_of_active_faults_are_found() -> None:
     world = first_world(scenario_of(talk).loosened(), "")
     run = FullyRecorded(world, faults=FAULTS["two cuts"], trace=True).run(5)
     early = [each for each in run.schedule if (each.at or 0) < 1.7e9]
@@ -126,6 +126,6 @@ def test_what_ends_the_faults_in_force_is_known() -> None:
     ]
 
 
-def test_a_run_that_grows_without_end_is_given_up() -> None:
+def test_a_run_that_exceeds_its_step_limit_raises() -> None:
     with pytest.raises(TooLong, match=r"101 steps by"):
         GuidedSimulation(talk(), Guide(()), steps_max=100).run(1000)

@@ -48,18 +48,20 @@ def coming(found: ScriptedRoute) -> list[int]:
     return [each.message.number for each in found.coming()]
 
 
-def test_no_sender_has_a_short_cut_past_a_pool() -> None:
+def test_a_scripted_route_has_no_fast_path() -> None:
     surroundings: Any = (Agenda(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
     assert Route(*surroundings, ordered=False).fast_path is not None
     assert ScriptedRoute(*surroundings, ordered=False).fast_path is None
 
 
 @pytest.mark.parametrize(("ordered", "first"), [(False, [1, 2, 1]), (True, [1])])
-def test_what_may_arrive_next_is_anything_or_the_first(ordered: bool, first: list[int]) -> None:
+def test_only_the_first_message_can_arrive_on_an_ordered_link(
+    ordered: bool, first: list[int]
+) -> None:
     assert coming(pool(1, 2, 1, ordered=ordered)) == first
 
 
-def test_of_equal_messages_the_oldest_is_found_and_what_arrives_is_gone() -> None:
+def test_the_oldest_equal_message_is_found_and_removed_on_delivery() -> None:
     found = pool(1, 2, 1)
     letter = found.find("Tick(number=1)")
     assert letter is found.letters[0]
@@ -69,16 +71,14 @@ def test_of_equal_messages_the_oldest_is_found_and_what_arrives_is_gone() -> Non
 
 
 @pytest.mark.parametrize(("ordered", "after"), [(False, [1, 2, 1]), (True, [1, 1, 2])])
-def test_a_copy_comes_at_once_on_a_link_that_keeps_its_order(
-    ordered: bool, after: list[int]
-) -> None:
+def test_a_duplicate_arrives_next_on_an_ordered_link(ordered: bool, after: list[int]) -> None:
     found = pool(1, 2, ordered=ordered)
     found.copy(found.letters[0])
     assert (there(found), found.traffic.duplicated) == (after, 1)
     assert len({each.ticket for each in found.letters}) == 3
 
 
-def test_where_the_network_copies_a_message_is_there_once_and_for_ever() -> None:
+def test_a_duplicating_network_keeps_one_copy_forever() -> None:
     found = pool()
     found.copies = True
     send(found, 1, 1)
@@ -87,7 +87,7 @@ def test_where_the_network_copies_a_message_is_there_once_and_for_ever() -> None
     assert (found.target.taken, there(found)) == ([1, 1], [1])
 
 
-def test_what_a_clog_holds_back_may_arrive_when_the_last_one_is_gone() -> None:
+def test_held_messages_can_arrive_after_the_last_clog_ends() -> None:
     found = pool(1)
     found.clog()
     found.clog()
@@ -99,7 +99,7 @@ def test_what_a_clog_holds_back_may_arrive_when_the_last_one_is_gone() -> None:
     assert coming(found) == [1, 2, 3]
 
 
-def test_a_cut_loses_what_is_on_its_way_and_what_is_sent_meanwhile() -> None:
+def test_a_cut_loses_messages_in_flight_and_those_sent_meanwhile() -> None:
     found = pool(1)
     found.cut()
     send(found, 2)
@@ -108,7 +108,7 @@ def test_a_cut_loses_what_is_on_its_way_and_what_is_sent_meanwhile() -> None:
     assert (there(found), coming(found), found.traffic.severed) == ([1, 2, 3], [3], 2)
 
 
-def test_a_message_that_is_lost_hides_no_other_of_its_text() -> None:
+def test_a_lost_message_does_not_hide_an_equal_one() -> None:
     found = pool(1)
     found.copies = True
     found.cut()
@@ -118,7 +118,7 @@ def test_a_message_that_is_lost_hides_no_other_of_its_text() -> None:
     assert found.find("Tick(number=1)") is found.letters[1]
 
 
-def test_where_links_keep_their_order_what_was_cut_off_is_in_the_way_until_it_is_dropped() -> None:
+def test_a_lost_message_blocks_an_ordered_link_until_it_is_dropped() -> None:
     found = pool(1, ordered=True)
     found.cut()
     send(found, 2)
@@ -131,7 +131,7 @@ def test_where_links_keep_their_order_what_was_cut_off_is_in_the_way_until_it_is
 
 
 @pytest.mark.parametrize("ordered", [False, True])
-def test_a_crash_of_either_end_leaves_nothing_on_its_way(ordered: bool) -> None:
+def test_a_crash_of_either_end_discards_messages_in_flight(ordered: bool) -> None:
     found = pool(1, 2, ordered=ordered)
     found.reset()
     assert (there(found), found.traffic.severed) == ([], 2)

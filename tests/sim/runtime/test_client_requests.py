@@ -45,7 +45,7 @@ def steps(run: Simulation) -> list[tuple[float, str]]:
     return [((each.at or 0) / S, str(each)) for each in run.schedule]
 
 
-def test_an_answer_in_time_leaves_the_timeout_without_effect() -> None:
+def test_a_timely_response_cancels_the_timeout() -> None:
     run = Simulation(world_of(0.25), trace=True).run(10)
     assert steps(run) == [
         (0, "invoke c -> s Ping(value=0) as call 1"),
@@ -62,7 +62,7 @@ def test_an_answer_in_time_leaves_the_timeout_without_effect() -> None:
     assert run.is_quiescent
 
 
-def test_an_answer_too_late_is_ignored_and_the_call_stays_open() -> None:
+def test_a_late_response_is_ignored_and_the_call_stays_open() -> None:
     run = Simulation(world_of(1), trace=True)
     assert run.run_until(lambda world: bool(world["s"].token == 2))
     first, then = run.world.history.calls
@@ -71,7 +71,7 @@ def test_an_answer_too_late_is_ignored_and_the_call_stays_open() -> None:
     assert taken.count("fire c timeout") == taken.count("fire c sleep") == 1
 
 
-def test_a_timeout_that_can_no_longer_fire_keeps_no_run_from_being_quiescent() -> None:
+def test_an_obsolete_timeout_does_not_prevent_quiescence() -> None:
     def once() -> Any:
         yield call("s", Ping(), timeout=100)
 
@@ -106,7 +106,7 @@ def test_the_schedule_of_a_run_replays_in_a_search_step_by_step(
     assert world.history == run.world.history
 
 
-def test_a_world_in_mid_run_goes_on_with_its_timeout() -> None:
+def test_a_world_in_mid_run_keeps_its_client_timeout() -> None:
     world = world_of(1).after("invoke c -> s Ping(value=0) as call 1")
     run = Simulation(world, trace=True).run(2)
     assert (1.5, "fire c timeout") in steps(run)

@@ -39,7 +39,7 @@ def test_when_is_the_first_moment_at_which_the_clock_shows_a_time(drift: Fractio
         assert true == 0 or clock.read(true - 1) < local
 
 
-def test_how_often_a_clock_is_set_rounds_it_by_less_than_a_nanosecond_each_time() -> None:
+def test_each_change_of_a_clock_rounds_it_by_less_than_a_nanosecond() -> None:
     once, often = Clock(drift=0.3), Clock(drift=0.3)
     for true in range(0, 1000, 10):
         often.set(true)
@@ -47,7 +47,7 @@ def test_how_often_a_clock_is_set_rounds_it_by_less_than_a_nanosecond_each_time(
     assert Clock(drift=0.1).read(10 * NS) == 11 * NS  # a tenth, not the float next to it
 
 
-def test_a_clock_that_stands_still_shows_one_time_and_goes_on_from_there() -> None:
+def test_a_frozen_clock_keeps_its_reading_and_resumes_from_it() -> None:
     clock = Clock()
     clock.set(10, frozen=True)
     assert (clock.read(50), clock.when(11, 50), clock.when(10, 50)) == (10, None, 50)
@@ -119,9 +119,7 @@ class TwoClocks(Node):
         (at(2.0, Skew("n1", 2)), [(1, 1), (4, 4), (5, 5), (6, 6)]),
     ],
 )
-def test_a_wall_clock_is_set_while_the_other_and_its_timers_go_on(
-    fault: At, shown: list[tuple[int, int]]
-) -> None:
+def test_changing_the_wall_clock_affects_no_timer(fault: At, shown: list[tuple[int, int]]) -> None:
     simulation = Simulation(World.of(TwoClocks("n1")), faults=[fault], trace=True).run(4)
     assert simulation.world["n1"].seen == shown
     again = replay_in_time(World.of(TwoClocks("n1")), simulation.schedule)
@@ -146,7 +144,7 @@ def test_a_search_has_no_wall_clock_either() -> None:
         World.of(Stamp("n1")).choices()
 
 
-def test_a_node_may_read_its_clock_as_it_starts_where_time_passes() -> None:
+def test_on_start_may_read_the_clock_in_a_simulation() -> None:
     class Born(Node):
         at: int = -1
 

@@ -139,7 +139,7 @@ def test_a_crash_loses_a_drawn_suffix_of_the_writes_since_the_last_sync(how: str
     assert counts == {3, 4, 5}
 
 
-def test_a_policy_may_be_of_one_node() -> None:
+def test_a_disk_policy_may_apply_to_one_node() -> None:
     world = World.of(Store("n1"), Store("n2"), faults=EVERYTHING)
     crashes = [at(5.5, Crash(name), lasting=1) for name in ("n1", "n2")]
     lossy = {"n1": Disk(loses_unsynced=True)}
@@ -153,7 +153,7 @@ def test_a_policy_may_be_of_one_node() -> None:
     assert (min(counts["n1"]), counts["n2"]) == (3, {5})
 
 
-def test_a_write_that_is_lost_may_be_torn_and_is_told_so() -> None:
+def test_a_lost_write_may_be_torn_and_is_reported() -> None:
     torn = [
         one(at(2.5, Crash("n"), lasting=1), seconds=4, seed=seed, disks=Disk(tears=True))
         for seed in range(12)
@@ -163,7 +163,7 @@ def test_a_write_that_is_lost_may_be_torn_and_is_told_so() -> None:
     assert "[('log[0]',), ()]" in told or "[('log[1]',), ()]" in told
 
 
-def test_a_sync_that_lied_is_lost_by_a_later_crash_and_an_honest_one_ends_the_lie() -> None:
+def test_a_crash_loses_a_lying_sync_unless_an_honest_one_follows() -> None:
     crash = at(7.5, Crash("n"), lasting=1)
     # The sync of the sixth write was lost, so the disk holds the third.
     assert one(at(4, LyingSync("n")), crash, seconds=8.6).world["n"].count == 3
@@ -180,7 +180,7 @@ def test_a_handler_may_catch_that_the_disk_is_full() -> None:
     ]
 
 
-def test_one_that_lets_it_out_crashes_its_node_without_the_write_and_that_is_no_violation() -> None:
+def test_uncaught_disk_full_undoes_the_write_and_crashes_the_node() -> None:
     run = one(at(2.5, FillDisk("n"), lasting=2), catches=False)
     assert texts(run, Kind.CRASH, Kind.RESTART) == ["crash n", "restart n"]
     # Two writes are there, the third was undone; after the restart at 4.5 s it beats six times.
@@ -204,7 +204,7 @@ class Doubled(Node):
         host.set_timer("beat")
 
 
-def test_what_one_that_lets_it_out_leaves_in_memory_is_not_judged_as_of_a_node_that_is_up() -> None:
+def test_a_node_does_not_count_as_up_after_uncaught_disk_full() -> None:
     def doubled() -> World:
         return World.of(Doubled("n"), faults=EVERYTHING)
 
@@ -216,7 +216,7 @@ def test_what_one_that_lets_it_out_leaves_in_memory_is_not_judged_as_of_a_node_t
     assert (run.world["n"].count, run.broken) == (3, None)
 
 
-def test_one_that_lets_it_out_does_nothing_more_before_its_crash() -> None:
+def test_a_node_takes_no_step_between_uncaught_disk_full_and_its_crash() -> None:
     class Two(Node):
         rang: bool = durable(False)
 
@@ -238,13 +238,13 @@ def test_one_that_lets_it_out_does_nothing_more_before_its_crash() -> None:
     assert texts(run, Kind.FIRE, Kind.CRASH) == ["fire n sync reading full", "crash n"]
 
 
-def test_one_that_lets_it_out_as_there_is_room_again_comes_back_all_the_same() -> None:
+def test_a_node_restarts_if_its_disk_is_freed_as_it_fails() -> None:
     run = one(at(2.5, FillDisk("n"), lasting=0.5), catches=False)
     assert texts(run, Kind.FIRE)[2] == "fire n beat reading full"
     assert texts(run, Kind.CRASH, Kind.RESTART) == ["crash n", "restart n"]
 
 
-def test_a_slow_disk_keeps_its_node_busy_and_what_a_handler_sends_waits_for_it() -> None:
+def test_a_slow_disk_keeps_its_node_busy_and_delays_later_sends() -> None:
     class Syncer(Node):
         @on(Put)
         def put(self, host: Host, sender: str, put: Put) -> None:
@@ -305,7 +305,7 @@ def test_a_disk_fault_at_a_restart_is_the_choice_of_a_search(
         assert run.world["n"].told == [(), damaged]
 
 
-def test_a_disk_can_be_spoilt_by_hand() -> None:
+def test_a_disk_fault_can_be_injected_manually() -> None:
     run = one(disks=Disk(), seconds=4.5)
     run.crash("n")
     with pytest.raises(ScenarioError, match="faults are:\n    wiped\n    stale\n    rotten log"):
@@ -366,7 +366,7 @@ def test_a_run_under_disk_faults_replays_without_time_to_the_same_fields(
             assert freeze(getattr(view, name)) == freeze(live.values[name]), name
 
 
-def test_every_kind_of_disk_fault_takes_part_in_those_runs() -> None:
+def test_the_random_runs_include_every_kind_of_disk_fault() -> None:
     world = World.of(Store("n1"), Store("n2", catches=False), faults=EVERYTHING)
     said = " ".join(
         text
@@ -401,7 +401,7 @@ def test_a_recorded_run_says_which_disk_faults_its_world_must_declare(
     Simulation(world, faults=[at(1, fault)]).run(2)  # an unrecorded run needs no declaration
 
 
-def test_a_record_that_no_disk_can_hold_is_refused() -> None:
+def test_a_record_that_no_disk_can_hold_is_rejected() -> None:
     with pytest.raises(ScenarioError, match="the durable fields are count, log"):
         Simulation(World.of(Store("n")), faults=[at(1, Rot("n", "lag[1]"))])
 
@@ -504,9 +504,7 @@ def what_is_confirmed_is_in_the_book(world: World) -> bool:
 
 
 @pytest.mark.parametrize(("kind", "survives"), [(Clerk, True), (ConfirmsAnyway, False)])
-def test_one_that_ignores_a_full_disk_loses_what_it_confirmed(
-    kind: type[Clerk], survives: bool
-) -> None:
+def test_ignoring_a_full_disk_loses_confirmed_orders(kind: type[Clerk], survives: bool) -> None:
     faults = [
         at(0, LoseUnsynced("clerk")),
         at(1, FillDisk("clerk"), lasting=1),
@@ -522,7 +520,7 @@ def test_one_that_ignores_a_full_disk_loses_what_it_confirmed(
         (broken.a_torn_entry_is_accepted, TearWrites("copy"), "tearing"),
     ],
 )
-def test_what_a_disk_fault_breaks_in_a_simulation_shrinks_to_the_shortest_run(
+def test_a_simulated_disk_fault_counterexample_shrinks_to_the_shortest_run(
     prop: Any, fault: Fault, word: str
 ) -> None:
     faults = [randomly(fault, every=0.02, lasting=0.01)]

@@ -15,7 +15,7 @@ from tests.support.kernels import kernel
 __all__ = ["kernel"]
 
 
-def test_calls_are_made_in_order_of_time_and_then_of_putting() -> None:
+def test_calls_are_ordered_by_time_and_then_by_insertion() -> None:
     agenda, made = Agenda(), []
     for time, name in ((5, "b"), (3, "a"), (5, "c"), (9, "late")):
         agenda.at(time, lambda name, *_: made.append((agenda.now, name)), name)
@@ -27,7 +27,7 @@ def test_calls_are_made_in_order_of_time_and_then_of_putting() -> None:
     assert not agenda.step()
 
 
-def test_a_run_stops_where_a_call_says_so_and_time_with_it() -> None:
+def test_setting_stopped_halts_the_queue_and_its_time() -> None:
     agenda = Agenda()
 
     def stop(*_: object) -> None:
@@ -40,7 +40,7 @@ def test_a_run_stops_where_a_call_says_so_and_time_with_it() -> None:
     assert len(agenda.queue) == 1
 
 
-def test_many_calls_come_in_the_order_in_which_sorting_would_put_them() -> None:
+def test_many_calls_are_made_in_sorted_order() -> None:
     random, agenda = Random(1), Agenda()
     made: list[int] = []
     times = [random.below(50) << random.below(80) for _ in range(2_000)]
@@ -53,7 +53,7 @@ def test_many_calls_come_in_the_order_in_which_sorting_would_put_them() -> None:
     assert made == wanted
 
 
-def test_a_time_that_never_comes_is_no_trouble() -> None:
+def test_huge_times_are_supported() -> None:
     agenda = Agenda()
     never = 10**300
     agenda.at(never, lambda *_: None)
@@ -103,7 +103,7 @@ def test_a_run_in_which_no_time_passes_is_ended(
         Simulation(world).run(1)
 
 
-def test_who_catches_up_after_a_pause_may_take_many_steps_at_once(
+def test_a_node_may_take_many_steps_at_once_after_a_pause(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("happysim.sim.runtime.event_queue._STEPS_AT_ONCE", 100)
@@ -121,6 +121,6 @@ def test_who_catches_up_after_a_pause_may_take_many_steps_at_once(
         (-5, "-0.000000005"),
     ],
 )
-def test_times_are_told_exactly(ns: int, text: str) -> None:
+def test_times_are_formatted_exactly(ns: int, text: str) -> None:
     assert seconds_text(ns) == text
     assert ns_of(float(text)) == ns

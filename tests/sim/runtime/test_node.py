@@ -37,7 +37,7 @@ from tests.sim.models import Alarm, Ask, Counter, Tick, asking, ticking
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def test_a_timer_rings_once_after_its_delay() -> None:
+def test_a_timer_fires_once_after_its_delay() -> None:
     simulation = Simulation(World.of(Alarm("a"))).run(10)
     assert simulation.world["a"].rang == [NS]
 
@@ -64,12 +64,12 @@ class Resetting(Node):
         self.rang.append(host.now)
 
 
-def test_a_timer_set_anew_rings_at_the_new_time_only_and_a_cancelled_one_never() -> None:
+def test_a_reset_timer_fires_only_at_its_new_time_and_a_cancelled_one_never() -> None:
     simulation = Simulation(World.of(Resetting("r"))).run(20)
     assert simulation.world["r"].rang == [int(3.5 * NS)]
 
 
-def test_a_range_of_seconds_is_drawn_from_by_the_nodes_own_stream() -> None:
+def test_timer_delays_are_drawn_from_the_nodes_own_stream() -> None:
     class Ranged(Alarm):
         def on_start(self, host: Host) -> None:
             host.set_timer("ring", seconds=(1.5, 3.0))
@@ -86,7 +86,7 @@ def test_a_range_of_seconds_is_drawn_from_by_the_nodes_own_stream() -> None:
     assert found[:5] == [rang(seed, Ranged("b")) for seed in range(5)]
 
 
-def test_a_crash_takes_timers_and_fields_that_are_not_durable() -> None:
+def test_a_crash_loses_timers_and_volatile_fields() -> None:
     simulation = Simulation(ticking(), faults=[at(3.5, Crash("n1"), lasting=1.0)]).run(20)
     counter = simulation.world["n1"]
     # The tick at 4 s arrives while the node is down.
@@ -99,12 +99,12 @@ def test_a_node_restarts_with_on_start() -> None:
     assert simulation.world["a"].rang == [int(3.5 * NS)]
 
 
-def test_every_timer_of_a_paused_node_rings_late_and_none_is_lost() -> None:
+def test_every_timer_of_a_paused_node_fires_late_and_none_is_lost() -> None:
     simulation = Simulation(World.of(Alarm("a")), faults=[at(0.5, Pause("a"), lasting=2.0)]).run(10)
     assert simulation.world["a"].rang == [int(2.5 * NS)]
 
 
-def test_what_arrives_at_a_paused_node_waits_in_order() -> None:
+def test_messages_to_a_paused_node_wait_in_order() -> None:
     simulation = Simulation(ticking(), faults=[at(1.5, Pause("n1"), lasting=2.7)])
     simulation.run_until(4.1)
     assert simulation.world["n1"].seen == [1]
@@ -176,7 +176,7 @@ class Gatherer(Node):
             self.order += list(each)
 
 
-def test_sets_iterate_in_order_of_content_wherever_they_are() -> None:
+def test_sets_iterate_in_canonical_order_in_every_field() -> None:
     simulation = Simulation(World.of(Gatherer("g1"), Gatherer("g2"))).run(10)
     found = simulation.world["g2"].order
     assert found == [letter * times for times in (1, 2, 3, 4) for letter in "uvwxyz"]
@@ -201,7 +201,7 @@ class Repeater(Node):
         self.heard.append("".join(message.names))
 
 
-def test_what_is_sent_where_its_kind_was_sent_before_is_looked_at_all_the_same() -> None:
+def test_sets_in_messages_are_stabilised_on_the_fast_path() -> None:
     simulation = Simulation(World.of(Repeater("r1"), Repeater("r2"))).run(10)
     heard = simulation.world["r2"].heard
     assert len(heard) > 6
@@ -259,7 +259,7 @@ def sending(what: Any) -> type[Node]:
         (("b", Bad(lambda: 1)), "cannot be compared"),
     ],
 )
-def test_what_a_search_refuses_to_send_is_refused_in_time(what: Any, says: str) -> None:
+def test_a_simulation_rejects_the_same_messages_as_a_search(what: Any, says: str) -> None:
     kind = sending(what)
     simulation = Simulation(World.of(kind("a"), kind("b")))
     with pytest.raises(ProtocolError, match=says):
@@ -279,7 +279,7 @@ class Careless(Node):
 @pytest.mark.parametrize(
     ("wrong", "what"), [("invoke", "operation"), ("complete", "result"), ("respond", "answer")]
 )
-def test_what_could_still_be_changed_is_refused_in_a_history(wrong: str, what: str) -> None:
+def test_a_mutable_value_is_rejected_in_a_history(wrong: str, what: str) -> None:
     world = World.of(Careless("n1", wrong), Script("c", lambda: (yield call("n1", Ask()))))
     with pytest.raises(ProtocolError, match=f"the {what} is a mutable list"):
         Simulation(world).run(5)
@@ -300,7 +300,7 @@ def test_a_handler_that_raises_ends_the_run_and_says_where() -> None:
         simulation.run(5)
 
 
-def test_a_host_is_of_no_use_between_handlers() -> None:
+def test_a_host_cannot_be_used_between_handlers() -> None:
     kept = []
 
     class Keeping(Alarm):
@@ -334,7 +334,7 @@ def test_a_host_is_of_no_use_between_handlers() -> None:
         (lambda simulation: randomly("crash", every=1), "is not a fault"),
     ],
 )
-def test_bad_use_is_refused(use: Any, says: str) -> None:
+def test_invalid_calls_are_rejected(use: Any, says: str) -> None:
     simulation = Simulation(World.of(Alarm("a"))).run(1)
     with pytest.raises((ScenarioError, PropertyError), match=says):
         use(simulation)
@@ -365,7 +365,7 @@ class Client(Node):
         host.complete(1)
 
 
-def test_a_world_in_mid_run_goes_on_with_its_timers_and_messages() -> None:
+def test_a_world_in_mid_run_keeps_its_timers_and_messages() -> None:
     """Its timers are restarted with their last delay."""
     world = World.of(Counter("n1"), Client("c"), Script("s", lambda: (yield call("n1", Ask()))))
     later = world.after("invoke s -> n1 Ask() as call 1")

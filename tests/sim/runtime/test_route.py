@@ -72,7 +72,9 @@ def test_without_a_route_nothing_arrives_and_that_is_counted() -> None:
         pytest.param({"duplicate": 0.3}, "duplicated", 230, 370, id="duplication"),
     ],
 )
-def test_rates_are_kept(link: dict[str, float], counted: str, low: int, high: int) -> None:
+def test_loss_corruption_and_duplication_occur_at_their_rates(
+    link: dict[str, float], counted: str, low: int, high: int
+) -> None:
     """1,000 draws at 0.3: 300 expected, standard deviation 14.5; within five of them."""
     simulation = Simulation(ticking(Link(constant(0.01), **link), count=1000)).run(1100)
     traffic = simulation.summary().traffic
@@ -122,14 +124,14 @@ def test_messages_queue_for_bandwidth() -> None:
     assert simulation.summary().links["source", "n1"].queued_ns == 3 * NS
 
 
-def test_what_waited_for_a_narrow_link_does_not_keep_a_wide_one_busy() -> None:
+def test_a_bandwidth_backlog_is_rescaled_when_the_link_is_restored() -> None:
     """From 1.5 to 3.5 s a tick takes 256 s to leave; those of 2 and 3 s come late."""
     fault = Degrade(Link(constant(0.01), bandwidth_bytes_per_s=1), "source", "n1")
     world = ticking(Link(constant(0.01), bandwidth_bytes_per_s=1e6))
     assert seen(world, faults=[at(1.5, fault, lasting=2)]) == [1, 4, 5]
 
 
-def test_a_partition_loses_what_is_on_its_way() -> None:
+def test_a_partition_loses_messages_in_flight() -> None:
     """Sent at 1 s and under way for 0.5 s; the partition lasts from 1.2 to 1.3 s."""
     fault = at(1.2, Partition(["source"], ["n1"]), lasting=0.1)
     simulation = Simulation(ticking(Link(constant(0.5)), count=2), faults=[fault]).run(10)
@@ -147,7 +149,7 @@ def test_partitions_that_overlap_heal_one_by_one() -> None:
 
 
 @pytest.mark.parametrize(("first", "lost"), [("source", True), ("n1", False)])
-def test_a_one_way_partition_loses_what_goes_that_way(first: str, lost: bool) -> None:
+def test_a_one_way_partition_loses_only_one_direction(first: str, lost: bool) -> None:
     other = "n1" if first == "source" else "source"
     fault = at(0, Partition([first], [other], one_way=True))
     assert seen(ticking(), faults=[fault]) == ([] if lost else [1, 2, 3, 4, 5])
@@ -161,7 +163,7 @@ def test_a_clog_holds_messages_back_and_releases_them_in_order() -> None:
     assert simulation.world["n1"].seen == [1, 2, 3, 4]
 
 
-def test_copies_wait_for_a_release_as_what_they_are_copies_of_would() -> None:
+def test_echoed_copies_wait_for_a_clog_to_end() -> None:
     faults = [at(0, Echo("source", "n1"), lasting=2), at(1.5, Clog("source", "n1"), lasting=3)]
     simulation = Simulation(ticking(count=1), faults=faults).run(4.4)
     assert simulation.world["n1"].seen == [1]
@@ -181,7 +183,7 @@ def test_copies_wait_for_a_release_as_what_they_are_copies_of_would() -> None:
         (lambda: at(float("nan"), Clog()), "not a valid time"),
     ],
 )
-def test_what_makes_no_fault_is_refused_before_the_run(make: Any, says: str) -> None:
+def test_an_invalid_fault_is_rejected_before_the_run(make: Any, says: str) -> None:
     with pytest.raises(ScenarioError, match=says):
         make()
 
@@ -200,9 +202,7 @@ def test_what_makes_no_fault_is_refused_before_the_run(make: Any, says: str) -> 
         (Link(constant(0.1), bandwidth_bytes_per_s=1_000.0), False),
     ],
 )
-def test_where_a_delay_alone_befalls_messages_they_take_the_short_way(
-    link: Link, is_even: bool
-) -> None:
+def test_the_fast_path_is_used_only_for_plain_uniform_latency(link: Link, is_even: bool) -> None:
     simulation = Simulation(ticking(link, count=1))
     route = simulation.route("source", "n1")
     assert (route.fast_path is not None) == is_even
@@ -214,7 +214,7 @@ def test_where_a_delay_alone_befalls_messages_they_take_the_short_way(
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_the_short_way_takes_as_long_as_the_long_one(seed: int) -> None:
+def test_the_fast_path_gives_the_same_arrival_times(seed: int) -> None:
     def arrivals(short: bool) -> list[Any]:
         world = ticking(Link(uniform_latency(0.1, 5.0)), count=20)
         simulation = Simulation(world, seed=seed, trace=True)
@@ -225,7 +225,7 @@ def test_the_short_way_takes_as_long_as_the_long_one(seed: int) -> None:
     assert arrivals(short=True) == arrivals(short=False)
 
 
-def test_what_was_sent_the_short_way_before_a_cut_is_lost_with_it() -> None:
+def test_a_cut_loses_messages_sent_on_the_fast_path() -> None:
     simulation = Simulation(ticking(Link(constant(0.5)), count=2))
     simulation.run_until(1.25)
     route = simulation.route("source", "n1")

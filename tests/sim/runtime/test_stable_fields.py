@@ -179,7 +179,7 @@ def test_an_audit_leaves_no_built_in_set_either(change: Callable[[Any], Any]) ->
     assert built_in_sets(tuple(values.values())) == []
 
 
-def test_a_log_that_grows_is_looked_at_from_its_old_end_on() -> None:
+def test_appended_log_entries_are_scanned() -> None:
     made, node, values = held()
     for number in range(5):
         node.journal.items += [Item(number), Item(number, frozenset({"a"})), Item(number)]
@@ -193,7 +193,7 @@ def test_a_log_that_grows_is_looked_at_from_its_old_end_on() -> None:
     assert built_in_sets(values["journal"]) == []
 
 
-def test_what_has_not_changed_stays_the_same_object() -> None:
+def test_unchanged_fields_keep_their_identity() -> None:
     made, _, values = held()
     before = dict(values)
     made.stabilise()
@@ -209,7 +209,7 @@ def test_a_stable_set_that_grows_stays_as_it_is() -> None:
     assert type(node.one) is StableSet
 
 
-def test_an_entry_whose_command_can_change_is_looked_at_each_time() -> None:
+def test_a_mutable_log_entry_is_scanned_every_time() -> None:
     made, node, values = held()
     command: list[Any] = [1]
     node.journal.items.insert(0, Item(1, command))
@@ -307,7 +307,7 @@ class Vaguer:
         (StableSet(), False),
     ],
 )
-def test_what_holds_no_set_and_cannot_change_is_known_by_looking(value: Any, free: bool) -> None:
+def test_immutable_values_without_sets_are_recognised(value: Any, free: bool) -> None:
     looks = native_part("SetFinder")
     look = looks(looked_at, StableSet, StableFrozenSet).is_set_free if looks else is_set_free
     assert look(value) == free
@@ -348,7 +348,7 @@ def test_a_class_made_between_two_runs_counts_in_the_second(kernel: str) -> None
     assert built_in_sets(node.held) == []
 
 
-def test_a_field_that_holds_another_sort_of_value_is_compared_otherwise_from_then_on() -> None:
+def test_change_detection_adapts_to_a_new_kind_of_value() -> None:
     made, node, values = held()
     for value in (None, {"x": 1}, [1], {"x": {"a"}}, (1, 2), {"a"}, Item(1)):
         node.anything = value

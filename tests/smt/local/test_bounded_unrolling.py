@@ -69,7 +69,7 @@ def is_there(closure: Closure, slot: int, unrolled: UnrolledGraph, taken: list[L
 
 
 @pytest.mark.parametrize("vectors", [1, 6])
-def test_every_random_run_is_within_its_reach(
+def test_bounded_unrolling_keeps_every_random_run(
     vectors: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """This also holds if the run's end is one of several, and if bounds are merged."""
@@ -136,7 +136,7 @@ class Ear(Node):
         self.heard = True
 
 
-def test_a_step_may_come_later_than_it_could() -> None:
+def test_a_step_is_kept_at_depths_beyond_its_minimum() -> None:
     """The shortest path to the last place has two steps, but the one that sends has six."""
     start = World.of(Walker("walker"), Ear("ear"))
     act, hear = Choice(Kind.ACT, "walker", what="go"), Choice(Kind.DELIVER, "ear", "walker", SAID)
@@ -150,7 +150,7 @@ def test_a_step_may_come_later_than_it_could() -> None:
     assert all(is_there(closure, slot, unrolled[slot], taken) for slot in range(2))
 
 
-def test_a_bound_stays_below_all_that_was_added() -> None:
+def test_a_lower_bound_stays_below_every_added_vector() -> None:
     random = Random(1)
     for _ in range(100):
         bound, added = LowerBound(), []

@@ -24,7 +24,7 @@ def no_plain_closure(*_: Any, rounds: float = 0.0, **__: Any) -> Any:
 
 
 @pytest.mark.parametrize("network", ["unordered", "ordered"])
-def test_random_protocols_are_judged_as_by_exhaustive_search(
+def test_verdicts_on_random_protocols_match_exhaustive_search(
     network: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys.modules["happysim.smt.local.closures"], "close", no_plain_closure)
@@ -73,7 +73,7 @@ def test_a_lock_without_a_bound_on_its_tokens_is_decided() -> None:
     assert len(solved.schedule) == len(searched.schedule)
 
 
-def test_a_closure_that_counts_ends_where_a_plain_one_does_not() -> None:
+def test_copy_bounds_make_an_infinite_closure_finite() -> None:
     world = lock.two_workers()
     with pytest.raises(TooLargeError):
         close(world, effects_max=10_000)
@@ -81,6 +81,6 @@ def test_a_closure_that_counts_ends_where_a_plain_one_does_not() -> None:
     assert closure.sizes[0] < 300
 
 
-def test_a_network_that_copies_at_will_is_not_counted() -> None:
+def test_copies_are_unbounded_on_a_duplicating_network() -> None:
     assert are_copies_bounded(lock.two_workers(network="unordered"))
     assert not are_copies_bounded(lock.two_workers(network="duplicating"))

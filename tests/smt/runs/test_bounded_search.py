@@ -37,7 +37,7 @@ def with_search(no_search: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
 
 
-def test_what_lies_near_the_first_world_is_found_by_a_search_and_said_so() -> None:
+def test_a_shallow_violation_is_found_by_the_search_and_noted() -> None:
     verdict = check(never_late, by=smt())
     assert isinstance(verdict, Broken)
     assert [str(choice) for choice in verdict.schedule or ()] == ["crash n", "restart n"]
@@ -53,7 +53,7 @@ def test_what_lies_near_the_first_world_is_found_by_a_search_and_said_so() -> No
 
 
 @pytest.mark.parametrize("network", NETWORKS)
-def test_runs_of_so_many_steps_as_it_excludes_are_no_counterexamples(network: str) -> None:
+def test_excluded_lengths_have_no_counterexample(network: str) -> None:
     """This holds for every state budget."""
     found = 0
     for seed in range(2_000, 2_003):
@@ -74,7 +74,7 @@ def test_runs_of_so_many_steps_as_it_excludes_are_no_counterexamples(network: st
 
 
 @pytest.mark.parametrize(("worlds_there_are", "searches"), [(True, 1), (False, 3)])
-def test_a_search_is_made_again_only_where_worlds_are_left(
+def test_a_search_is_repeated_only_if_states_are_left(
     worlds_there_are: bool, searches: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made = []
@@ -94,7 +94,7 @@ def test_a_search_is_made_again_only_where_worlds_are_left(
     assert (search.verdict is not None) == worlds_there_are
 
 
-def test_an_end_by_hand_of_the_search_is_the_end_of_all(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupting_the_search_ends_the_whole_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """The search catches Ctrl-C itself, and reports it."""
 
     def stopped(*_: Any, **options: Any) -> Report:
@@ -130,14 +130,12 @@ def two_in_flight(world: World) -> bool:
         (two_in_flight, "Broken (none of the 3 states satisfies it)"),
     ],
 )
-def test_a_search_of_all_worlds_decides_what_a_solver_does_not_cover(
-    prop: Property, said: str
-) -> None:
+def test_an_exhaustive_search_decides_unsupported_properties(prop: Property, said: str) -> None:
     assert str(check(prop, by=smt())) == said
     assert check(prop, by=smt(search=False)).unknown
 
 
-def test_a_search_of_all_worlds_decides_where_the_effort_is_spent(
+def test_an_exhaustive_search_decides_if_the_effort_runs_out(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     assert str(check(takes_what_was_given, by=smt())) == "Holds (proved)"
@@ -157,7 +155,7 @@ def never_three(world: World) -> bool:
     return world["n"].count < 3
 
 
-def test_the_nearest_run_is_found_whichever_world_it_begins_in() -> None:
+def test_the_shortest_run_is_found_across_initial_states() -> None:
     verdict = check(never_three, by=smt())
     assert isinstance(verdict, Broken)
     assert (verdict.start, len(verdict.schedule or ()), verdict.shortest) == ("from near", 1, True)

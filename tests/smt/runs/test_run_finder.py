@@ -68,9 +68,7 @@ def longer_by(more: int) -> Run:
 
 @pytest.mark.parametrize("more", [0, 1, 3])
 @pytest.mark.parametrize("excluded", [-1, 0, SHORTEST - 1])
-def test_a_run_is_called_the_shortest_where_no_shorter_one_is_left(
-    more: int, excluded: int
-) -> None:
+def test_a_run_is_marked_shortest_once_no_shorter_one_exists(more: int, excluded: int) -> None:
     """This holds for any length that is already excluded, up to one below the shortest."""
     finder = finder_of(never_three, Answer(longer_by(more)))
     finder.excluded = excluded
@@ -79,7 +77,7 @@ def test_a_run_is_called_the_shortest_where_no_shorter_one_is_left(
     assert (steps_of(answer.run), answer.shortest) == (SHORTEST, True)
 
 
-def test_what_is_excluded_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_excluded_lengths_are_not_queried_again(monkeypatch: pytest.MonkeyPatch) -> None:
     """So a run with one more step counts as the shortest, without calling the solver."""
     finder = finder_of(never_three, Answer(longer_by(1)))
     finder.excluded = SHORTEST
@@ -89,7 +87,7 @@ def test_what_is_excluded_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) ->
     assert (steps_of(answer.run), answer.shortest) == (SHORTEST + 1, True)
 
 
-def test_a_formula_that_is_too_much_work_is_not_made(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unaffordable_formula_is_not_built(monkeypatch: pytest.MonkeyPatch) -> None:
     assert isinstance(
         finder_of(never_three).formulas.of_short_runs(SHORTEST, Effort(100_000)), Formula
     )
@@ -103,7 +101,7 @@ def test_a_formula_that_is_too_much_work_is_not_made(monkeypatch: pytest.MonkeyP
     assert finder_of(never_three, seconds=0.001).formulas.of_short_runs(SHORTEST, Effort()) == LATE
 
 
-def test_copies_that_are_counted_are_work() -> None:
+def test_counting_copies_is_charged_to_the_effort() -> None:
     """One step sends and two receive, and each receiving step is paired with all three."""
     left = []
     for counted in ({}, {0: None}):
@@ -118,7 +116,7 @@ def test_copies_that_are_counted_are_work() -> None:
     ("pair", "effort", "why"),
     [(1, 1_000_000, ""), (1_000_000, 1_000_000, SPENT), (10**9, None, LATE)],
 )
-def test_copies_are_not_counted_where_that_is_too_much_work(
+def test_copies_are_not_counted_if_that_is_unaffordable(
     pair: int, effort: int | None, why: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The limit is the effort or, if that is unlimited, the time."""
@@ -129,7 +127,7 @@ def test_copies_are_not_counted_where_that_is_too_much_work(
     assert finder.formulas.counted == ({} if why else {0: None})
 
 
-def test_a_solver_goes_on_where_its_effort_was_spent() -> None:
+def test_a_query_resumes_after_its_effort_ran_out() -> None:
     """It would never finish if it restarted. A different query in between is independent."""
     finder = finder_of(agreement.over(synod, faults=Faults(crashes=1)))
     encoding, _, goal = finder.formulas.of_all_runs(1)

@@ -107,7 +107,7 @@ def orders(start: World, taken: list[Choice], end: World) -> Iterator[list[Choic
             yield schedule
 
 
-def test_reordering_finds_times_where_some_order_has_them_and_only_there() -> None:
+def test_reordering_finds_times_exactly_if_some_order_has_them() -> None:
     start, timing = hearts(), Timing(latency=("0.1", "0.3"))
     seen: Counter[tuple[bool, bool]] = Counter()
     for seed in range(sized(8, 14)):
@@ -164,10 +164,12 @@ FIRST, SECOND = (f"invoke {name} -> a Ask() as call 1" for name in ("c1", "c2"))
         ),
     ],
 )
-def test_what_keeps_its_order(schedule: list[str], pairs: list[tuple[int, int]]) -> None:
+def test_dependent_steps_keep_their_order(
+    schedule: list[str], pairs: list[tuple[int, int]]
+) -> None:
     found = set(precedence(asking(), list(schedule_steps(asking(), schedule))))
     assert found == set(pairs)
 
 
-def test_a_schedule_as_it_stands_is_one_chain() -> None:
+def test_the_total_order_is_one_chain() -> None:
     assert total_order(3) == [(0, 1), (1, 2), (2, 3)]
