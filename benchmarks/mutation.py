@@ -34,7 +34,7 @@ ROOT = Path(__file__).resolve().parents[1]
 PROTOCOLS = ROOT / "happysim" / "protocols"
 REASONS = ROOT / "benchmarks" / "survivors.toml"
 MISTAKES = ROOT / "benchmarks" / "mistakes.toml"
-TESTS = ("tests/protocols/**/test_*.py", "tests/sim/test_slow_links.py")
+TESTS = ("tests/protocols/**/test_*.py", "tests/sim/test_timeout_check.py")
 # For so long a mutant is tried that has a reason to survive.
 EXPLAINED_SECONDS = 0.25
 

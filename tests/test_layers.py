@@ -97,8 +97,8 @@ ORDERS = {
         "server",
     ],
     "sim": [
-        "losses runtime slow_links",
-        "covered faults step_checker summary",
+        "losses runtime timeout_check",
+        "faults run_coverage step_checker summary",
         "nemesis timed_text",
         "controls",
         "simulation",

@@ -22,10 +22,10 @@ from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of
 from happysim.real.changes import Changes
+from happysim.real.command_outcomes import FIELDS, Replays
 from happysim.real.errors import SpawnError
 from happysim.real.links import Link, Listener, Wiring
 from happysim.real.real_host import CHANCE, RealHost, Receivers
-from happysim.real.replays import FIELDS, Replays
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
 from happysim.step.local_step import raised_by

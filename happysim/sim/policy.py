@@ -19,10 +19,10 @@ from happysim.model.note import info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
-from happysim.sim.covered import RunCoverage, actions_taken
 from happysim.sim.liveness import check_core
 from happysim.sim.losses import losses
 from happysim.sim.nemesis import At, Randomly, plans_of
+from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
 from happysim.spec.kept_outside import check_outside, note_outside, ownership_of
 from happysim.spec.leaks import LeakCheck

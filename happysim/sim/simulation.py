@@ -38,9 +38,9 @@ from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.view import LiveWorld
-from happysim.sim.slow_links import check_timeouts
 from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
+from happysim.sim.timeout_check import check_timeouts
 from happysim.spec.call_sites import guarded_truth
 from happysim.spec.property import Property, Sort, check_property
 from happysim.step.local_step import NEW

@@ -27,7 +27,7 @@ from happysim.smt.induction_solver import InductionCounterexample, InductionSolv
 from happysim.smt.local.box import Box, merge_boxes
 from happysim.smt.local.closure import Closure, close
 from happysim.smt.local.property_evaluator import PropertyEvaluator
-from happysim.smt.local.wrong_states import wrong_boxes, wrong_steps
+from happysim.smt.local.violations import wrong_boxes, wrong_steps
 from happysim.smt.verdicts import proved_verdict, report_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from happysim.smt.errors import TooLargeError
 from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure, Edge, counted_faults_max
-from happysim.smt.local.wrong_states import WrongStep
+from happysim.smt.local.violations import WrongStep
 from happysim.smt.solver import Effort, fresh_z3
 
 

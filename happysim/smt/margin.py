@@ -29,7 +29,7 @@ from happysim.smt.local.box import merge_boxes
 from happysim.smt.local.closure import Closure, close
 from happysim.smt.local.copy_bounds import are_copies_bounded, close_with_copy_bounds
 from happysim.smt.local.property_evaluator import PropertyEvaluator
-from happysim.smt.local.wrong_states import wrong_boxes
+from happysim.smt.local.violations import wrong_boxes
 from happysim.smt.runs.encoding import ModelStep
 from happysim.smt.runs.model_replay import SpuriousModel, schedule_of
 from happysim.smt.solver import Effort, SolverMissingError, fresh_z3, z3_error

@@ -89,7 +89,7 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(network: str, cloc
 def test_a_property_with_too_many_combinations_is_evaluated_lazily(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(sys.modules["happysim.smt.local.wrong_states"], "_EVALUATIONS_MAX", 2)
+    monkeypatch.setattr(sys.modules["happysim.smt.local.violations"], "_EVALUATIONS_MAX", 2)
     decided = 0
     for seed in range(SEEDS):
         prop = properties(seed, "duplicating")[1]
@@ -400,7 +400,7 @@ def test_minimizing_steps_and_minimizing_faults_give_different_runs() -> None:
     [
         ("runs.run_finder", "_EFFORT_WHOLE"),
         ("runs.smt_prover", "_LOCAL_STATES_FEW"),
-        ("local.wrong_states", "_EVALUATIONS_MAX"),
+        ("local.violations", "_EVALUATIONS_MAX"),
     ],
 )
 def test_faults_are_minimized_whichever_method_finds_the_run(
@@ -413,7 +413,7 @@ def test_faults_are_minimized_whichever_method_finds_the_run(
     said = "no run has fewer faults (proved)" in verdict.notes[0]
     found = [str(choice) for choice in verdict.schedule] == ["act n go"] * 5
     # A lazy evaluation covers only some runs, so it makes no claim of minimality.
-    assert (said, found or not said) == (module != "local.wrong_states", True)
+    assert (said, found or not said) == (module != "local.violations", True)
 
 
 def test_a_partial_closure_does_not_prove_the_faults_minimal(

@@ -11,12 +11,12 @@ from happysim.smt.local.components import components
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.reduction import Predicates
 from happysim.smt.local.symmetry import representatives, swaps
-from happysim.smt.local.wrong_states import WrongStep, wrong_boxes, wrong_steps
+from happysim.smt.local.violations import WrongStep, wrong_boxes, wrong_steps
 from happysim.smt.runs.answer import Answer
 from happysim.smt.runs.bounded_search import MANY_WORLDS
 from happysim.smt.runs.encoding import Encoding
 from happysim.smt.runs.formulas import Formulas
-from happysim.smt.runs.question import Limits, Question
+from happysim.smt.runs.query import Limits, Question
 from happysim.smt.runs.run_finder import RunFinder
 from happysim.smt.runs.run_proposer import RunProposer
 from happysim.spec.property import Property, Sort

@@ -15,7 +15,7 @@ from happysim.smt.local.closure import Closure
 from happysim.smt.local.reduction import ReducedClosure, reduce_closure
 from happysim.smt.local.unrolling import layers_needed
 from happysim.smt.runs.encoding import Encoding, pairs_to_count
-from happysim.smt.runs.question import Limits, Question
+from happysim.smt.runs.query import Limits, Question
 from happysim.smt.solver import LATE, SPENT, Effort
 
 # The limit on unrolled arcs in a formula of bounded runs.

@@ -16,7 +16,7 @@ from happysim.smt.runs.bounded_search import MANY_WORLDS
 from happysim.smt.runs.encoding import Encoding, ModelStep
 from happysim.smt.runs.formulas import EFFORT_ARC, Formula, Formulas
 from happysim.smt.runs.model_replay import SpuriousModel, replay_model
-from happysim.smt.runs.question import Limits, Question
+from happysim.smt.runs.query import Limits, Question
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
 

@@ -17,11 +17,11 @@ from happysim.search.judge import bound
 from happysim.search.schedule import Run
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.closure import Closure, close
-from happysim.smt.local.closures import Closures
+from happysim.smt.local.closure_cache import Closures
 from happysim.smt.runs.answer import Answer
 from happysim.smt.runs.bounded_search import FEW_WORLDS, MANY_WORLDS, BoundedSearch
 from happysim.smt.runs.counterexample import find_counterexample, find_raising_run
-from happysim.smt.runs.question import Limits
+from happysim.smt.runs.query import Limits
 from happysim.smt.solver import Effort
 from happysim.smt.verdicts import proved_verdict
 from happysim.spec.property import Property, Sort

@@ -27,7 +27,7 @@ def no_plain_closure(*_: Any, rounds: float = 0.0, **__: Any) -> Any:
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     network: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sys.modules["happysim.smt.local.closures"], "close", no_plain_closure)
+    monkeypatch.setattr(sys.modules["happysim.smt.local.closure_cache"], "close", no_plain_closure)
     decided = 0
     for seed in range(400, sized(405, 412)):
         judged = properties(seed, network)

@@ -11,12 +11,12 @@ from happysim import Broken, Faults, World, always, bfs, check
 from happysim.search.schedule import Run, first_world, follow
 from happysim.smt.local.closure import close
 from happysim.smt.local.property_evaluator import PropertyEvaluator
-from happysim.smt.local.wrong_states import wrong_boxes
+from happysim.smt.local.violations import wrong_boxes
 from happysim.smt.runs.answer import Answer, steps_of
 from happysim.smt.runs.bounded_search import BoundedSearch
 from happysim.smt.runs.encoding import Encoding
 from happysim.smt.runs.formulas import Formula
-from happysim.smt.runs.question import Limits, Question
+from happysim.smt.runs.query import Limits, Question
 from happysim.smt.runs.run_finder import RunFinder
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
