@@ -17,8 +17,8 @@ from happysim.sandbox.watchdog import forget_watch
 
 _T = TypeVar("_T")
 # The target duration of a batch: long compared to a task's overhead, and short to wait for.
-_PIECE_SECONDS = 0.5
-_PIECES_A_WORKER = 3
+_BATCH_SECONDS = 0.5
+_BATCHES_PER_WORKER = 3
 _SHIPMENTS_KEPT = 4
 # Jobs by name: those that this process started, for a thread pool, and the latest it received.
 _OWN: dict[str, Callable[[int], Any]] = {}
@@ -71,29 +71,29 @@ class _Raised(str):
 def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[Any]:
     waiting: deque[tuple[range, Task]] = deque()
     given = made = 0
-    seconds, width = 0.0, workers.count() * _PIECES_A_WORKER
+    seconds, width = 0.0, workers.count() * _BATCHES_PER_WORKER
     # How many more tasks include the job. Later ones omit it, until a worker reports that it lacks
     # it.
-    laden = width
+    with_job = width
     while made < count:
         while given < count and len(waiting) < width:
-            fitting = int(_PIECE_SECONDS * made / seconds) if seconds else 1
+            fitting = int(_BATCH_SECONDS * made / seconds) if seconds else 1
             numbers = range(given, given + max(1, min(fitting, (count - given) // width)))
             waiting.append(
-                (numbers, workers.submit(_piece, name, data if laden else None, numbers))
+                (numbers, workers.submit(_run_batch, name, data if with_job else None, numbers))
             )
-            laden = max(0, laden - 1)
+            with_job = max(0, with_job - 1)
             given = numbers.stop
         numbers, task = waiting.popleft()
         while (answer := workers.result(task)) is None:
-            task = workers.submit(_piece, name, data, numbers)
-            laden = width = workers.count() * _PIECES_A_WORKER
+            task = workers.submit(_run_batch, name, data, numbers)
+            with_job = width = workers.count() * _BATCHES_PER_WORKER
         results, took = answer
         made, seconds = numbers.stop, seconds + took
         yield from results
 
 
-def _piece(name: str, data: bytes | None, numbers: range) -> tuple[list[Any], float] | None:
+def _run_batch(name: str, data: bytes | None, numbers: range) -> tuple[list[Any], float] | None:
     """Return the results of runs `numbers` and their duration, or None if the job is missing."""
     if not name.startswith(f"{os.getpid()} "):
         forget_watch()  # a pool may have forked this worker during a search

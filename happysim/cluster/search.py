@@ -35,7 +35,7 @@ from happysim.kernel.switch import native
 # The states in one section of a file, and the most sections in a chunk.
 PIECE_WORLDS = 1 << 14
 _PIECES_MAX = 16
-_CHUNKS_A_WORKER = 2
+_CHUNKS_PER_WORKER = 2
 _FINGERPRINT_BITS = 96
 _NO_LIMIT = (1 << 64) - 1
 _Progress = Callable[[Exploration], None] | None
@@ -129,7 +129,7 @@ class _Search:
         files.write(self.job.path("starts"), [self.coordinator.records(worlds)])
         self.found.waiting = len(worlds)
         self.round([Chunk(0, 0, (("starts", 0),), 0, len(worlds), are_starts=True)], depth=0)
-        done, width = 0, self.job.partitions * _CHUNKS_A_WORKER
+        done, width = 0, self.job.partitions * _CHUNKS_PER_WORKER
         while done < len(self.stored):
             level, done, depth = self.stored[done:], len(self.stored), self.found.depth
             chunks = self.chunks(level, width, depth == self.plan.depth)
@@ -202,37 +202,41 @@ class _Search:
 
     def gather(self, chunks: list[Chunk]) -> list[Gathered]:
         """Gather `chunks` and return their results, up to the chunk in which the search ends."""
-        met, surprises = self.found.worlds, self.coordinator.surprises
+        visited, surprises = self.found.worlds, self.coordinator.surprises
         if len(chunks) == 1:
-            return [self.gather_here(chunks[0], met)]
+            return [self.gather_locally(chunks[0], visited)]
         found, again = [], []
         for chunk, (guess, questions) in zip(
-            chunks, self.gather_there(chunks, "first"), strict=True
+            chunks, self.gather_on_workers(chunks, "first"), strict=True
         ):
-            if met + guess.worlds > self.limit:
-                found.append(self.gather_here(chunk, met))
+            if visited + guess.worlds > self.limit:
+                found.append(self.gather_locally(chunk, visited))
             else:
-                outside, expanded = self.coordinator.answer(questions, chunk.first, met)
+                outside, expanded = self.coordinator.answer(questions, chunk.first, visited)
                 stopped = "done" if expanded else None
                 found.append(replace(guess, worlds=guess.worlds - outside, stopped=stopped))
                 if stopped or self.coordinator.surprises > surprises:
                     again.append(replace(chunk, worlds=expanded or chunk.worlds))
-            met += found[-1].worlds
+            visited += found[-1].worlds
             if found[-1].stopped:
                 break
-        for chunk, (exact, _) in zip(again, self.gather_there(again, "again"), strict=True):
+        for chunk, (exact, _) in zip(again, self.gather_on_workers(again, "again"), strict=True):
             self.job.path(found[chunk.number].file).unlink()
             found[chunk.number] = replace(exact, stopped=found[chunk.number].stopped)
         return found
 
-    def gather_there(self, chunks: list[Chunk], attempt: str) -> Iterator[tuple[Gathered, bytes]]:
+    def gather_on_workers(
+        self, chunks: list[Chunk], attempt: str
+    ) -> Iterator[tuple[Gathered, bytes]]:
         facts = self.publish()
         given = [self.workers.submit(tasks.gather, self.job, one, facts, attempt) for one in chunks]
         return map(self.workers.result, given)
 
-    def gather_here(self, chunk: Chunk, met: int) -> Gathered:
+    def gather_locally(self, chunk: Chunk, visited: int) -> Gathered:
         job = self.job
-        made = self.coordinator.gather(chunk.loaded(job), chunk.granted(job), met, self.limit - met)
+        made = self.coordinator.gather(
+            chunk.loaded(job), chunk.granted(job), visited, self.limit - visited
+        )
         return Gathered.written(job, chunk, "here", made)
 
     def tick(self, worker_mib: float) -> None:

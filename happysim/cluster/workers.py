@@ -53,21 +53,23 @@ def results(
     """
     workers = min(count, workers or processors())
     can_fork = "fork" in multiprocessing.get_all_start_methods()
-    crew = []
+    started = []
     if workers > 1 and count >= worthwhile and can_fork and not multiprocessing.parent_process():
         with without_thread():
             if threading.active_count() == 1 and not _is_traced():
-                crew = [_hire(job, range(first, count, workers)) for first in range(workers)]
-    if not crew:
+                started = [
+                    _start_worker(job, range(first, count, workers)) for first in range(workers)
+                ]
+    if not started:
         yield map(job, range(count))
         return
     try:
-        yield _in_order(job, count, [pipe for _, pipe in crew])
+        yield _in_order(job, count, [pipe for _, pipe in started])
     finally:
-        for process, pipe in crew:
+        for process, pipe in started:
             process.kill()  # it needs no cleanup, and may be in an infinite loop
             pipe.close()
-        for process, _ in crew:
+        for process, _ in started:
             process.join()
 
 
@@ -78,7 +80,7 @@ def _is_traced() -> bool:
     return sys.gettrace() is not None or any(monitoring and monitoring.get_tool(t) for t in tools)
 
 
-def _hire(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connection]:
+def _start_worker(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connection]:
     """Start a worker for the runs `numbers`. It is forked, so `job` needs no pickling."""
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe(duplex=False)

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 from happysim.model.latency import NS_PER_S
 from happysim.model.script import Post, Request, Sleep
 from happysim.real.real_client import RealClient
-from happysim.real.real_host import CHANCE
+from happysim.real.real_host import SYSTEM_RANDOM
 
 # How long a task's connections stay open after it ends, so that its posted messages are sent.
 _LINGER_SECONDS = 1.0
@@ -35,10 +35,12 @@ class Awaiting:
         self.posted = [each for each in self.posted if each[0] is not asked]
         self.flush()
         if isinstance(asked, Sleep):
-            return await asyncio.sleep(CHANCE.uniform(asked.low_ns, asked.high_ns) / NS_PER_S)
+            return await asyncio.sleep(
+                SYSTEM_RANDOM.uniform(asked.low_ns, asked.high_ns) / NS_PER_S
+            )
         client = self._client()
         if isinstance(asked, Post):
-            await client._dialled()
+            await client._wait_for_connections()
             return client._send(asked)
         answer = await self._spawned._unless_failed(client.call(asked))
         bind = getattr(type(answer), "__bind__", None)

@@ -6,7 +6,7 @@ import os
 import time
 
 from happysim.model.client_names import GeneratedName, generated_name
-from happysim.real.real_host import CHANCE
+from happysim.real.real_host import SYSTEM_RANDOM
 
 # The last name of each free slot. All `spawn` blocks of a process share them.
 _FREE: list[GeneratedName] = []
@@ -19,7 +19,7 @@ def new_name() -> str:
     try:
         slot, last = _FREE.pop()
     except IndexError:
-        slot, last = f"{CHANCE.getrandbits(64):016x}", 0
+        slot, last = f"{SYSTEM_RANDOM.getrandbits(64):016x}", 0
     return str(GeneratedName(slot, max(time.time_ns() // 1000, last + 1)))  # noqa: TID251
 
 

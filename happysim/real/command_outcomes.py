@@ -19,7 +19,7 @@ FIELDS = (_APPLIED, _REJECTED)
 _REJECTED_MAX = 1000
 
 
-class Replays:
+class CommandOutcomes:
     """The outcomes of a node's log positions, taken out of its `stored` fields."""
 
     def __init__(self, name: str, stored: dict[str, Frozen]) -> None:

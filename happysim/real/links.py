@@ -78,7 +78,7 @@ class Link:
         self._has_news, self.was_tried = asyncio.Event(), asyncio.Event()
         self._pause = _REDIAL_SECONDS[0]
         # The last connection error, or "" while connected.
-        self._trouble = ""
+        self._last_error = ""
         self.task = asyncio.create_task(self._keep())
 
     def send(self, line: bytes) -> None:
@@ -91,10 +91,10 @@ class Link:
                 await self._connect()
             except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:
                 trouble = repr(error)
-                if trouble != self._trouble:
+                if trouble != self._last_error:
                     level = logging.WARNING if isinstance(error, ValueError) else logging.INFO
                     log.log(level, "%s cannot reach %s: %s", self._source, self._target, trouble)
-                self._trouble = trouble
+                self._last_error = trouble
             self.was_tried.set()
             await asyncio.sleep(self._pause)
             self._pause = min(2 * self._pause, _REDIAL_SECONDS[1])
@@ -108,7 +108,7 @@ class Link:
             async with asyncio.timeout(_GREETING_SECONDS):
                 if await reader.readuntil() != b"\n":
                     raise ValueError("the server at that address is not a node")
-            self._trouble, self._pause = "", _REDIAL_SECONDS[0]
+            self._last_error, self._pause = "", _REDIAL_SECONDS[0]
             self.was_tried.set()
             writing = asyncio.create_task(self._write(writer))
             try:

@@ -13,7 +13,7 @@ from happysim.model.message import freeze_message
 from happysim.model.script import LiveScript, Post, Request, Response, Script, Sleep, TimedOut
 from happysim.model.site import Site
 from happysim.real.links import Link, Wiring
-from happysim.real.real_host import CHANCE
+from happysim.real.real_host import SYSTEM_RANDOM
 
 # How long the first call waits for connections that are neither accepted nor refused.
 _DIALLING_SECONDS = 1.0
@@ -41,7 +41,7 @@ class RealClient:
         self._site.check_receiver(request.to, request.message, where)
         self.links[request.to].send(self._wiring.line(frozen, number))
 
-    async def _dialled(self) -> None:
+    async def _wait_for_connections(self) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(_DIALLING_SECONDS):
                 for link in self.links.values():
@@ -50,7 +50,7 @@ class RealClient:
     async def call(self, request: Request) -> Any:
         """Send `request`, and return its response or `TimedOut()`."""
         if self._answer is None:
-            await self._dialled()
+            await self._wait_for_connections()
         self._number += 1
         self._send(request, self._number)
         answer = self._answer = asyncio.get_running_loop().create_future()
@@ -65,7 +65,7 @@ class RealClient:
 
     async def run(self, script: Script) -> Any:
         """Run `script` to its end, and return its return value."""
-        await self._dialled()
+        await self._wait_for_connections()
         live = LiveScript(script)
         request = live.start()
         while True:
@@ -78,7 +78,9 @@ class RealClient:
             if isinstance(request, Request):
                 answer = await self.call(request)
             elif isinstance(request, Sleep):
-                await asyncio.sleep(CHANCE.uniform(request.low_ns, request.high_ns) / NS_PER_S)
+                await asyncio.sleep(
+                    SYSTEM_RANDOM.uniform(request.low_ns, request.high_ns) / NS_PER_S
+                )
             else:
                 self._send(request)
             request = live.answer(answer)

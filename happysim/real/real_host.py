@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from happysim.model.host import Host
 
 _T = TypeVar("_T")
-CHANCE = random.SystemRandom()
+SYSTEM_RANDOM = random.SystemRandom()
 
 
 class RealHost(Host):
@@ -27,8 +27,8 @@ class RealHost(Host):
         """Return one of `options`, chosen uniformly at random."""
         where = self._use("choose")
         if type(options) is range and options:
-            return CHANCE.choice(options)  # type: ignore[return-value]
-        return CHANCE.choice(self._distinct(options, where)[0])
+            return SYSTEM_RANDOM.choice(options)  # type: ignore[return-value]
+        return SYSTEM_RANDOM.choice(self._distinct(options, where)[0])
 
 
 class Receivers(dict[str, Any]):

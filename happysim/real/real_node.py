@@ -22,17 +22,17 @@ from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of
 from happysim.real.changes import Changes
-from happysim.real.command_outcomes import FIELDS, Replays
+from happysim.real.command_outcomes import FIELDS, CommandOutcomes
 from happysim.real.errors import SpawnError
 from happysim.real.links import Link, Listener, Wiring
-from happysim.real.real_host import CHANCE, RealHost, Receivers
+from happysim.real.real_host import SYSTEM_RANDOM, RealHost, Receivers
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
 from happysim.step.local_step import raised_by
 from happysim.step.process import NodeProcess, refuse_result
 
 
-class Setting(NamedTuple):
+class NodeContext(NamedTuple):
     """What all nodes of one `spawn` share, including callbacks for client calls and errors."""
 
     wiring: Wiring
@@ -44,13 +44,13 @@ class Setting(NamedTuple):
 class RealNode:
     """A node whose fields have their initial values, except for those stored in `file`."""
 
-    def __init__(self, process: NodeProcess, setting: Setting, file: Path | None) -> None:
-        self.name, self._kind, self._setting = str(process.name), process.kind, setting
+    def __init__(self, process: NodeProcess, context: NodeContext, file: Path | None) -> None:
+        self.name, self._kind, self._context = str(process.name), process.kind, context
         peers = tuple(map(str, process.site.peers))
         self._site = Site(self.name, peers, Receivers(process.site.receivers))
         self._site.timers = process.site.timers
         self._messages = self._kind.happysim_handlers.receives
-        self._storage = None if file is None else Storage(file, setting.wiring.encoding)
+        self._storage = None if file is None else Storage(file, context.wiring.encoding)
         self.node = object.__new__(self._kind)
         try:
             self._changes = self._restore(process)
@@ -63,7 +63,7 @@ class RealNode:
         self._syncs = 0
         self._links: dict[str, Link] = {}
         self._loop = asyncio.get_running_loop()
-        self.listener = Listener(setting.wiring, self.name, self._deliver)
+        self.listener = Listener(context.wiring, self.name, self._deliver)
         self.is_up = False
 
     def _restore(self, process: NodeProcess) -> Changes:
@@ -73,13 +73,13 @@ class RealNode:
         if self._storage is not None:
             self._storage.claim(self.name, self._kind)
             fields |= self._storage.read(self._kind.__name__, (*durable, *FIELDS))
-        self._replays = Replays(self.name, fields)
+        self._outcomes = CommandOutcomes(self.name, fields)
         vars(self.node).update({name: thaw(each) for name, each in fields.items()}, name=self.name)
         hints = hints_of(self._kind)
         with_sets = [name for name in names if promise_of(hints.get(name, Any)) >= STABLE]
         changes = Changes(vars(self.node), durable, with_sets)
         if self._storage is not None:
-            self._storage.rewrite(changes.whole() | self._replays.fields())
+            self._storage.rewrite(changes.whole() | self._outcomes.fields())
         return changes
 
     def start(self) -> None:
@@ -97,7 +97,7 @@ class RealNode:
         for task in tasks:
             task.cancel()
         if self._storage is not None:
-            if was_up and (edits := self._replays.edits()):
+            if was_up and (edits := self._outcomes.edits()):
                 # This record only adds a check, so it must not keep the node from stopping.
                 try:
                     self._storage.append(edits)
@@ -141,7 +141,7 @@ class RealNode:
         where = self._kind.happysim_where(handler, self.name)
         host = RealHost(self._site, where, self._timers, **about)
         host._on_sync = partial(self._sync, where)
-        token = outcome_observer.set(self._replays.note)
+        token = outcome_observer.set(self._outcomes.note)
         try:
             result = self._call(handler, host, arguments)
             host._closed = True
@@ -156,7 +156,7 @@ class RealNode:
             self.stop()
             raised = HandlerRaised(str(raised_by(where, error)))
             raised.__cause__ = error
-            self._setting.fail(error if isinstance(error, HappysimError) else raised)
+            self._context.fail(error if isinstance(error, HappysimError) else raised)
         finally:
             outcome_observer.reset(token)
 
@@ -167,17 +167,17 @@ class RealNode:
 
     def _write(self) -> None:
         # If the disk is full, the edits stay for the next attempt.
-        changes, replays = self._changes, self._replays
-        if self._storage is not None and (changes.edits or replays.is_urgent):
-            edits = [*changes.edits, *replays.edits()]
-            self._storage.write(edits, lambda: changes.whole() | replays.fields())
+        changes, outcomes = self._changes, self._outcomes
+        if self._storage is not None and (changes.edits or outcomes.is_urgent):
+            edits = [*changes.edits, *outcomes.edits()]
+            self._storage.write(edits, lambda: changes.whole() | outcomes.fields())
             changes.edits.clear()
-            replays.saved()
+            outcomes.saved()
 
     def _send(self, host: RealHost) -> None:
-        wiring = self._setting.wiring
+        wiring = self._context.wiring
         for what, client, value in host._events:
-            self._setting.record(what, client, thaw(value))
+            self._context.record(what, client, thaw(value))
         for to, message, _ in host._sends:
             if to not in wiring.addresses:
                 self.listener.answer(to, wiring.line(message))
@@ -194,7 +194,7 @@ class RealNode:
         now = self._loop.time()
         for timer, seconds in host._delays.items():
             self._timers[timer] = self._loop.call_at(
-                now + CHANCE.uniform(*seconds), self._fire, timer
+                now + SYSTEM_RANDOM.uniform(*seconds), self._fire, timer
             )
         self._site.delays.clear()  # it would keep the data of every timer
         actions = self._kind.happysim_handlers.actions.values()
@@ -203,5 +203,5 @@ class RealNode:
             self._actions.pop(step).cancel()
         for step in enabled:
             if step not in self._actions:
-                delay = CHANCE.uniform(0, self._setting.action_seconds)
+                delay = SYSTEM_RANDOM.uniform(0, self._context.action_seconds)
                 self._actions[step] = self._loop.call_later(delay, self._act, step)

@@ -17,7 +17,7 @@ from happysim.real.awaiting import Awaiting
 from happysim.real.errors import SpawnError
 from happysim.real.links import Wiring
 from happysim.real.real_client import RealClient
-from happysim.real.real_node import RealNode, Setting
+from happysim.real.real_node import NodeContext, RealNode
 from happysim.sim.runtime.client_history import ClientHistory
 from happysim.step.process import NodeProcess
 from happysim.worlds.history import History
@@ -47,7 +47,7 @@ class Spawned:
     ) -> None:
         """`files` has an entry for each node that runs here."""
         self._processes, self._files, self._wiring = processes, files, wiring
-        self._setting = Setting(wiring, action_seconds, self._record, self._fail)
+        self._context = NodeContext(wiring, action_seconds, self._record, self._fail)
         self._history = ClientHistory(History()) if keeps_history else None
         self._nodes: dict[str, RealNode] = {}
         self._clients: dict[str, RealClient] = {}
@@ -160,7 +160,7 @@ class Spawned:
         # Bind all ports before any node sends.
         for name in names:
             try:
-                node = RealNode(self._processes[name], self._setting, self._files[name])
+                node = RealNode(self._processes[name], self._context, self._files[name])
             except DiskFull as error:
                 raise SpawnError(f"{name} cannot start: {error}") from None
             self._nodes[name] = node

@@ -191,16 +191,16 @@ class Controls:
     def pause(self, name: str) -> None:
         """Pause the node `name`: messages wait, and its timers fire late."""
         live = self.node(name, "pause")
-        if live.is_up and not live.is_held:
-            live.hold()
+        if live.is_up and not live.is_paused:
+            live.pause()
             self._observe_fault(Kind.PAUSE, live)
 
     def resume(self, name: str) -> None:
         """Resume the node `name` if it is paused."""
         live = self.node(name, "resume")
-        if live.is_held:
+        if live.is_paused:
             self._observe_fault(Kind.RESUME, live)
-            live.go_on()
+            live.resume()
 
     def slow(self, name: str, lag_ns: int) -> None:
         """Add `lag_ns` nanoseconds to each handler of node `name`; a negative value undoes that."""

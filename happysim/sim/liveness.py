@@ -79,9 +79,11 @@ def unmet_after(
     limit, half = simulation.now + ns_of(seconds), simulation.now + ns_of(seconds) // 2
     unmet = [_Unmet(simulation, prop) for prop in properties if not prop.liveness.stays]
     staying = [_Unmet(simulation, prop) for prop in properties if prop.liveness.stays]
-    while (unmet := [each for each in unmet if not each.is_met()]) or staying:
+    while (unmet := [each for each in unmet if not each.is_satisfied()]) or staying:
         due = simulation.agenda.next_at
-        lapsed = [each for each in staying if (due is None or due > half) and not each.is_met()]
+        lapsed = [
+            each for each in staying if (due is None or due > half) and not each.is_satisfied()
+        ]
         if due is None or due > limit:
             unmet += lapsed
             break
@@ -90,7 +92,7 @@ def unmet_after(
             break
         if not simulation.step():
             return []
-    return [(each.prop, _in_full(simulation, seconds, each)) for each in unmet]
+    return [(each.prop, _failure_reason(simulation, seconds, each)) for each in unmet]
 
 
 class _Unmet:
@@ -103,7 +105,7 @@ class _Unmet:
         # If it read only the history, the version it saw. It is skipped until that changes.
         self._known: int | None = None
 
-    def is_met(self) -> bool:
+    def is_satisfied(self) -> bool:
         """Return whether the property is true now."""
         simulation = self.simulation
         version = simulation.cluster.history.version
@@ -117,7 +119,7 @@ class _Unmet:
         return self.said is None
 
 
-def _in_full(simulation: Simulation, seconds: float, unmet: _Unmet) -> str:
+def _failure_reason(simulation: Simulation, seconds: float, unmet: _Unmet) -> str:
     down = [live.name for live in simulation.nodes if not live.is_up]
     still = [live.name for live in simulation.nodes if live.is_up and live.gate is not None]
     parts = [f"{' '.join(down)} down" if down else "", f"{' '.join(still)} paused" if still else ""]

@@ -32,13 +32,13 @@ def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice
     for slot, name in enumerate(tables.names):
         state, inbox = tables.cells[slot].values[world.cells[slot]]
         for number, copies in tables.network.waiting(inbox):
-            if _leads_on(tables, slot, state, number):
+            if _has_effect(tables, slot, state, number):
                 envelope = tables.envelopes.values[number]
                 source = tables.names[envelope.source]
                 yield from [Choice(Kind.DROP, name, source, envelope.text, at=at)] * copies
 
 
-def _leads_on(tables: Tables, slot: int, state: int, message: int) -> bool:
+def _has_effect(tables: Tables, slot: int, state: int, message: int) -> bool:
     """Return whether delivering `message` would have an effect."""
     try:
         return tables.receives(slot, state) and bool(tables.delivery_effects(slot, state, message))

@@ -330,11 +330,13 @@ class _Runs:
         for at in result.reached:
             self.reached.setdefault(at, number)
         self.judged = [one + other for one, other in zip(self.judged, result.judged, strict=True)]
-        tell = getattr(self.progress, "found", None) if self.policy.keep_going else None
+        on_found = getattr(self.progress, "found", None) if self.policy.keep_going else None
         for at, said in result.broken:
             self._lengths[number] = result.handled
-            if tell is not None and at not in self.broken:
-                tell(self.properties[at], partial(self.failure, self.properties[at], number, said))
+            if on_found is not None and at not in self.broken:
+                on_found(
+                    self.properties[at], partial(self.failure, self.properties[at], number, said)
+                )
             self.broken.setdefault(at, (number, said))
         if self.progress is not None:
             self.progress(RunsSoFar(self.handled, self.handled, self.made))

@@ -26,7 +26,7 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_cluster import ScriptedCluster
 from happysim.sim.replay.scripted_node import Impossible, ScriptedNode
-from happysim.sim.replay.scripted_route import Letter, ScriptedRoute
+from happysim.sim.replay.scripted_route import PendingMessage, ScriptedRoute
 from happysim.sim.replay.scripted_steps import NODE_STEPS, check_free
 from happysim.sim.runtime.clock import Clock
 from happysim.sim.runtime.cluster import Process
@@ -128,7 +128,7 @@ class ScriptedSimulation(Simulation):
         for number, wanted in enumerate(self._script, 1):
             if self.broken is not None:
                 break
-            self._happen(number, wanted)
+            self._execute(number, wanted)
         return self.finish()
 
     def finish(self) -> ScriptedSimulation:
@@ -140,7 +140,7 @@ class ScriptedSimulation(Simulation):
                 self.broken = None if said is None else (prop, said)
         return self
 
-    def _happen(self, number: int, wanted: Choice) -> None:
+    def _execute(self, number: int, wanted: Choice) -> None:
         if wanted.at is None:
             raise ScheduleError(
                 f"step {number}, {wanted}, has no time: give it one, as replace(choice, at=...) "
@@ -195,9 +195,9 @@ class ScriptedSimulation(Simulation):
     def _do(self, wanted: Choice) -> None:
         kind = wanted.kind
         if kind in OF_MESSAGES:
-            self._pass_on(wanted)
+            self._apply_to_message(wanted)
         elif kind in _OF_LINKS:
-            self._befall_links(wanted)
+            self._inject_network_fault(wanted)
         elif kind is Kind.INVOKE:
             client = self._process(wanted.node)
             asked = client.request_text if isinstance(client, ScriptedClient) else ""
@@ -222,39 +222,41 @@ class ScriptedSimulation(Simulation):
             )
         return self.processes[name]
 
-    def _pass_on(self, wanted: Choice) -> None:
+    def _apply_to_message(self, wanted: Choice) -> None:
         """Deliver, drop or duplicate the message of `wanted`."""
         live = self._process(wanted.node)
         self._process(wanted.source)
         route = self.route(wanted.source, wanted.node)
         assert isinstance(route, ScriptedRoute)
-        letter = route.find(wanted.what)
-        if letter is None and wanted.kind is Kind.DROP and not route.ordered:
+        pending = route.find(wanted.what)
+        if pending is None and wanted.kind is Kind.DROP and not route.ordered:
             # Its delivery had no effect, so an untimed replay still has it in flight.
-            letter = route.arrived.get(wanted.what)
-        if letter is None:
+            pending = route.arrived.get(wanted.what)
+        if pending is None:
             raise Impossible(f"no such message is in flight from {wanted.source} to {wanted.node}")
-        if route.ordered and letter is not route.letters[0]:
-            raise Impossible(f"{route.letters[0].text} must be delivered first")
+        if route.ordered and pending is not route.in_flight[0]:
+            raise Impossible(f"{route.in_flight[0].text} must be delivered first")
         if wanted.kind is not Kind.DELIVER:
             change = route.drop if wanted.kind is Kind.DROP else route.copy
-            change(letter)
+            change(pending)
             assert self.recorder is not None
-            self.recorder.lost_or_copied(wanted.kind, route, letter.message, letter.operation)
+            self.recorder.lost_or_copied(wanted.kind, route, pending.message, pending.operation)
             return
-        self._deliver(wanted, live, route, letter)
+        self._deliver(wanted, live, route, pending)
 
-    def _deliver(self, wanted: Choice, live: Process, route: ScriptedRoute, letter: Letter) -> None:
-        if letter.lost or letter.held:
-            raise Impossible("it is lost" if letter.lost else "a clog holds it back")
+    def _deliver(
+        self, wanted: Choice, live: Process, route: ScriptedRoute, pending: PendingMessage
+    ) -> None:
+        if pending.lost or pending.held:
+            raise Impossible("it is lost" if pending.lost else "a clog holds it back")
         if self.cluster.are_apart(wanted.source, wanted.node):
             raise Impossible("a partition holds it back")
         if isinstance(live, ScriptedNode):
             check_free(live)
             live.host.expect(wanted.choosing, wanted.reading)
-        route.hand_over(letter)
+        route.deliver(pending)
 
-    def _befall_links(self, wanted: Choice) -> None:
+    def _inject_network_fault(self, wanted: Choice) -> None:
         kind, what, cluster = wanted.kind, wanted.what, self.cluster
         source, _, target = what.partition(" -> ")
         if kind is Kind.PARTITION:

@@ -33,7 +33,7 @@ from happysim.sim.controls import Controls
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import Disk, check_disk
-from happysim.sim.runtime.event_queue import Agenda, ns_of, seconds_text
+from happysim.sim.runtime.event_queue import EventQueue, ns_of, seconds_text
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
@@ -120,7 +120,7 @@ class Simulation(Controls):
         faults, world = _of_each_program(plans_of(faults), world), in_form(world)
         reject_causal(world.tables.network, "a simulation", "sample it with by=guided()")
         check_timeouts(world)
-        agenda, delivery = Agenda(), world.tables.network.kind
+        agenda, delivery = EventQueue(), world.tables.network.kind
         # Entered once for many steps, because entering it for each handler would be slow.
         self._refusal = Refusal("", world.tables.allows)
         recorder = Recorder(agenda, delivery, world, self._keeps_losses) if trace else None
@@ -141,7 +141,7 @@ class Simulation(Controls):
             self._checker = StepChecker(self.cluster, self.world, properties)
         self._observe()
         if self._checker is not None:
-            self._checker.first()
+            self._checker.check_initial()
         self._note_end()
 
     # -- construction ----------------------------------------------------------------------------
@@ -149,7 +149,7 @@ class Simulation(Controls):
     def _new_cluster(
         self,
         world: World,
-        agenda: Agenda,
+        agenda: EventQueue,
         seed: int,
         link: Callable[[Link], Link] | None,
         recorder: Recorder | None,
@@ -211,7 +211,7 @@ class Simulation(Controls):
             self.recorder.step(kind, process, source, what, operation)
         if self._checker is not None and process.raised is None:
             self._checker.after(kind, process)
-            if self._checker.wrong is not None:
+            if self._checker.violation is not None:
                 self.agenda.stopped = True
         is_watched = self._nemesis_watches and isinstance(process, LiveNode)
         if is_watched and not (kind.is_fault or process.crashing):
@@ -219,8 +219,8 @@ class Simulation(Controls):
 
     def _note_end(self) -> None:
         """Record the violation or exception that stopped the run, if any."""
-        if self._checker is not None and self._checker.wrong is not None:
-            self.broken = self._checker.wrong
+        if self._checker is not None and self._checker.violation is not None:
+            self.broken = self._checker.violation
         for live in self.processes.values():
             if live.raised is not None and self.broken is None:
                 prop = (live.raised.is_deadlock and self._deadlock) or self._no_raise
@@ -310,12 +310,16 @@ class Simulation(Controls):
         These are `linearizable`, the other consistency and isolation checks, `quiescent` and
         deadlock detection. Invariants are checked once more too.
         """
-        if self.first_world.tables.has_programs and self.broken is None and self.cluster.rests:
+        if (
+            self.first_world.tables.has_programs
+            and self.broken is None
+            and self.cluster.is_terminal
+        ):
             for live in self.nodes:
                 live.raised = live.node.happysim_stuck()
             self._note_end()
         if self._checker is not None and self.broken is None:
-            self._checker.last()
+            self._checker.check_final()
             self._note_end()
         return self
 

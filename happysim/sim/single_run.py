@@ -119,20 +119,20 @@ def course_of(
 
 def _place_of(simulation: Simulation) -> str:
     """Describe the run's progress, or the node that keeps its time from advancing."""
-    stuck = next((each.standstill for each in simulation.nodes if each.standstill), "")
-    return stuck or f"a run was at {seconds_text(simulation.now)} s"
+    livelock = next((each.livelock_text for each in simulation.nodes if each.livelock_text), "")
+    return livelock or f"a run was at {seconds_text(simulation.now)} s"
 
 
 def _make(
     simulation: Simulation, properties: Sequence[Property], knobs: Knobs
 ) -> list[tuple[Property, str]]:
     simulation.run(knobs.until)
-    demands = [each for each in properties if each.sort is Sort.EVENTUALLY]
+    liveness = [each for each in properties if each.sort is Sort.EVENTUALLY]
     unmet = []
-    if demands and simulation.broken is None:
+    if liveness and simulation.broken is None:
         if knobs.calm is not None:
             random = Random(knobs.seed, "core")
             heal_core(simulation, draw_core(simulation, random, knobs.core))
-        unmet = unmet_after(simulation, demands, knobs.calm or 0.0)
+        unmet = unmet_after(simulation, liveness, knobs.calm or 0.0)
     simulation.finish()
     return unmet if simulation.broken is None else [simulation.broken]

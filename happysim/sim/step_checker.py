@@ -51,17 +51,19 @@ class CheckedProperty:
 
 
 class StepChecker:
-    """Evaluates properties on a `LiveWorld`. `wrong` is the first violation and its message."""
+    """Evaluates properties on a `LiveWorld`. `violation` is the first violation and its message."""
 
     def __init__(self, cluster: Cluster, world: LiveWorld, props: Sequence[Property]) -> None:
         self.world = world
         self._cluster, self._history = cluster, cluster.history
-        self.wrong: tuple[Property, str] | None = None
+        self.violation: tuple[Property, str] | None = None
         self.reached: set[Property] = set()
-        self._judged: dict[Property, int] = {}
+        self._evaluations: dict[Property, int] = {}
         self._fields = {live.slot: ChangedFields(live) for live in cluster.nodes}
         self._every_step = [CheckedProperty(each) for each in props if each.sort in _EVERY_STEP]
-        self._between = [CheckedProperty(each) for each in props if each.sort is Sort.STEP_ALWAYS]
+        self._step_properties = [
+            CheckedProperty(each) for each in props if each.sort is Sort.STEP_ALWAYS
+        ]
         self._at_end = [each for each in props if each.sort in _AT_END]
         pasts = [*dict.fromkeys(past for each in props for past in pasts_of(each.function))]
         self._pasts = LivePasts(world, pasts, self._fields) if pasts else None
@@ -72,14 +74,14 @@ class StepChecker:
         self._monitors = [(each.function(), each) for each in monitors]
         self._refusal = refusal_of_judges()
         # Whether some property has read something that any step may change.
-        self._asks_always = True
+        self._has_wide_reads = True
         self._steps_watched = 0
         self._before: dict[int, dict[str, Any]] = {}
         self._history_version = -1
         # Kinds that count as a step even if they change nothing; see `worlds/world.py`.
         ordered = cluster.delivery == "ordered"
         self._always_steps = _ALWAYS_STEPS | ({Kind.DELIVER} if ordered else set())
-        if self._between:
+        if self._step_properties:
             for slot in self._fields:
                 self._keep_before(slot)
 
@@ -91,22 +93,22 @@ class StepChecker:
             fields.watch(set(kind.happysim_fields))
         self._before[slot] = {KIND: kind, **fields.restored()}
 
-    def first(self) -> None:
+    def check_initial(self) -> None:
         """Evaluate all properties on the initial state."""
         if self._pasts is not None:
             self._pasts.start()
         for checked in self._every_step:
-            self._ask(checked)
-        for checked in self._between:
+            self._evaluate(checked)
+        for checked in self._step_properties:
             if (said := initial_violation(checked.prop, self.world)) is not None:  # type: ignore[arg-type]
-                self._break(checked.prop, said)
+                self._record_violation(checked.prop, said)
         self._history.end_step()
         self._history_version = self._history.version
         for name in self.world.names:
-            self._watch(name)
+            self._run_monitors(name)
 
     @surrounds
-    def _watch(self, name: str) -> None:
+    def _run_monitors(self, name: str) -> None:
         self._steps_watched += 1
         world, refusal, outer = self.world, self._refusal, here.surroundings
         here.surroundings = refusal
@@ -118,18 +120,18 @@ class StepChecker:
                         raise refusal.refused
                 except BaseException as error:
                     refused, refusal.refused = refusal.refused, None
-                    wrong = prop.meaning_of_error(refused or error, monitor)
+                    violation = prop.meaning_of_error(refused or error, monitor)
                 else:
-                    wrong = None if said is True else prop.meaning(said, world)
-                if wrong is not None:
-                    self._break(prop, wrong)
+                    violation = None if said is True else prop.meaning(said, world)
+                if violation is not None:
+                    self._record_violation(prop, violation)
         finally:
             here.surroundings = outer
 
     @property
     def judged(self) -> dict[Property, int]:
         """How often each property was evaluated."""
-        return {**self._judged, **{prop: self._steps_watched for _, prop in self._monitors}}
+        return {**self._evaluations, **{prop: self._steps_watched for _, prop in self._monitors}}
 
     def keeping_live_state(self) -> list[Property]:
         """Return the monitors that keep a reference where a search would give them a copy."""
@@ -137,25 +139,25 @@ class StepChecker:
 
     def after(self, kind: Kind, process: Any) -> None:
         """Evaluate the properties that a step of `process` may have affected."""
-        is_asked = self._every_step or self._between or self._pasts
-        fields = self._fields.get(process.slot) if is_asked else None
+        has_work = self._every_step or self._step_properties or self._pasts
+        fields = self._fields.get(process.slot) if has_work else None
         changed = fields.find() if fields is not None else set()
         if self._pasts is not None and self._pasts.update(process.slot, changed):
             changed.add(PAST)
         if self._monitors:
-            self._watch(process.name)
-        if not is_asked:
+            self._run_monitors(process.name)
+        if not has_work:
             return
         version = self._history.version
         news = version != self._history_version
         self._history_version = version
         # Most steps change nothing that is read.
-        if changed or news or self._asks_always:
+        if changed or news or self._has_wide_reads:
             for checked in self._every_step:
                 if self._is_stale(checked, process.slot, changed, news):
-                    self._ask(checked)
-        if self._between and (changed or news or kind in self._always_steps):
-            self._after_between(process.slot, changed, news)
+                    self._evaluate(checked)
+        if self._step_properties and (changed or news or kind in self._always_steps):
+            self._check_step_properties(process.slot, changed, news)
 
     def _is_stale(self, checked: CheckedProperty, slot: int, changed: set[str], news: bool) -> bool:
         if checked.wide or (checked.history and news):
@@ -163,7 +165,7 @@ class StepChecker:
         read = checked.by_slot.get(slot)
         return read is not None and not changed.isdisjoint(read)
 
-    def _after_between(self, slot: int, changed: set[str], news: bool) -> None:
+    def _check_step_properties(self, slot: int, changed: set[str], news: bool) -> None:
         """Evaluate the step properties on the states before and after a step of `slot`.
 
         Once a property's inputs stop changing, its two worlds agree on them. So it is evaluated for
@@ -174,35 +176,35 @@ class StepChecker:
         before = LiveWorld(self._cluster, past)
         if self._pasts is not None:
             before.pasts, before.past_values = self.world.pasts, self._pasts.before_step
-        for checked in self._between:
+        for checked in self._step_properties:
             moves = self._is_stale(checked, slot, changed, news)
             if moves or checked.has_moved:
-                self._ask_between(checked, before)
+                self._evaluate_step(checked, before)
             checked.has_moved = moves
         if changed and fields is not None:
             self._keep_before(slot)
         self._history.end_step()
 
-    def _ask(self, checked: CheckedProperty, is_last: bool = False) -> None:
+    def _evaluate(self, checked: CheckedProperty, is_last: bool = False) -> None:
         prop, reads = checked.prop, set[tuple[int, str]]()
-        before = self._contents(prop, is_last)
+        before = self._snapshot(prop, is_last)
         self.world.reads = reads
         try:
             said = prop.judge(self.world)  # type: ignore[arg-type]
         finally:
             self.world.reads = None
         self._check_unchanged(prop, before)
-        self._learn(checked, reads)
+        self._record_reads(checked, reads)
         if said is not None:
             if prop.sort is Sort.REACHABLE:
                 self.reached.add(prop)
                 self._every_step = [each for each in self._every_step if each is not checked]
             else:
-                self._break(prop, said)
+                self._record_violation(prop, said)
 
-    def _contents(self, prop: Property, is_last: bool) -> list[tuple[Any, ...]] | None:
+    def _snapshot(self, prop: Property, is_last: bool) -> list[tuple[Any, ...]] | None:
         """Freeze all nodes before the 1st, 2nd, 4th... and last evaluation of `prop`, else None."""
-        asked = self._judged.get(prop, 0) + 1
+        asked = self._evaluations.get(prop, 0) + 1
         if asked & (asked - 1) and not is_last:
             return None
         return [live.fields() for live in self._cluster.nodes]
@@ -221,42 +223,42 @@ class StepChecker:
                         "read; let it work on a copy, such as sorted(...) or list(...)"
                     )
 
-    def _ask_between(self, checked: CheckedProperty, before: LiveWorld) -> None:
+    def _evaluate_step(self, checked: CheckedProperty, before: LiveWorld) -> None:
         reads: set[tuple[int, str]] = set()
         self.world.reads = before.reads = reads
         try:
             said = checked.prop.judge(before, self.world)  # type: ignore[arg-type]
         finally:
             self.world.reads = before.reads = None
-        self._learn(checked, reads)
+        self._record_reads(checked, reads)
         if said is not None:
-            self._break(checked.prop, said)
+            self._record_violation(checked.prop, said)
 
-    def _learn(self, checked: CheckedProperty, reads: Reads) -> None:
-        self._judged[checked.prop] = self._judged.get(checked.prop, 0) + 1
+    def _record_reads(self, checked: CheckedProperty, reads: Reads) -> None:
+        self._evaluations[checked.prop] = self._evaluations.get(checked.prop, 0) + 1
         if reads == checked.reads and not checked.wide:
             # The usual case.
             return
         checked.note(reads)
-        self._asks_always = any(each.wide for each in self._every_step)
+        self._has_wide_reads = any(each.wide for each in self._every_step)
         for slot, names in checked.by_slot.items():
             self._fields[slot].watch(names - {PAST})
 
-    def _break(self, prop: Property, said: str) -> None:
-        if self.wrong is None:
-            self.wrong = prop, said
+    def _record_violation(self, prop: Property, said: str) -> None:
+        if self.violation is None:
+            self.violation = prop, said
 
-    def last(self) -> None:
+    def check_final(self) -> None:
         """Evaluate the invariants once more, and then the end-of-run properties."""
         for checked in list(self._every_step):
-            self._ask(checked, is_last=True)
+            self._evaluate(checked, is_last=True)
         for prop in self._at_end:
             if prop.sort is Sort.QUIESCENT and not prop.applies_to(self.world):
                 continue
             said = prop.judge(self.world)  # type: ignore[arg-type]
-            self._judged[prop] = self._judged.get(prop, 0) + 1
+            self._evaluations[prop] = self._evaluations.get(prop, 0) + 1
             if said is not None:
-                self._break(prop, said)
+                self._record_violation(prop, said)
 
 
 _ALWAYS_STEPS = {Kind.FIRE, Kind.ACT, Kind.INVOKE, Kind.START, Kind.CRASH, Kind.RESTART}

@@ -103,12 +103,12 @@ class Swarm(Simulated):
         """
         seed = self.seed_of(number)
         random = Random(seed, "knobs")
-        weather = random.choice((*WEATHERS, CUT_OFF))
-        faults, of_faults = self._faults(random, pace, weather)
-        link, of_links = self._link(random, pace, weather, is_free)
+        profile = random.choice((*PROFILES, CUT_OFF))
+        faults, of_faults = self._faults(random, pace, profile)
+        link, of_links = self._link(random, pace, profile, is_free)
         arguments = tuple((name, random.choice(options)) for name, options in self.arguments)
         loses = not random.below(3) and forgets
-        words = [weather, *of_links, *of_faults, *["disks lose unsynced writes"] * loses]
+        words = [profile, *of_links, *of_faults, *["disks lose unsynced writes"] * loses]
         words += [f"{name}={describe(freeze(value))}" for name, value in arguments]
         return Knobs(
             seed=seed,
@@ -123,7 +123,7 @@ class Swarm(Simulated):
         )
 
     def _faults(
-        self, random: Random, pace: float, weather: str
+        self, random: Random, pace: float, profile: str
     ) -> tuple[list[At | Randomly], list[str]]:
         """Draw the faults and their rates. Return the plans and their descriptions."""
         tempo = _scale(random, pace, 10 * pace)
@@ -134,16 +134,16 @@ class Swarm(Simulated):
             every = _round(tempo * _scale(random, 0.5, 2.0))
             lasting = _round(tempo * _scale(random, 0.2, 2.0))
             at_work, is_drawn = bool(random.below(2)), not random.below(3)
-            in_turn = weather in (ONE_AT_A_TIME, CUT_OFF)
+            in_turn = profile in (ONE_AT_A_TIME, CUT_OFF)
             if in_turn:
                 # Leave almost no gap, so that one fault is nearly always active.
                 every, lasting = _round(lasting / 20), _round(pace * _scale(random, 1.0, 4.0))
-                at_work = bool(random.below(4)) or weather == CUT_OFF
-            if weather in (ONE_FAULT, ONE_AT_A_TIME):
+                at_work = bool(random.below(4)) or profile == CUT_OFF
+            if profile in (ONE_FAULT, ONE_AT_A_TIME):
                 is_drawn = at == only
-            if weather == CUT_OFF:
+            if profile == CUT_OFF:
                 is_drawn = fault == Partition()
-            if is_drawn and weather != NO_FAULTS:
+            if is_drawn and profile != NO_FAULTS:
                 found.append(
                     randomly(fault, every=every, lasting=lasting, at_work=at_work, in_turn=in_turn)
                 )
@@ -155,7 +155,7 @@ class Swarm(Simulated):
         return found, words
 
     def _link(
-        self, random: Random, pace: float, weather: str, is_free: bool
+        self, random: Random, pace: float, profile: str, is_free: bool
     ) -> tuple[Callable[[Link], Link], list[str]]:
         """Draw the link parameters. Return a function that applies them, and their descriptions."""
         median = _scale(random, 0.002 * pace, 0.2 * pace)
@@ -166,8 +166,8 @@ class Swarm(Simulated):
             "reorder": _rate(random, 0.3),
         }
         held_back = _scale(random, 0.1 * pace, 10 * pace)
-        is_still = weather in (ONE_AT_A_TIME, CUT_OFF) and random.below(2)
-        if weather == STILL_NETWORK or is_still:
+        is_still = profile in (ONE_AT_A_TIME, CUT_OFF) and random.below(2)
+        if profile == STILL_NETWORK or is_still:
             rates = dict.fromkeys(rates, 0.0)
         words = [f"latency {median:g} s spread {spread:g}"] if is_free else []
         words += [f"{name} {rate:g}" for name, rate in rates.items() if rate]
@@ -179,7 +179,7 @@ class Swarm(Simulated):
 
 # The fault profiles, one of which constrains the other draws of a run. Most bugs need one fault at
 # the right time, and a second fault only masks them.
-ANYTHING, NO_FAULTS, STILL_NETWORK, ONE_FAULT, ONE_AT_A_TIME, CUT_OFF = WEATHERS = (
+ANYTHING, NO_FAULTS, STILL_NETWORK, ONE_FAULT, ONE_AT_A_TIME, CUT_OFF = PROFILES = (
     "all faults",
     "unreliable network only",
     "reliable network",

@@ -25,9 +25,9 @@ from happysim.model.note import info
 from happysim.search.judge import bound
 from happysim.smt.induction_solver import InductionCounterexample, InductionSolver
 from happysim.smt.local.box import Box, merge_boxes
-from happysim.smt.local.closure import Closure, close
+from happysim.smt.local.closure import Closure, build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
-from happysim.smt.local.violations import wrong_boxes, wrong_steps
+from happysim.smt.local.violations import violating_boxes, violating_steps
 from happysim.smt.verdicts import proved_verdict, report_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -130,7 +130,7 @@ class _InductionProver:
             if prop.sort is Sort.ALWAYS and (wrong := prop.judge(start)) is not None:
                 return Broken(prop, reason=wrong, schedule=(), start=name, shortest=True)
             if name not in self.closures:
-                self.closures[name] = close(
+                self.closures[name] = build_closure(
                     start, self.within, effects_max=self.policy.steps_max, deadline=self.deadline
                 )
             self._prove(self.closures[name], prop)
@@ -155,13 +155,13 @@ class _InductionProver:
                 said = f": {wrong}" if wrong else ""
                 raise _NotProvedError(f"{invariant.name} does not hold in the initial state{said}")
         solver = InductionSolver(closure, self.deadline)
-        wrongs = {invariant: self._wrong(closure, invariant) for invariant in made}
+        wrongs = {invariant: self._violating_boxes(closure, invariant) for invariant in made}
         for boxes in wrongs.values():
             solver.exclude(boxes)
         for invariant, boxes in wrongs.items():
             found = solver.step_into(boxes)
             if found is not None:
-                self._refuse(closure, invariant, found)
+                self._raise_not_inductive(closure, invariant, found)
         found = solver.step_that_raises()
         if found is not None:
             assert found.edge is not None
@@ -171,9 +171,9 @@ class _InductionProver:
                 _shown(closure, found),
             )
         if prop not in made:
-            self._implied(closure, prop, solver)
+            self._prove_implication(closure, prop, solver)
 
-    def _implied(self, closure: Closure, prop: Property, solver: InductionSolver) -> None:
+    def _prove_implication(self, closure: Closure, prop: Property, solver: InductionSolver) -> None:
         if prop.sort is Sort.NO_RAISE:
             return
         if prop.sort is Sort.STEP_ALWAYS:
@@ -181,22 +181,25 @@ class _InductionProver:
             twice = PropertyEvaluator(
                 closure.tables, lambda world: prop.judge(world, world), self.deadline
             )
-            idle, wrong = wrong_boxes(twice.boxes(closure.space)), wrong_steps(closure, evaluator)
+            idle, wrong = (
+                violating_boxes(twice.boxes(closure.space)),
+                violating_steps(closure, evaluator),
+            )
             self.evaluations += evaluator.evaluations + twice.evaluations
             if idle is None or wrong is None:
                 raise _NotProvedError("it reads too many combinations of local states")
             found = solver.world_in(idle) or solver.step_among(wrong)
         else:
-            found = solver.world_in(self._wrong(closure, prop))
+            found = solver.world_in(self._violating_boxes(closure, prop))
         if found is not None:
             step = "" if found.edge is None else f" in the step {found.edge.choice}"
             raise _NotProvedError(
                 f"the invariants do not imply {prop.name}{step}", _shown(closure, found)
             )
 
-    def _wrong(self, closure: Closure, prop: Property) -> list[Box]:
+    def _violating_boxes(self, closure: Closure, prop: Property) -> list[Box]:
         evaluator = PropertyEvaluator(closure.tables, prop.judge, self.deadline)
-        boxes = wrong_boxes(evaluator.boxes(closure.space))
+        boxes = violating_boxes(evaluator.boxes(closure.space))
         self.evaluations += evaluator.evaluations
         if boxes is None:
             raise _NotProvedError(
@@ -205,7 +208,7 @@ class _InductionProver:
             )
         return merge_boxes(boxes)
 
-    def _refuse(
+    def _raise_not_inductive(
         self, closure: Closure, invariant: Property, found: InductionCounterexample
     ) -> None:
         assert found.edge is not None

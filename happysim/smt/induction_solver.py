@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from happysim.smt.errors import TooLargeError
 from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure, Edge, counted_faults_max
-from happysim.smt.local.violations import WrongStep
+from happysim.smt.local.violations import ViolatingStep
 from happysim.smt.solver import Effort, fresh_z3
 
 
@@ -95,7 +95,7 @@ class InductionSolver:
         for box in boxes:
             self.solver.add(z3.Or([z3.Not(each) for each in self._conditions(box)]))
 
-    def _behind_sending(self, envelope: int) -> frozenset[int] | None:
+    def _vertices_after_send(self, envelope: int) -> frozenset[int] | None:
         """Return the sender's vertices that are reachable from a step that sends `envelope`.
 
         The set is closed under the sender's steps. The result is None if the message is in flight
@@ -123,7 +123,7 @@ class InductionSolver:
         z3, here = self.z3, self.at[slot][edge.source]
         if edge.receives < 0:
             return here
-        behind = self._behind_sending(edge.receives)
+        behind = self._vertices_after_send(edge.receives)
         if behind is None:
             return here
         sender = self.closure.tables.envelopes.values[edge.receives].source
@@ -163,7 +163,7 @@ class InductionSolver:
                     ways.append((slot, entering[box[slot]], self._conditions(box, slot)))
         return self._step(ways)
 
-    def step_among(self, steps: Sequence[WrongStep]) -> InductionCounterexample | None:
+    def step_among(self, steps: Sequence[ViolatingStep]) -> InductionCounterexample | None:
         """Find an enabled step among `steps`, with the other processes in that step's box."""
         ways = []
         for wrong in steps:

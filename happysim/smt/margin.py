@@ -26,10 +26,10 @@ from happysim.search.judge import bound
 from happysim.search.schedule import Run, follow
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.box import merge_boxes
-from happysim.smt.local.closure import Closure, close
-from happysim.smt.local.copy_bounds import are_copies_bounded, close_with_copy_bounds
+from happysim.smt.local.closure import Closure, build_closure
+from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
 from happysim.smt.local.property_evaluator import PropertyEvaluator
-from happysim.smt.local.violations import wrong_boxes
+from happysim.smt.local.violations import violating_boxes
 from happysim.smt.runs.encoding import ModelStep
 from happysim.smt.runs.model_replay import SpuriousModel, schedule_of
 from happysim.smt.solver import Effort, SolverMissingError, fresh_z3, z3_error
@@ -185,7 +185,7 @@ class _MarginFinder:
         return Margin(str(self.parameter), value, broken, self.safe, bounds, least)
 
     def _closure(self, start: World) -> Closure:
-        how = close_with_copy_bounds if are_copies_bounded(start) else close
+        how = build_closure_with_copy_bounds if are_copies_bounded(start) else build_closure
         made = how(start, self.within, effects_max=self.steps_max, deadline=self.deadline)
         if not made.is_separable:
             raise _NoMarginError("the bound `within` relates the states of several processes")
@@ -198,7 +198,7 @@ class _MarginFinder:
         closure = self._closure(start)
         self._check_parameter(closure)
         evaluator = PropertyEvaluator(closure.tables, self.prop.judge, self.deadline)
-        boxes = wrong_boxes(evaluator.boxes(closure.space))
+        boxes = violating_boxes(evaluator.boxes(closure.space))
         if boxes is None:
             raise _NoMarginError("it reads too many combinations of local states")
         if not boxes:

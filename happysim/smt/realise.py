@@ -166,21 +166,21 @@ class _Realiser:
         z3, count = self.z3, len(self.steps)
         reals = [z3.Real(f"t{number}") for number in range(count + 1)]
         formula = self._formula(reals)
-        clash = self._minimal_clash(formula)
+        clash = self._minimal_unsat_core(formula)
         if clash is not None:
-            return self._refused(formula, clash)
-        right = self._right_clocks(formula)
-        gap = self._widest_gap(reals, right)
-        return self._in_nanoseconds(right, gap)
+            return self._result_of_conflict(formula, clash)
+        exact_clocks = self._exact_clocks(formula)
+        gap = self._widest_gap(reals, exact_clocks)
+        return self._in_nanoseconds(exact_clocks, gap)
 
     def in_any_order(self) -> Realisation:
         """Like `run`, but allow independent steps to be reordered."""
         reals = [self.z3.Real(f"t{number}") for number in range(len(self.steps) + 1)]
         pairs = precedence(self.world, self.steps)
         formula = self._formula(reals, pairs=pairs)
-        clash = self._minimal_clash(formula)
+        clash = self._minimal_unsat_core(formula)
         if clash is not None:
-            return self._refused(formula, clash, in_any_order=True)
+            return self._result_of_conflict(formula, clash, in_any_order=True)
         schedule = [self.steps[number - 1].choice for number in self._widest_order(reals, pairs)]
         self.steps = list(schedule_steps(self.world, schedule))
         return self.run()
@@ -198,13 +198,13 @@ class _Realiser:
         moment = [fraction_of(model.eval(each, model_completion=True)) for each in at]
         return sorted(range(1, len(at)), key=lambda number: (moment[number], number))
 
-    def _refused(
+    def _result_of_conflict(
         self, formula: ScheduleFormula, clash: tuple[str, ...], *, in_any_order: bool = False
     ) -> Realisation:
         """Return `Unrealisable`, or `Undecided` if a hidden delivery may reset a timer."""
         choices = [step.choice for step in self.steps]
-        anew = hidden_timer_resets(self.world, choices, in_any_order=in_any_order)
-        for node, timer in sorted(anew):
+        resets = hidden_timer_resets(self.world, choices, in_any_order=in_any_order)
+        for node, timer in sorted(resets):
             if (node, timer) in map(formula.deadlines.get, clash):
                 return Undecided(
                     f"a delivery that changes nothing else may reset timer {timer} of {node}"
@@ -232,7 +232,7 @@ class _Realiser:
             raise _UndecidedError(found)
         return found
 
-    def _minimal_clash(self, formula: ScheduleFormula) -> tuple[str, ...] | None:
+    def _minimal_unsat_core(self, formula: ScheduleFormula) -> tuple[str, ...] | None:
         """Return a minimal unsatisfiable core as text, or None if `formula` is satisfiable."""
         solver = self.z3.Solver()
         solver.add(*formula.order)
@@ -252,31 +252,35 @@ class _Realiser:
                 kept = rest
         return tuple(text for _, _, text in kept)
 
-    def _right_clocks(self, formula: ScheduleFormula) -> list[tuple[str, Fraction]]:
+    def _exact_clocks(self, formula: ScheduleFormula) -> list[tuple[str, Fraction]]:
         """Greedily choose the nodes whose clocks need no drift for the run to be possible."""
         solver = self.z3.Solver()
         solver.add(*formula.order, *(rule for rule, _ in formula.rules))
-        right = []
+        exact_clocks = []
         for node, second in formula.terms.second.items():
             solver.push()
             solver.add(second == 1)
             if self._check(solver):
-                right.append((node, Fraction(1)))
+                exact_clocks.append((node, Fraction(1)))
             else:
                 solver.pop()
-        return right
+        return exact_clocks
 
-    def _fixed(self, formula: ScheduleFormula, right: Sequence[tuple[str, Fraction]]) -> list[Any]:
+    def _fixed(
+        self, formula: ScheduleFormula, exact_clocks: Sequence[tuple[str, Fraction]]
+    ) -> list[Any]:
         seconds = formula.terms.second
-        return [seconds[node] == formula.terms.number(value) for node, value in right]
+        return [seconds[node] == formula.terms.number(value) for node, value in exact_clocks]
 
-    def _widest_gap(self, at: Sequence[Any], right: Sequence[tuple[str, Fraction]]) -> Fraction:
+    def _widest_gap(
+        self, at: Sequence[Any], exact_clocks: Sequence[tuple[str, Fraction]]
+    ) -> Fraction:
         """Maximize the smallest gap between steps, up to `_GAP_MAX`. Return it in seconds."""
         optimize = self.z3.Optimize()
         gap = self.z3.Real("gap")
         formula = self._formula(at, gap)
         optimize.add(*formula.order, *(rule for rule, _ in formula.rules))
-        optimize.add(*self._fixed(formula, right))
+        optimize.add(*self._fixed(formula, exact_clocks))
         optimize.add(gap >= 0, gap <= formula.terms.number(_GAP_MAX))
         optimize.add(*self._apart(formula.at, gap))
         optimize.maximize(gap)
@@ -288,7 +292,9 @@ class _Realiser:
 
     # -- the run ---------------------------------------------------------------------------------
 
-    def _in_nanoseconds(self, right: Sequence[tuple[str, Fraction]], gap: Fraction) -> Realisation:
+    def _in_nanoseconds(
+        self, exact_clocks: Sequence[tuple[str, Fraction]], gap: Fraction
+    ) -> Realisation:
         """Assign each step the earliest possible time in whole nanoseconds."""
         z3 = self.z3
         whole = [z3.Int(f"ns{number}") for number in range(len(self.steps) + 1)]
@@ -297,7 +303,7 @@ class _Realiser:
         formula = self._formula([z3.ToReal(each) / _NS for each in whole], _in_seconds(z3, least))
         optimize = z3.Optimize()
         optimize.add(whole[0] == 0, *(rule for rule, _ in formula.rules))
-        optimize.add(*self._fixed(formula, right))
+        optimize.add(*self._fixed(formula, exact_clocks))
         optimize.add(*self._apart(whole, least))
         optimize.minimize(z3.Sum(whole))
         if not self._check(optimize):

@@ -40,7 +40,7 @@ from happysim.search.schedule import follow
 from happysim.search.shrinking.shrink import measure
 from happysim.sim.faults.network import Clog, Echo
 from happysim.sim.runtime.event_queue import NS
-from happysim.sim.swarm import WEATHERS, Swarm, pace_of
+from happysim.sim.swarm import PROFILES, Swarm, pace_of
 from happysim.spec.scenario import Scenario, scenario_of
 from properties.lock import simulation as lock_simulation
 from properties.lock.bugs import single_server as wrong_lock
@@ -63,7 +63,7 @@ def test_a_configuration_depends_only_on_the_seed_and_the_run_number() -> None:
 def test_every_profile_fault_and_argument_is_drawn() -> None:
     policy = swarm(seed=1, arguments={"size": (1, 3, 5)})
     knobs = list(map(policy.drawer(scenario_of(club)), range(200)))
-    assert {each.description.split(",")[0] for each in knobs} == set(WEATHERS)
+    assert {each.description.split(",")[0] for each in knobs} == set(PROFILES)
     faults = {type(plan.fault) for each in knobs for plan in each.faults}
     assert faults == {type(fault) for _, fault in policy.menu}
     assert {dict(each.arguments)["size"] for each in knobs} == {1, 3, 5}
@@ -80,12 +80,12 @@ def test_an_argument_that_is_drawn_needs_no_default() -> None:
 
 def test_profiles_limit_the_number_of_faults() -> None:
     for knobs in map(swarm(seed=1).drawer(scenario_of(club)), range(100)):
-        weather = knobs.description.split(",")[0]
-        if weather == "unreliable network only":
+        profile = knobs.description.split(",")[0]
+        if profile == "unreliable network only":
             assert not knobs.faults
-        if weather in ("one kind of fault", "one fault at a time"):
+        if profile in ("one kind of fault", "one fault at a time"):
             assert len(knobs.faults) == 1
-            assert all(each.in_turn for each in knobs.faults if "at a time" in weather)
+            assert all(each.in_turn for each in knobs.faults if "at a time" in profile)
 
 
 def test_times_are_in_proportion_to_the_protocols_own_timers() -> None:

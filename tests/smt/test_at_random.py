@@ -21,12 +21,12 @@ EFFORT = 10_000_000
 
 def disagreements(seed: int, network: str) -> tuple[list[str], int, int]:
     """Return the disagreements, the number of decided properties, and how many have a run."""
-    judged = (properties if seed % 4 == 0 else all_pairs)(seed, network)
-    searched = explore(judged[0].scenario, *judged, by=bfs())
-    solved = explore(judged[0].scenario, *judged, by=smt(effort=EFFORT))
-    raises = any(v.broken for prop, v in searched.verdicts.items() if prop not in judged)
+    checked = (properties if seed % 4 == 0 else all_pairs)(seed, network)
+    searched = explore(checked[0].scenario, *checked, by=bfs())
+    solved = explore(checked[0].scenario, *checked, by=smt(effort=EFFORT))
+    raises = any(v.broken for prop, v in searched.verdicts.items() if prop not in checked)
     wrong, decided, runs = [], 0, 0
-    for prop in judged:
+    for prop in checked:
         verdict, expected = solved[prop], searched[prop]
         if verdict.unknown or (expected.unknown and raises):
             continue
@@ -92,10 +92,10 @@ def test_no_verdict_on_a_protocol_of_any_kind_differs_from_that_of_a_search(case
         case.scenario()
     except HappysimError:
         return
-    judged = every_sort(case)
-    searched = explore(case.scenario, *judged, by=bfs(), max_worlds=5_000)
-    solved = explore(case.scenario, *judged, by=smt(effort=2_000_000))
-    for prop in judged:
+    checked = every_sort(case)
+    searched = explore(case.scenario, *checked, by=bfs(), max_worlds=5_000)
+    solved = explore(case.scenario, *checked, by=smt(effort=2_000_000))
+    for prop in checked:
         verdict, expected = solved[prop], searched[prop]
         if not verdict.unknown and not expected.unknown:
             assert type(verdict) is type(expected), f"{prop.name}: {verdict}, and not {expected}"

@@ -31,7 +31,7 @@ from happysim import (
 )
 from happysim.smt.induction import induction
 from happysim.smt.induction_solver import InductionSolver
-from happysim.smt.local.closure import RAISED, Closure, close
+from happysim.smt.local.closure import RAISED, Closure, build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.solver import SolverMissingError, why_unknown
 from properties.support.sizes import sized
@@ -280,14 +280,14 @@ def drawn(random: Random) -> Callable[[World], bool]:
 def test_verdicts_on_random_invariants_match_brute_force() -> None:
     held = failed = 0
     for seed in range(sized(14, 40)):
-        judged = [p for p in properties(seed, "unordered") if len(p.scenario.worlds) == 1]
-        first, second = judged[0].function, judged[1].function
-        closure = close(next(iter(judged[0].scenario.worlds.values())))
+        checked = [p for p in properties(seed, "unordered") if len(p.scenario.worlds) == 1]
+        first, second = checked[0].function, checked[1].function
+        closure = build_closure(next(iter(checked[0].scenario.worlds.values())))
         if max(closure.sizes) > 40 or len(closure.sizes) > 3:
             continue
         invented = [drawn(Random(seed)), drawn(Random(seed + 1000))]
         for holds in (first, second, weaker(first, second), *invented):
-            prop = always(judged[0].scenario)(holds)
+            prop = always(checked[0].scenario)(holds)
             if not holds(closure.start):
                 continue
             verdict = check(prop, by=induction())

@@ -38,7 +38,7 @@ from happysim import (
 from happysim.protocols.raft import RaftNode
 from happysim.search.schedule import first_world, follow
 from happysim.smt.errors import TooLargeError
-from happysim.smt.local.closure import close
+from happysim.smt.local.closure import build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.symmetry import swaps
 from happysim.smt.margin import margin
@@ -70,9 +70,9 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(network: str, cloc
     decided = 0
     first = 100 * (1 + CLOCKS.index(clock))
     for seed in range(first, first + SEEDS):
-        judged = properties(seed, network)
-        searched = by_name(explore(judged[0].scenario, *judged, by=bfs()).verdicts)
-        solved = by_name(explore(judged[0].scenario, *judged, by=smt(clock=clock)).verdicts)
+        checked = properties(seed, network)
+        searched = by_name(explore(checked[0].scenario, *checked, by=bfs()).verdicts)
+        solved = by_name(explore(checked[0].scenario, *checked, by=smt(clock=clock)).verdicts)
         raises = searched["no_handler_raises"].broken
         for name, verdict in solved.items():
             expected = searched[name]
@@ -349,13 +349,15 @@ def two_hands() -> World:
 
 
 def test_nodes_with_the_same_states_in_another_order_are_not_symmetric() -> None:
-    assert swaps(close(two_hands())) == []
+    assert swaps(build_closure(two_hands())) == []
 
 
 def test_symmetric_nodes_are_found_by_comparing_steps() -> None:
-    closure = close(raft.cluster(3), lambda world: None if raft.max_term(1)(world) else "outside")
+    closure = build_closure(
+        raft.cluster(3), lambda world: None if raft.max_term(1)(world) else "outside"
+    )
     assert len(swaps(closure)) == 3
-    assert swaps(close(a_clock())) == []
+    assert swaps(build_closure(a_clock())) == []
 
 
 class Slow(Node):
@@ -419,7 +421,7 @@ def test_faults_are_minimized_whichever_method_finds_the_run(
 def test_a_partial_closure_does_not_prove_the_faults_minimal(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(sys.modules["happysim.smt.runs.smt_prover"], "_EFFECTS_AT_FIRST", 1)
+    monkeypatch.setattr(sys.modules["happysim.smt.runs.smt_prover"], "_FIRST_ATTEMPT_EFFECTS", 1)
     verdict = check(never_late, by=smt(least="faults", steps_max=12))
     assert isinstance(verdict, Broken)
     assert any(choice.is_fault for choice in verdict.schedule)
@@ -572,7 +574,9 @@ def test_a_solver_out_of_time_is_unknown() -> None:
 
 
 def test_property_evaluation_respects_the_deadline() -> None:
-    closure = close(raft.cluster(3), lambda world: None if raft.max_term(2)(world) else "outside")
+    closure = build_closure(
+        raft.cluster(3), lambda world: None if raft.max_term(2)(world) else "outside"
+    )
 
     def reads_all(world: World) -> str | None:
         return None if all(repr(world[name]) for name in ("n1", "n2", "n3")) else ""

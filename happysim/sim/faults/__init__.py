@@ -23,7 +23,7 @@ from happysim.model.disk import DiskFault
 from happysim.model.link import Link
 from happysim.model.node import Node
 from happysim.sim.runtime.disk import LiveDisk
-from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
 
 End = Callable[[], None]
@@ -36,7 +36,7 @@ _FAR = 1e12
 class FaultTarget(Protocol):
     """The part of a `Simulation` that a fault may use. `Simulation` documents the methods."""
 
-    agenda: Agenda
+    agenda: EventQueue
 
     @property
     def processes(self) -> Mapping[str, object]: ...
@@ -190,29 +190,29 @@ class OfNode:
 
 
 @dataclass(eq=False)
-class _Grip:
+class _Hold:
     """One fault's hold on a crashed or paused node, and the function that releases the node."""
 
-    let_go: Callable[[], None]
+    release: Callable[[], None]
 
 
-def grip(live: LiveNode, let_go: Callable[[], None], *, is_plain: bool = False) -> End:
+def hold_node(live: LiveNode, release: Callable[[], None], *, is_plain: bool = False) -> End:
     """Keep the node `live` down or paused, and return a function that ends this hold.
 
-    The last hold to end calls its `let_go`. A hold that ends earlier hands its `let_go` to the
+    The last hold to end calls its `release`. A hold that ends earlier hands its `release` to the
     remaining ones, so that its disk fault or upgrade still happens, unless it `is_plain`. If
     something else has released the node meanwhile, ending the hold does nothing.
     """
-    grips, own = live.grips, _Grip(let_go)
-    grips.append(own)
+    holds, own = live.holds, _Hold(release)
+    holds.append(own)
 
     def end() -> None:
-        if own in grips:
-            grips.remove(own)
-            if not grips:
-                own.let_go()
+        if own in holds:
+            holds.remove(own)
+            if not holds:
+                own.release()
             elif not is_plain:
-                for other in grips:
-                    other.let_go = own.let_go
+                for other in holds:
+                    other.release = own.release
 
     return end

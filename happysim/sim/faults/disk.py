@@ -13,7 +13,7 @@ from typing import ClassVar
 from happysim.errors import ScenarioError
 from happysim.model.choice import Kind
 from happysim.model.disk import Atlas
-from happysim.sim.faults import Amount, End, FaultTarget, OfNode, grip
+from happysim.sim.faults import Amount, End, FaultTarget, OfNode, hold_node
 from happysim.sim.runtime.node import LiveNode
 
 
@@ -115,7 +115,7 @@ class FillDisk(_OfDisk):
 
         def end() -> None:
             make_room()
-            if not simulation.node(self.node, str(self)).grips:
+            if not simulation.node(self.node, str(self)).holds:
                 simulation.restart(self.node)
 
         return end
@@ -181,7 +181,7 @@ class _AtRestart(OfNode):
             found = disk.may(self.declared[0], self.address, self.atlas)
             simulation.restart(self.node, disk.random.choice(found) if found else "")
 
-        return grip(simulation.node(self.node, str(self)), restart)
+        return hold_node(simulation.node(self.node, str(self)), restart)
 
 
 def _durable_fields(live: LiveNode) -> Iterator[str]:

@@ -14,7 +14,7 @@ from typing import ClassVar
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
-from happysim.sim.faults import Amount, End, Fault, FaultTarget, OfNode, exactly, grip
+from happysim.sim.faults import Amount, End, Fault, FaultTarget, OfNode, exactly, hold_node
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.runtime.node import LiveNode
 
@@ -58,7 +58,7 @@ class Crash(OfNode):
     def begin(self, simulation: FaultTarget) -> End:
         simulation.crash(self.node)
         live = simulation.node(self.node, str(self))
-        return grip(live, lambda: simulation.restart(self.node), is_plain=True)
+        return hold_node(live, lambda: simulation.restart(self.node), is_plain=True)
 
 
 @dataclass(frozen=True)
@@ -75,14 +75,14 @@ class Pause(OfNode):
     node: str = ""
 
     def fits(self, node: LiveNode) -> bool:
-        return node.is_up and not node.is_held
+        return node.is_up and not node.is_paused
 
     def begin(self, simulation: FaultTarget) -> End:
         simulation.pause(self.node)
         live = simulation.node(self.node, str(self))
         # Pausing a crashed node has no effect: it restarts as a new process.
         nothing: End = lambda: None  # noqa: E731
-        return grip(live, lambda: simulation.resume(self.node)) if live.is_held else nothing
+        return hold_node(live, lambda: simulation.resume(self.node)) if live.is_paused else nothing
 
 
 # -- clocks --------------------------------------------------------------------------------------
@@ -252,4 +252,4 @@ class Upgrade(OfNode):
             else:
                 simulation.restart(self.node)
 
-        return grip(live, restart)
+        return hold_node(live, restart)

@@ -62,13 +62,13 @@ class Guide:
     later: Sequence[Choice] = ()
     floating: FloatingCrash | None = None
     slow_syncs: Mapping[str, tuple[float, float]] = field(default_factory=dict)
-    _rings: dict[tuple[str, str], list[int]] = field(default_factory=dict)
+    _firings: dict[tuple[str, str], list[int]] = field(default_factory=dict)
     _picks: dict[tuple[str, int], list[str]] = field(default_factory=dict)
     _late: dict[tuple[str, str, str], list[Trip]] = field(default_factory=dict)
     _copies: dict[tuple[str, str, str, int], int] = field(default_factory=dict)
     _exact: dict[tuple[str, str, str, int], list[int | None]] = field(default_factory=dict)
     # (send time, latency) pairs, indexed by message text, by class, by link, and overall.
-    _like: dict[tuple[str, ...], list[tuple[int, int]]] = field(default_factory=dict)
+    _latencies: dict[tuple[str, ...], list[tuple[int, int]]] = field(default_factory=dict)
 
     # By node and time: each step with a crash inside it that is still to come, and that crash.
     _inside: dict[tuple[str, int], list[tuple[Choice, Choice]]] = field(default_factory=dict)
@@ -81,7 +81,7 @@ class Guide:
         for choice in self.schedule:
             at = choice.at or 0
             if choice.kind in (Kind.FIRE, Kind.ACT):
-                self._rings.setdefault((choice.node, choice.what), []).append(at)
+                self._firings.setdefault((choice.node, choice.what), []).append(at)
             if choice.kind is Kind.DUPLICATE:
                 key = (choice.source, choice.node, choice.what, at)
                 self._copies[key] = self._copies.get(key, 0) + 1
@@ -95,8 +95,8 @@ class Guide:
             key = (trip.source, trip.target, trip.text, trip.sent)
             self._exact.setdefault(key, []).append(trip.came)
             if trip.came is not None:
-                for like in _likes(trip.source, trip.target, trip.text, trip.sort):
-                    insort(self._like.setdefault(like, []), (trip.sent, trip.came - trip.sent))
+                for like in _similarity_keys(trip.source, trip.target, trip.text, trip.sort):
+                    insort(self._latencies.setdefault(like, []), (trip.sent, trip.came - trip.sent))
 
     @property
     def faults(self) -> Iterator[tuple[Choice, int]]:
@@ -114,11 +114,11 @@ class Guide:
         """Return the steps of this nanosecond in which `node` crashed, each with its crash."""
         return self._inside.get((node, now), [])
 
-    def next_ring(self, node: str, what: str, now: int) -> int | None:
+    def next_firing(self, node: str, what: str, now: int) -> int | None:
         """Return the next recorded time of timer or action `what`, or None if there is none."""
-        rings = self._rings.get((node, what), [])
-        at = bisect_left(rings, now)
-        return rings[at] if at < len(rings) else None
+        firings = self._firings.get((node, what), [])
+        at = bisect_left(firings, now)
+        return firings[at] if at < len(firings) else None
 
     def picks(self, node: str, now: int) -> str:
         """Return the recorded choices of the next handler of `node` at time `now`, or ""."""
@@ -137,12 +137,14 @@ class Guide:
             return True, None if came is None else came - now
         sort = Trip(source, target, text, now, None).sort
         late = self._late.get((source, target, sort))
-        others = self._like.get((source, target, "", sort)) or self._like.get((), [(0, 0)])
+        others = self._latencies.get((source, target, "", sort)) or self._latencies.get(
+            (), [(0, 0)]
+        )
         if late and others[-1][0] < now and (late[0].came or 0) > now:
             # It is sent after every message that arrived, so match one that was still in flight.
             return False, (late.pop(0).came or 0) - now
-        for like in _likes(source, target, text, sort):
-            trips = self._like.get(like)
+        for like in _similarity_keys(source, target, text, sort):
+            trips = self._latencies.get(like)
             if trips:
                 at = bisect_left(trips, (now, 0))
                 near = trips[max(0, at - 1) : at + 1]
@@ -169,7 +171,7 @@ def crashes_apart(choices: Iterable[Choice]) -> tuple[Choice, ...]:
     return tuple(found)
 
 
-def _likes(source: str, target: str, text: str, sort: str) -> tuple[tuple[str, ...], ...]:
+def _similarity_keys(source: str, target: str, text: str, sort: str) -> tuple[tuple[str, ...], ...]:
     return (source, target, text), (source, target, "", sort), (source, target), ()
 
 
@@ -180,7 +182,7 @@ def without_waits(trips: Iterable[Trip], schedule: Sequence[Choice]) -> Iterator
     finished. A message that waited for its receiver is omitted, because its arrival time is
     unknown.
     """
-    held, lags = list(_held_up(schedule)), _lags(schedule)
+    held, lags = list(_delay_periods(schedule)), _lags(schedule)
     for trip in trips:
         if trip.came is not None and _lag_at(lags, trip.target, trip.came):
             continue
@@ -210,7 +212,7 @@ def _lag_at(lags: Mapping[str, Sequence[tuple[int, int]]], node: str, now: int) 
     return next((lag for since, lag in reversed(lags.get(node, ())) if since <= now), 0)
 
 
-def _held_up(schedule: Iterable[Choice]) -> Iterator[tuple[str, str, int, int]]:
+def _delay_periods(schedule: Iterable[Choice]) -> Iterator[tuple[str, str, int, int]]:
     """Yield `(source, target, begin, end)` for each period that delayed messages or copies.
 
     An empty source means that the target was paused.

@@ -27,7 +27,7 @@ from happysim.sim.replay.scripted_steps import NODE_FAULTS
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.disk import Disk
-from happysim.sim.runtime.event_queue import NS, Agenda
+from happysim.sim.runtime.event_queue import NS, EventQueue
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.node import CutShort, LiveNode
 from happysim.sim.runtime.recorder import Recorder
@@ -64,11 +64,11 @@ class GuidedTimers(Timers):
         self._aims.pop(name, None)
         if span:
             # If a timer's own handler sets it, skip the firing that is happening now.
-            rang = self.guide.next_ring(self.name, name, now + min(low, 1))
+            fired_at = self.guide.next_firing(self.name, name, now + min(low, 1))
             first = self._shows(now) + low
-            if rang is not None:
-                self._aims[name] = rang, first, first + span - 1
-            delay = span if rang is None else self._shows(rang) - first
+            if fired_at is not None:
+                self._aims[name] = fired_at, first, first + span - 1
+            delay = span if fired_at is None else self._shows(fired_at) - first
             # Spread unrecorded timers over the last eighth of the range, so they do not tie.
             last = span - 1 - int(self.draw() * span / 8)
             low, span = low + (delay if 0 <= delay < span else last), 0
@@ -77,12 +77,12 @@ class GuidedTimers(Timers):
     def _shows(self, true: int) -> int:
         return true if self.clock is None else self.clock.read(true)
 
-    def wind(self) -> None:
+    def reschedule(self) -> None:
         """Adjust the deadlines after a clock change, so timers still fire as recorded."""
-        for name, (rang, first, last) in self._aims.items():
-            if name in self.deadlines and first <= self._shows(rang) <= last:
-                self.deadlines[name] = self._shows(rang)
-        super().wind()
+        for name, (fired_at, first, last) in self._aims.items():
+            if name in self.deadlines and first <= self._shows(fired_at) <= last:
+                self.deadlines[name] = self._shows(fired_at)
+        super().reschedule()
 
 
 class GuidedHost(LiveHost):
@@ -114,7 +114,7 @@ class GuidedNode(LiveNode):
     def _time_of(self, step: str) -> int:
         now, timers = self.agenda.now, self.timers
         assert isinstance(timers, GuidedTimers)
-        then = timers.guide.next_ring(self.name, step, now + 1)
+        then = timers.guide.next_firing(self.name, step, now + 1)
         return super()._time_of(step) if then is None or then > now + NS else then
 
 
@@ -126,7 +126,7 @@ class GuidedClient(LiveClient):
     def _follow(self) -> None:
         request, now = self.script.request, self.agenda.now
         if isinstance(request, Sleep):
-            then = self.guide.next_ring(self.name, "sleep", now + min(request.low_ns, 1))
+            then = self.guide.next_firing(self.name, "sleep", now + min(request.low_ns, 1))
             if then is not None and request.low_ns <= then - now <= request.high_ns:
                 self.agenda.at(then, self.wake)
                 return
@@ -176,7 +176,7 @@ class GuidedRoute(Route):
         was_sent, delay = self.guide.trip(*about)
         if was_sent and delay is None:
             self.traffic.lost += 1
-            self._lose_by_chance(message, operation)
+            self._lose_randomly(message, operation)
         else:
             self._depart(message, operation, now + (self._delay() if delay is None else delay))
         return 0 if self.ordered else self.guide.copies(*about)
@@ -201,7 +201,7 @@ class GuidedCluster(Cluster):
     route_class = GuidedRoute
 
     def __init__(
-        self, guide: Guide, world: World, agenda: Agenda, seed: int, log: Recorder | None
+        self, guide: Guide, world: World, agenda: EventQueue, seed: int, log: Recorder | None
     ) -> None:
         self._guide = guide
         super().__init__(world, agenda, seed, None, log)
@@ -247,7 +247,7 @@ class GuidedSimulation(FullyRecorded):
         super().__init__(world, seed=seed, properties=properties, trace=True)
 
     def _new_cluster(
-        self, world: World, agenda: Agenda, seed: int, link: Any, recorder: Recorder | None
+        self, world: World, agenda: EventQueue, seed: int, link: Any, recorder: Recorder | None
     ) -> Cluster:
         return GuidedCluster(self._guide, world, agenda, seed, recorder)
 
@@ -257,7 +257,7 @@ class GuidedSimulation(FullyRecorded):
             live.fail = self.crash
             live.mount(Disk(), Random(self.seed, f"disk of {live.name}"))
         for choice, before in self._guide.faults:
-            self.agenda.at(choice.at or 0, self._befall, choice, min(before, _BEHIND_MAX))
+            self.agenda.at(choice.at or 0, self._inject, choice, min(before, _BEHIND_MAX))
             if choice.crashing:
                 self.watch(self.node(choice.node, "crash"), self._interrupt)
         if self._guide.floating is not None:
@@ -279,7 +279,7 @@ class GuidedSimulation(FullyRecorded):
             return False
         if floating.restart is not None:
             downtime = (floating.restart.at or 0) - (floating.crash.at or 0)
-            self.agenda.at(self.now + downtime, self._befall, floating.restart, 0)
+            self.agenda.at(self.now + downtime, self._inject, floating.restart, 0)
         return self.crash_at(live, step, floating.crash.crashing)
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
@@ -287,21 +287,21 @@ class GuidedSimulation(FullyRecorded):
         if self.recorder is not None and len(self.recorder) > self._steps_max:
             raise TooLong(f"{len(self.recorder):,} steps by {self.seconds} s")
 
-    def _befall(self, choice: Choice, before: int, _: None) -> None:
+    def _inject(self, choice: Choice, before: int, _: None) -> None:
         """Apply the fault `choice` after `before` other events, unless it is now impossible."""
         if before:
-            self.agenda.at(self.now, self._befall, choice, before - 1)
+            self.agenda.at(self.now, self._inject, choice, before - 1)
             return
         if id(choice) in self._interrupted:
             return
         # If its handler has no such crash point any more, the node crashes after it.
         if choice.node:
-            self._befall_node(choice)
+            self._inject_node_fault(choice)
         else:
-            self._befall_links(choice)
+            self._inject_network_fault(choice)
         self._note_end()
 
-    def _befall_node(self, choice: Choice) -> None:
+    def _inject_node_fault(self, choice: Choice) -> None:
         live = self.processes[choice.node]
         assert isinstance(live, LiveNode)
         if choice.kind is Kind.DISK and choice.node in self._guide.slow_syncs:
@@ -316,7 +316,7 @@ class GuidedSimulation(FullyRecorded):
                 NODE_FAULTS[choice.kind](self, live, what)
                 return
 
-    def _befall_links(self, choice: Choice) -> None:
+    def _inject_network_fault(self, choice: Choice) -> None:
         kind, what = choice.kind, choice.what
         if kind in (Kind.PARTITION, Kind.HEAL):
             self._split_by(what)
@@ -331,7 +331,7 @@ class GuidedSimulation(FullyRecorded):
         else:
             source, _, rest = what.partition(" -> ")
             target, _, how = rest.partition(" ")
-            self._befall_link(choice, source, target, how)
+            self._inject_link_fault(choice, source, target, how)
 
     def _split_by(self, sides: str) -> None:
         """Partition the cluster as a search does: messages across it are delayed, not lost."""
@@ -342,7 +342,7 @@ class GuidedSimulation(FullyRecorded):
         for route in self._split:
             route.clog()
 
-    def _befall_link(self, choice: Choice, source: str, target: str, how: str) -> None:
+    def _inject_link_fault(self, choice: Choice, source: str, target: str, how: str) -> None:
         if choice.kind is Kind.CLOG:
             self.clog(source, target)
         elif choice.kind is Kind.RELEASE:

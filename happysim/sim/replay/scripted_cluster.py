@@ -57,7 +57,7 @@ class ScriptedCluster(Cluster):
                 route = self._routes[source].get(name)
                 is_open = is_free and not self.are_apart(source, name)
                 if isinstance(route, ScriptedRoute) and is_open:
-                    texts = dict.fromkeys(letter.text for letter in route.coming(held_up))
+                    texts = dict.fromkeys(pending.text for pending in route.coming(held_up))
                     yield from (Choice(Kind.DELIVER, name, source, text) for text in texts)
             if isinstance(live, ScriptedClient):
                 if live.waits is not None:
@@ -76,11 +76,11 @@ class ScriptedCluster(Cluster):
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
         """Yield each message that can still arrive with its route, in order of sending."""
         found = [
-            (letter.ticket, route, letter)
+            (pending.ticket, route, pending)
             for route in self.routes()
             if isinstance(route, ScriptedRoute)
-            for letter in route.letters
-            if not letter.held and not letter.lost
+            for pending in route.in_flight
+            if not pending.held and not pending.lost
         ]
         yield from ((route, each.message) for _, route, each in sorted(found, key=lambda of: of[0]))
 
@@ -92,7 +92,7 @@ class ScriptedCluster(Cluster):
         return not waits and all(map(self._is_idle, self.choices(held_up=True)))
 
     @property
-    def rests(self) -> bool:
+    def is_terminal(self) -> bool:
         is_idle = all(map(self._is_idle, self.choices(held_up=True)))
         return is_idle and all(each.is_up for each in self.nodes)
 
@@ -104,13 +104,13 @@ class ScriptedCluster(Cluster):
         if choice.kind is not Kind.DELIVER or self.delivery == "ordered":
             return False
         live, route = self.processes[choice.node], self.route(choice.source, choice.node)
-        letter = route.find(choice.what) if isinstance(route, ScriptedRoute) else None
-        assert letter is not None
+        pending = route.find(choice.what) if isinstance(route, ScriptedRoute) else None
+        assert pending is not None
         if isinstance(live, LiveClient):
-            return not live.awaits(letter.message.number)
+            return not live.awaits(pending.message.number)
         process, timers = live.process, tuple(sorted(live.timers.deadlines))
         state = process.disk.tracked(NodeState(UP, live.fields(), timers))
-        event = Event("deliver", freeze(letter.message), choice.source, letter.operation)
+        event = Event("deliver", freeze(pending.message), choice.source, pending.operation)
         try:
             outcomes = process.run(state, event)
         except HappysimError:

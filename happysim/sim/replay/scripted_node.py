@@ -13,7 +13,7 @@ from happysim.content.describe import describe
 from happysim.errors import HappysimError
 from happysim.model.host import FULL
 from happysim.model.timer import name_of
-from happysim.sim.runtime.event_queue import Agenda, seconds_text
+from happysim.sim.runtime.event_queue import EventQueue, seconds_text
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.timers import Timers
@@ -40,7 +40,7 @@ class ScriptedTimers(Timers):
 
     __slots__ = ("_dues", "_latest", "_now", "may_be_late", "spans")
 
-    def __init__(self, name: str, agenda: Agenda, draw: Callable[[], float]) -> None:
+    def __init__(self, name: str, agenda: EventQueue, draw: Callable[[], float]) -> None:
         super().__init__(name, agenda, draw)
         # By timer name: a range of delays that overrides the handler's.
         self.spans: Mapping[str, Span] = {}
@@ -76,7 +76,7 @@ class ScriptedTimers(Timers):
             due = self.clock.when(due, now)
         self._latest[name] = None if due is None else max(due, now)
 
-    def wind(self) -> None:
+    def reschedule(self) -> None:
         """Recompute the latest firing times after a clock change."""
         for name in self.deadlines:
             self._note_latest(name)
@@ -150,10 +150,10 @@ class ScriptedHost(LiveHost):
         """Return the next recorded reading of `clock`, or its actual one if there is none."""
         shown = super()._reading(clock)
         if self._readings_left:
-            self.readings[-1] = shown = self._as_told(shown)
+            self.readings[-1] = shown = self._recorded_reading(shown)
         return shown
 
-    def _as_told(self, shown: int) -> int:
+    def _recorded_reading(self, shown: int) -> int:
         text = self._readings_left.pop(0)
         waited = self.timers.may_be_late and self.disk is not None and self.disk.is_syncing
         if text.lstrip("-").isdecimal() and (int(text) == shown or (waited and int(text) > shown)):
@@ -175,8 +175,8 @@ class ScriptedNode(LiveNode):
         """Describe a timer that should have fired before `now`, or return ""."""
         return "" if self.gate is not None else self.timers.overdue(now)
 
-    def _serve(self) -> None:
-        super()._serve()
+    def _drain_waiting(self) -> None:
+        super()._drain_waiting()
         if self.gate is None:
             self.timers.allow_now()
 

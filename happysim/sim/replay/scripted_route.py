@@ -14,7 +14,7 @@ from happysim.worlds.texts import message_text
 
 
 @dataclass(slots=True)
-class Letter:
+class PendingMessage:
     """A message in flight. It is `held` by a clog, or `lost` if it can never arrive."""
 
     message: Any
@@ -32,12 +32,12 @@ class ScriptedRoute(Route):
     messages behind it.
     """
 
-    __slots__ = ("arrived", "copies", "letters")
+    __slots__ = ("arrived", "copies", "in_flight")
 
     def __init__(self, *surroundings: Any, **kind: Any) -> None:
-        self.letters: list[Letter] = []
+        self.in_flight: list[PendingMessage] = []
         # The last delivered message with each text.
-        self.arrived: dict[str, Letter] = {}
+        self.arrived: dict[str, PendingMessage] = {}
         # Whether the network is duplicating, so that any sent message can arrive again.
         self.copies = False
         super().__init__(*surroundings, **kind)
@@ -57,57 +57,57 @@ class ScriptedRoute(Route):
         known = self.find(text) if self.copies else None
         if known is None or known.lost:
             number, held, lost = self._ticket(), self.clogs > 0, self.cuts > 0
-            self.letters.append(Letter(message, operation, text, number, held, lost))
+            self.in_flight.append(PendingMessage(message, operation, text, number, held, lost))
 
-    def coming(self, held_up: bool = False) -> Iterator[Letter]:
+    def coming(self, held_up: bool = False) -> Iterator[PendingMessage]:
         """Yield the messages that can arrive next; on an ordered link, only the first.
 
         With `held_up`, include those that a clog holds back.
         """
-        for letter in self.letters[:1] if self.ordered else self.letters:
-            if not letter.lost and (held_up or not letter.held):
-                yield letter
+        for pending in self.in_flight[:1] if self.ordered else self.in_flight:
+            if not pending.lost and (held_up or not pending.held):
+                yield pending
 
-    def find(self, text: str) -> Letter | None:
+    def find(self, text: str) -> PendingMessage | None:
         """Return the oldest message with `text`, even if it cannot arrive now, or None.
 
         On an unordered link, messages that are not lost are preferred.
         """
-        found = [each for each in self.letters if each.text == text]
+        found = [each for each in self.in_flight if each.text == text]
         if not self.ordered:
             found.sort(key=attrgetter("lost"))
         return found[0] if found else None
 
-    def hand_over(self, letter: Letter) -> None:
-        """Deliver `letter`."""
+    def deliver(self, pending: PendingMessage) -> None:
+        """Deliver `pending`."""
         if not self.copies:
-            self.drop(letter)
-            self.arrived[letter.text] = letter
-        self.arrive(letter.message, letter.operation, self.epoch)
+            self.drop(pending)
+            self.arrived[pending.text] = pending
+        self.arrive(pending.message, pending.operation, self.epoch)
 
-    def drop(self, letter: Letter) -> None:
-        """Remove `letter`, which was lost or delivered."""
-        self.letters = [each for each in self.letters if each is not letter]
+    def drop(self, pending: PendingMessage) -> None:
+        """Remove `pending`, which was lost or delivered."""
+        self.in_flight = [each for each in self.in_flight if each is not pending]
 
-    def copy(self, letter: Letter) -> None:
-        """Add a duplicate of `letter`, which can arrive next."""
+    def copy(self, pending: PendingMessage) -> None:
+        """Add a duplicate of `pending`, which can arrive next."""
         self.traffic.duplicated += 1
-        twin = replace(letter, ticket=self._ticket())
-        self.letters.insert(0 if self.ordered else len(self.letters), twin)
+        twin = replace(pending, ticket=self._ticket())
+        self.in_flight.insert(0 if self.ordered else len(self.in_flight), twin)
 
     def sever(self) -> None:
         """Mark all messages in flight as lost."""
-        for letter in self.letters:
-            self.traffic.severed += not letter.lost
-            letter.lost = True
+        for pending in self.in_flight:
+            self.traffic.severed += not pending.lost
+            pending.lost = True
 
     def reset(self) -> None:
         """Discard all messages in flight, because one end has crashed."""
-        self.traffic.severed += len(self.letters)
-        self.letters = []
+        self.traffic.severed += len(self.in_flight)
+        self.in_flight = []
 
     def release(self) -> None:
         """End one clog. After the last, the held messages can arrive."""
         super().release()
-        for letter in self.letters:
-            letter.held = self.clogs > 0 and letter.held
+        for pending in self.in_flight:
+            pending.held = self.clogs > 0 and pending.held

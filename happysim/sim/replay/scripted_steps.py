@@ -55,13 +55,13 @@ def _restarts(simulation: Simulation, live: LiveNode, what: str) -> None:
 
 
 def _pauses(simulation: Simulation, live: LiveNode, what: str) -> None:
-    if not live.is_up or live.is_held:
+    if not live.is_up or live.is_paused:
         check_free(live)
     simulation.pause(live.name)
 
 
 def _resumes(simulation: Simulation, live: LiveNode, what: str) -> None:
-    if not live.is_held:
+    if not live.is_paused:
         raise Impossible(f"{live.name} is not paused")
     simulation.resume(live.name)
 
@@ -84,7 +84,7 @@ def _turns_clock(simulation: Simulation, live: LiveNode, what: str) -> None:
         clock = live.timers.clock = live.timers.clock or Clock()
         jump = round(change.ahead * NS) + simulation.now - clock.read(simulation.now)
         clock.set(simulation.now, jump_ns=jump, drift=change.drift, frozen=change.stopped)
-        live.timers.wind()
+        live.timers.reschedule()
     simulation.note(Kind.CLOCK, what, live.name)
 
 
@@ -118,7 +118,7 @@ def check_free(live: LiveNode) -> None:
         return
     if live.status == NEW:
         raise Impossible(f"{live.name} has not started")
-    how = "is down" if live.status == DOWN else "is paused" if live.is_held else "is busy"
+    how = "is down" if live.status == DOWN else "is paused" if live.is_paused else "is busy"
     raise Impossible(f"{live.name} {how}")
 
 

@@ -10,7 +10,7 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.message import freeze_message
 from happysim.model.script import LiveScript, Operation, Post, Request, Response, Sleep, TimedOut
-from happysim.sim.runtime.event_queue import Agenda, Standstill
+from happysim.sim.runtime.event_queue import EventQueue, LivelockDetector
 from happysim.sim.runtime.node import CutShort, Observer
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.values import stable
@@ -27,7 +27,7 @@ class LiveClient:
     def __init__(
         self,
         process: ScriptProcess,
-        agenda: Agenda,
+        agenda: EventQueue,
         routes: dict[str, Route],
         record: Callable[[str, str, Any], None],
         draw: Callable[[], float],
@@ -40,7 +40,7 @@ class LiveClient:
         # The current step. It stays set if an error interrupts the step.
         self.cut_short: CutShort | None = None
         self.waiting = False
-        self._steps, self._look_at, self._standstill = 0, 1, Standstill()
+        self._steps, self._look_at, self._livelock_detector = 0, 1, LivelockDetector()
         self.script = LiveScript(process.script)
 
     def start(self) -> None:
@@ -74,7 +74,7 @@ class LiveClient:
         self._steps += 1
         if self._steps == self._look_at:
             self._look_at *= 2
-            self._standstill.check(self.name, self._steps, self.agenda.now)
+            self._livelock_detector.check(self.name, self._steps, self.agenda.now)
         try:
             self.script.answer(value)
         except HappysimError:

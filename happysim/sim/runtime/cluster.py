@@ -13,7 +13,7 @@ from happysim.model.link import Link
 from happysim.model.site import Site
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.client_history import ClientHistory
-from happysim.sim.runtime.event_queue import Agenda, ns_of
+from happysim.sim.runtime.event_queue import EventQueue, ns_of
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.random_streams import floats
@@ -45,7 +45,7 @@ class Cluster:
     def __init__(
         self,
         world: World,
-        agenda: Agenda,
+        agenda: EventQueue,
         seed: int = 0,
         link: Callable[[Link], Link] | None = None,
         log: Log | None = None,
@@ -194,7 +194,7 @@ class Cluster:
         return not any(each.waiting for each in self.processes.values()) and self._has_nothing_left
 
     @property
-    def rests(self) -> bool:
+    def is_terminal(self) -> bool:
         """Whether all nodes are up and no event is pending, even if a client is waiting."""
         return all(each.is_up for each in self.nodes) and self._has_nothing_left
 
@@ -205,7 +205,7 @@ class Cluster:
             each.is_up and (each.timers.deadlines or each.enabled()) for each in self.nodes
         )
         waits = waits or any(each.holds_back for each in self.routes())
-        return not waits and not any(map(_leads_on, self.agenda.queue.entries()))
+        return not waits and not any(map(_is_pending, self.agenda.queue.entries()))
 
 
 def _check_is_name(name: object, what: str) -> None:
@@ -225,7 +225,7 @@ def optional(call: Callable[[], None], *_: Any) -> None:
     call()
 
 
-def _leads_on(entry: Any) -> bool:
+def _is_pending(entry: Any) -> bool:
     """Return whether `entry` of the event queue keeps a run from being quiescent."""
     if entry[2] is optional:
         return False
@@ -234,4 +234,4 @@ def _leads_on(entry: Any) -> bool:
         return bool(entry[5] == owner.epoch)
     if isinstance(owner, LiveClient) and entry[2].__func__ is LiveClient.expire:
         return owner.awaits(entry[3])
-    return not (isinstance(owner, LiveNode) and entry[2].__func__ is LiveNode.ring)
+    return not (isinstance(owner, LiveNode) and entry[2].__func__ is LiveNode.on_timer_event)

@@ -23,10 +23,10 @@ Entry = tuple[int, int, Callable[[Any, Any, Any], None], Any, Any, Any]
 
 
 # More steps than this by one process, half of them in one nanosecond, are a livelock.
-_STEPS_AT_ONCE = 1 << 18
+_LIVELOCK_STEPS = 1 << 18
 
 
-class Standstill:
+class LivelockDetector:
     """Detects a process that takes steps forever while no virtual time passes.
 
     It is only called after the process's 1st, 2nd, 4th, 8th... step, so its cost is negligible.
@@ -39,7 +39,7 @@ class Standstill:
 
     def check(self, name: str, steps: int, now: int) -> None:
         """Raise `ScenarioError` if `steps` is huge and no time has passed since the last check."""
-        said = self.text(name, steps, now, _STEPS_AT_ONCE)
+        said = self.text(name, steps, now, _LIVELOCK_STEPS)
         if said:
             raise ScenarioError(said)
         self._at = now
@@ -83,7 +83,7 @@ class Queue:
         return len(self._heap)
 
 
-class Agenda:
+class EventQueue:
     """The event queue: calls to make at virtual times. `now` is the current time."""
 
     __slots__ = ("now", "push", "queue", "stopped", "ticket")

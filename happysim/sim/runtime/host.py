@@ -13,11 +13,11 @@ from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response
 from happysim.model.timer import named
 from happysim.sim.runtime.disk import LiveDisk
-from happysim.sim.runtime.event_queue import Agenda, ns_of
+from happysim.sim.runtime.event_queue import EventQueue, ns_of
 from happysim.sim.runtime.held_effects import TIMER, VISIBLE, HeldEffects
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
-from happysim.sim.runtime.values import NOTHING, Check, parcel, stable
+from happysim.sim.runtime.values import NOTHING, MessageCheck, message_check, stable
 from happysim.step.process import NodeProcess
 
 _T = TypeVar("_T")
@@ -36,7 +36,6 @@ class LiveHost(Host):
         "_effects",
         "_known",
         "_last_plans",
-        "_met",
         "_plans",
         "_push",
         "_random",
@@ -45,6 +44,7 @@ class LiveHost(Host):
         "_route_of",
         "_routes",
         "_ticket",
+        "_used_routes",
         "disk",
         "held",
         "is_open",
@@ -60,7 +60,7 @@ class LiveHost(Host):
     def __init__(
         self,
         process: NodeProcess,
-        agenda: Agenda,
+        agenda: EventQueue,
         routes: dict[str, Route],
         route_of: Callable[[str, str], Route],
         timers: Timers,
@@ -93,12 +93,12 @@ class LiveHost(Host):
         self._effects = 0
         # The check for each message class, or None if its messages can be shared as they are.
         # During an audit `_checks` is empty, so that every message is inspected in full.
-        self._known: dict[type, Check | None] = {}
+        self._known: dict[type, MessageCheck | None] = {}
         self._checks = self._known
         # The routes used so far, and those that `send` may use on its fast path. The latter is
         # empty while the node is audited or its handlers take time.
-        self._met: dict[str, Route] = {}
-        self._ready = self._met
+        self._used_routes: dict[str, Route] = {}
+        self._ready = self._used_routes
         self._plans: dict[tuple[str, Any], tuple[int, int]] = {}
         # Each timer's last `seconds` argument and its result, because most timers repeat it.
         self._last_plans: dict[str, tuple[Any, int, int]] = {}
@@ -120,21 +120,21 @@ class LiveHost(Host):
 
     def effects_so_far(self) -> object:
         """Return a value that changes when a handler sends, records, syncs or sets a timer."""
-        sent = sum([route.sent for route in self._met.values()])
+        sent = sum([route.sent for route in self._used_routes.values()])
         return self._effects, sent, dict(self.timers.deadlines)
 
     def audit(self, wanted: bool) -> None:
         """Turn on or off the full inspection of sent messages, as a search does it."""
         self._checks = {} if wanted else self._known
-        self._hurry()
+        self._update_fast_path()
 
     def take_time(self, is_slow: bool) -> None:
         """Set whether handlers can take virtual time."""
         self.is_slow = is_slow
-        self._hurry()
+        self._update_fast_path()
 
-    def _hurry(self) -> None:
-        self._ready = {} if self.is_slow or self._checks is not self._known else self._met
+    def _update_fast_path(self) -> None:
+        self._ready = {} if self.is_slow or self._checks is not self._known else self._used_routes
 
     @property
     def _closed(self) -> bool:  # type: ignore[override]
@@ -150,10 +150,10 @@ class LiveHost(Host):
             route = self._ready[to]
             check = route.checks[type(message)]
         except (KeyError, TypeError):
-            self._send_with_care(to, message)
+            self._send_slow_path(to, message)
             return
         if check is not None:
-            # `Check.__call__`, inlined for speed.
+            # `MessageCheck.__call__`, inlined for speed.
             get, look = check
             held = get(message)
             if held is not NOTHING and held is not None:
@@ -171,7 +171,7 @@ class LiveHost(Host):
         else:
             route.send(message, None, self._agenda.now)
 
-    def _send_with_care(self, to: str, message: Any) -> None:
+    def _send_slow_path(self, to: str, message: Any) -> None:
         """The slow path of `send`: for a new receiver or message class, an audit or a slow node."""
         message = self._site.wrapped(to, message, self._where)
         kind = type(message)
@@ -190,7 +190,7 @@ class LiveHost(Host):
             self._site.check_receiver(to, message, self._use("send"))
             raise AssertionError("a route and a site do not agree")
         route.checks[kind] = self._known[kind]
-        self._met[to] = route
+        self._used_routes[to] = route
         self._post(to, route, message)
 
     def _post(self, to: str, route: Route, message: Any) -> None:
@@ -213,7 +213,7 @@ class LiveHost(Host):
         kind = type(message)
         freeze_message(message, where)
         if kind not in self._known:
-            self._known[kind] = parcel(kind)
+            self._known[kind] = message_check(kind)
         check = self._known[kind]
         return message if check is None else check(message)
 
@@ -304,7 +304,7 @@ class LiveHost(Host):
         if timer not in entries or due < entries[timer]:
             entries[timer] = due
             push, ticket = self._push, self._ticket
-            push((due, ticket(), timers.ring, timer, due, None))
+            push((due, ticket(), timers.on_timer_event, timer, due, None))
 
     def _plan(self, name: str, seconds: Any) -> tuple[int, int]:
         """Convert `seconds` to a minimum delay and the width of its range, in nanoseconds."""

@@ -25,7 +25,7 @@ from happysim.model.choice import Kind
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
 from happysim.sim.runtime.disk import Disk, LiveDisk
-from happysim.sim.runtime.event_queue import NS, Agenda, Standstill
+from happysim.sim.runtime.event_queue import NS, EventQueue, LivelockDetector
 from happysim.sim.runtime.held_effects import HeldEffects
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.route import Route
@@ -54,8 +54,8 @@ class LiveNode:
         "_audit_at",
         "_disabled",
         "_fields_with_sets",
+        "_livelock_detector",
         "_stable_fields",
-        "_standstill",
         "actions",
         "agenda",
         "borrows_disk",
@@ -65,13 +65,13 @@ class LiveNode:
         "fail",
         "first_process",
         "gate",
-        "grips",
         "guards",
         "handlers",
+        "holds",
         "host",
         "interrupt",
         "is_busy",
-        "is_held",
+        "is_paused",
         "kind",
         "life",
         "name",
@@ -92,14 +92,14 @@ class LiveNode:
     def __init__(
         self,
         process: NodeProcess,
-        agenda: Agenda,
+        agenda: EventQueue,
         host: LiveHost,
         slot: int,
         fields_with_sets: FieldsWithSets,
     ) -> None:
         self.name, self.slot = process.name, slot
         self.agenda, self.host, self.timers = agenda, host, host.timers
-        self.timers.ring = self.ring
+        self.timers.on_timer_event = self.on_timer_event
         self._fields_with_sets = fields_with_sets
         # The process of its original class, which lists the possible upgrades.
         self.first_process = process
@@ -116,7 +116,7 @@ class LiveNode:
         self.crashing = ""
         self.calls = 0
         self._audit_at = 1
-        self._standstill = Standstill()
+        self._livelock_detector = LivelockDetector()
         # The actions in the event queue.
         self.actions: set[str] = set()
         # The actions that it has taken, each with the class that it had then.
@@ -125,11 +125,11 @@ class LiveNode:
         self._disabled: tuple[int, set[str]] = -1, set()
         # The calls that wait while the node is paused or busy, in order.
         self.waiting: deque[tuple[Callable[[Any, Any, Any], None], Any, Any, Any]] = deque()
-        self.is_held = self.is_busy = False
+        self.is_paused = self.is_busy = False
         # Incremented by each crash, which invalidates the events scheduled before it.
         self.life = 0
         # The holds of the faults that keep it down or paused. A restart or resume clears them.
-        self.grips: list[Any] = []
+        self.holds: list[Any] = []
         self._become(process, process.made_with)
 
     def _become(self, process: NodeProcess, fields: tuple[Frozen, ...]) -> None:
@@ -252,14 +252,14 @@ class LiveNode:
         if self.guards or host.is_slow or self.observe is not None:
             self._follow(kind, "", what, None)
 
-    def ring(self, name: str, entry: int, _: None) -> None:
+    def on_timer_event(self, name: str, entry: int, _: None) -> None:
         """Process the event queue's `entry` for timer `name`, and fire it if it is due."""
         timers = self.timers
         if timers.entries.get(name) != entry:
             return
         if self.gate is not None:
             # Paused, busy or about to crash: fire late, after the events that already wait.
-            self.waiting.append((self.ring, name, entry, None))
+            self.waiting.append((self.on_timer_event, name, entry, None))
         elif timers.take(name):
             self.run_timer(name)
 
@@ -276,10 +276,10 @@ class LiveNode:
         handler, data = self.timer_handlers[timer.name], timer.data
 
         @wraps(handler)
-        def ring(host: Any) -> Any:
+        def call(host: Any) -> Any:
             return handler(host, thaw(data))
 
-        return ring
+        return call
 
     def _follow(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
         """Finish a step: release its effects, plan actions, charge its time and report it."""
@@ -385,9 +385,9 @@ class LiveNode:
         self.agenda.stopped = True
 
     @property
-    def standstill(self) -> str:
+    def livelock_text(self) -> str:
         """A description of the node's livelock, or "" if time is advancing."""
-        return self._standstill.text(self.name, self.calls, self.agenda.now)
+        return self._livelock_detector.text(self.name, self.calls, self.agenda.now)
 
     def _audit(self, said: Any) -> None:
         """Run the checks that a search runs at every step. They are slow, so this is periodic."""
@@ -399,7 +399,7 @@ class LiveNode:
             )
         self._audit_at *= 2
         if not self.waiting:  # otherwise it is catching up after a pause
-            self._standstill.check(self.name, self.calls, self.agenda.now)
+            self._livelock_detector.check(self.name, self.calls, self.agenda.now)
         if self.raised is None:
             check_fields(self.node, self.name, where)
         if self._stable_fields is not None:
@@ -412,7 +412,7 @@ class LiveNode:
         """Bring the node up and run `on_start`. `what` describes a disk fault or an upgrade."""
         self.status = UP
         self.gate = None
-        self.grips.clear()
+        self.holds.clear()
         self.run(kind, what, self.node.on_start)
 
     def resume_as(self, state: NodeState) -> None:
@@ -437,8 +437,8 @@ class LiveNode:
         self.timers.clear()
         self.actions.clear()
         self.waiting.clear()
-        self.grips.clear()
-        self.is_held = self.is_busy = False
+        self.holds.clear()
+        self.is_paused = self.is_busy = False
         self.life += 1
         kind, made_with = self.kind, self.process.made_with
         for name, keep, made in zip(
@@ -484,16 +484,16 @@ class LiveNode:
             host.disk, self.borrows_disk = None, False
             host.take_time(host.lag > 0)
 
-    def hold(self) -> None:
+    def pause(self) -> None:
         """Pause the node: messages and timers wait."""
-        self.is_held = True
+        self.is_paused = True
         self.gate = self._wait
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Resume the node, and handle the waiting messages and timers in order."""
-        self.is_held = False
-        self.grips.clear()
-        self._serve()
+        self.is_paused = False
+        self.holds.clear()
+        self._drain_waiting()
 
     def _await_crash(self) -> None:
         """Schedule a crash now. Volatile fields are half updated, and must not be checked."""
@@ -518,16 +518,16 @@ class LiveNode:
     def _is_done(self, life: int, *_: Any) -> None:
         if life == self.life:
             self.is_busy = False
-            self._serve()
+            self._drain_waiting()
 
     def _wait(self, route: Route, message: Any, operation: Operation | None, epoch: int) -> bool:
         """Queue a message. This is the `gate` while the node is paused or busy."""
         self.waiting.append((route.arrive, message, operation, epoch))
         return False
 
-    def _serve(self) -> None:
+    def _drain_waiting(self) -> None:
         """Handle the waiting events in order, until the node is paused, busy or down again."""
-        if self.is_held or self.is_busy or self.status != UP:
+        if self.is_paused or self.is_busy or self.status != UP:
             return
         self.gate = None
         while self.waiting and self.gate is None and not self.agenda.stopped:

@@ -13,7 +13,7 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.model.choice import OF_HANDLERS, Choice, Kind
 from happysim.model.script import Operation, Response
-from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.route import Route
 from happysim.step.local_step import NEW
@@ -29,7 +29,7 @@ class Recorder:
     """
 
     def __init__(
-        self, agenda: Agenda, delivery: str, first: World, keeps_losses: bool = False
+        self, agenda: EventQueue, delivery: str, first: World, keeps_losses: bool = False
     ) -> None:
         self.agenda = agenda
         self.delivery = delivery

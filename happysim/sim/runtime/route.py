@@ -13,8 +13,8 @@ from typing import Any, Protocol
 
 from happysim.model.link import Link
 from happysim.model.script import Operation
-from happysim.sim.runtime.event_queue import Agenda
-from happysim.sim.runtime.values import Check
+from happysim.sim.runtime.event_queue import EventQueue
+from happysim.sim.runtime.values import MessageCheck
 
 
 @dataclass
@@ -99,7 +99,7 @@ class Route:
 
     def __init__(
         self,
-        agenda: Agenda,
+        agenda: EventQueue,
         source: str,
         target: Receiver,
         kinds: Any,
@@ -113,7 +113,7 @@ class Route:
         self.target: Any = target
         self.ordered = ordered
         # The sender's check for each message class that it has sent on this route.
-        self.checks: dict[type, Check | None] = {}
+        self.checks: dict[type, MessageCheck | None] = {}
         self.draw = draw
         # Delivers a message to the receiver, unless it was lost in flight.
         self.arrive: Callable[[Any, Any, Any], None] = MethodType(target.receive, self)
@@ -177,7 +177,7 @@ class Route:
         """Send `message` at the time `now`, which may be in the future."""
         self.sent += 1
         if not self._is_plain:
-            self._send_with_care(message, operation, now)
+            self._send_slow_path(message, operation, now)
             return
         # Calling a function in a slot is faster through a local variable.
         draw = self.draw
@@ -195,7 +195,7 @@ class Route:
         push, ticket = self._push, self._ticket
         push((at, ticket(), self.arrive, message, operation, self.epoch))
 
-    def _send_with_care(self, message: Any, operation: Operation | None, now: int) -> None:
+    def _send_slow_path(self, message: Any, operation: Operation | None, now: int) -> None:
         link, draw, traffic = self.link, self.draw, self.traffic
         if link is None or self.cuts:
             traffic.severed += 1
@@ -206,11 +206,11 @@ class Route:
             return
         if link.loss and draw() < link.loss:
             traffic.lost += 1
-            self._lose_by_chance(message, operation)
+            self._lose_randomly(message, operation)
             return
         if link.corrupt and draw() < link.corrupt:
             traffic.corrupted += 1
-            self._lose_by_chance(message, operation)
+            self._lose_randomly(message, operation)
             return
         if self._occupied_ns:
             now += self._queue(now)
@@ -257,7 +257,7 @@ class Route:
         if self.ordered and self.log is not None:
             self.log.queued(self, message, operation, True)
 
-    def _lose_by_chance(self, message: Any, operation: Operation | None) -> None:
+    def _lose_randomly(self, message: Any, operation: Operation | None) -> None:
         self._lose(message, operation)
         if self.log is not None:
             self.log.lost(self, message, operation)

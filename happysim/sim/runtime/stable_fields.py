@@ -106,7 +106,7 @@ class StableFields:
         self.stabilise = write(fields, self._values)
         self.stabilise()
 
-    def sort_anew(self) -> None:
+    def invalidate(self) -> None:
         """Regenerate `stabilise` at its next call, because a field has changed its case."""
         if self._native is None:
             self.stabilise = self.sort
@@ -225,7 +225,7 @@ class _Field:
         if made is not value:
             values[self.name] = made
         if self.sort != before:
-            self._owner.sort_anew()
+            self._owner.invalidate()
         return self.held, self.shown
 
     def _look(self, value: Any) -> Any:
@@ -363,7 +363,7 @@ class _Tail:
             return stable(value)
         seen, at = self.seen, len(value)
         if value is not self.entries:
-            self.entries, at = value, _same_for(value, seen)
+            self.entries, at = value, _common_prefix_length(value, seen)
         elif at == len(seen) and (not at or value[-1] is seen[-1]):
             return value
         while at and (at > len(seen) or value[at - 1] is not seen[at - 1]):
@@ -378,7 +378,7 @@ class _Tail:
         return value
 
 
-def _same_for(one: list[Any], other: list[Any]) -> int:
+def _common_prefix_length(one: list[Any], other: list[Any]) -> int:
     """Return the length of the common prefix of two lists, comparing by identity."""
     for at, (each, before) in enumerate(zip(one, other, strict=False)):
         if each is not before:

@@ -11,7 +11,7 @@ from fractions import Fraction
 
 from happysim.errors import ScenarioError
 from happysim.sim.runtime.clock import Clock
-from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.event_queue import EventQueue
 
 _NONE = Fraction(0)
 
@@ -27,14 +27,14 @@ class Timers:
         "draw",
         "entries",
         "name",
-        "ring",
+        "on_timer_event",
         "wall_ahead",
     )
 
-    def __init__(self, name: str, agenda: Agenda, draw: Callable[[], float]) -> None:
+    def __init__(self, name: str, agenda: EventQueue, draw: Callable[[], float]) -> None:
         self.name, self._agenda, self.draw = name, agenda, draw
         # The event queue calls this with a timer and its entry. The owning node sets it.
-        self.ring: Callable[[str, int, None], None]
+        self.on_timer_event: Callable[[str, int, None], None]
         # None means a clock that shows the true time.
         self.clock: Clock | None = None
         # The wall clock's offset from `clock`, in nanoseconds. It does not affect timers.
@@ -58,7 +58,7 @@ class Timers:
             deadline = clock.read(now) + delay
             when = clock.when(deadline, now)
             if when is None:
-                # The clock is frozen. Unfreezing it calls `wind`, which schedules the timer.
+                # The clock is frozen. Unfreezing it calls `reschedule`, which schedules the timer.
                 self.deadlines[name] = deadline
                 self.entries.pop(name, None)
                 return
@@ -67,7 +67,7 @@ class Timers:
         known = self.entries.get(name)
         if known is None or due < known:
             self.entries[name] = due
-            self._agenda.at(due, self.ring, name, due)
+            self._agenda.at(due, self.on_timer_event, name, due)
 
     def resume(self, name: str, low: int, span: int) -> None:
         """Set a timer that is pending in an initial world in mid-run, as if it was just set."""
@@ -86,7 +86,7 @@ class Timers:
         if due > agenda.now:
             self.entries[name] = due
             push, ticket = agenda.push, agenda.ticket
-            push((due, ticket(), self.ring, name, due, None))
+            push((due, ticket(), self.on_timer_event, name, due, None))
             return False
         del self.deadlines[name]
         return True
@@ -96,7 +96,7 @@ class Timers:
         self.deadlines.clear()
         self.entries.clear()
 
-    def wind(self) -> None:
+    def reschedule(self) -> None:
         """Reschedule every timer, after a clock change."""
         now = self._agenda.now
         self.entries.clear()
@@ -105,7 +105,7 @@ class Timers:
             if due is not None:
                 due = max(due, now)
                 self.entries[name] = due
-                self._agenda.at(due, self.ring, name, due)
+                self._agenda.at(due, self.on_timer_event, name, due)
 
     def turn_clock(self, *, jump_ns: int = 0, drift_more: Fraction = _NONE, stops: int = 0) -> None:
         """Add `jump_ns` to the clock, `drift_more` to its drift and `stops` to its freezes.
@@ -122,4 +122,4 @@ class Timers:
         self.clock = clock
         self._clock_stops += stops
         clock.set(self._agenda.now, jump_ns=jump_ns, drift=drift, frozen=self._clock_stops > 0)
-        self.wind()
+        self.reschedule()

@@ -311,7 +311,7 @@ def _can_hash(value: Any) -> bool:
 # -- messages ------------------------------------------------------------------------------------
 
 
-class Check(NamedTuple):
+class MessageCheck(NamedTuple):
     """Makes a message safe to share with `look`, unless `get(message)` is None or `()`."""
 
     get: Callable[[Any], Any]
@@ -322,13 +322,13 @@ class Check(NamedTuple):
         return message if held is NOTHING or held is None else self.look(message)
 
 
-def parcel(kind: type) -> Check | None:
-    """Return the `Check` for messages of class `kind`, or None if they are safe to share."""
+def message_check(kind: type) -> MessageCheck | None:
+    """Return the `MessageCheck` for messages of class `kind`, or None if they are safe to share."""
     promised = _promise_of_class(kind, ())
     if promised == SHARED:
         return None
     if _holds_hooks(kind):
-        return Check(_itself, lambda message: thaw(freeze(message)))
+        return MessageCheck(_itself, lambda message: thaw(freeze(message)))
 
     hints = hints_of(kind)
     risky = [name for name in field_names(kind) if promise_of(hints.get(name, Any)) != SHARED]
@@ -350,7 +350,7 @@ def parcel(kind: type) -> Check | None:
         return message
 
     # The one risky field is often empty, as in a heartbeat without entries.
-    return Check(attrgetter(risky[0]) if len(risky) == 1 else _itself, checked)
+    return MessageCheck(attrgetter(risky[0]) if len(risky) == 1 else _itself, checked)
 
 
 def _holds_hooks(kind: type) -> bool:

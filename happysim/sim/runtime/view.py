@@ -298,7 +298,7 @@ class LiveWorld(NodesByName):
     def is_terminal(self) -> bool:
         """For the engine: True if all nodes are up and nothing is left to happen."""
         self._note_present("is_terminal")
-        return self._cluster.rests
+        return self._cluster.is_terminal
 
     @property
     def script_calls(self) -> dict[str, Any]:

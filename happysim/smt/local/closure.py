@@ -146,7 +146,7 @@ class Closure:
         """The local states of every process."""
         return tuple(graph.states() for graph in self.graphs)
 
-    def down_at_first(self, slot: int) -> frozenset[int]:
+    def initial_down_vertices(self, slot: int) -> frozenset[int]:
         """Return the vertices at which process `slot` is down, or none if it starts up."""
         graph = self.graphs[slot]
         if not graph.is_down(self.tables, slot, 0):
@@ -160,7 +160,7 @@ class Closure:
         return tuple(len(graph.vertices) for graph in self.graphs)
 
 
-def close(
+def build_closure(
     start: World,
     within: Callable[[World], str | None] | None = None,
     *,
@@ -353,9 +353,9 @@ class _ClosureBuilder:
         space = tuple(
             (state,) if other == slot else tuple(states) for other, states in enumerate(self.inside)
         )
-        for at, judgement in enumerate(self.within.boxes(space)):
+        for at, result in enumerate(self.within.boxes(space)):
             # If `within` raises, the answer is unknown, so keep the state.
-            if judgement.wrong is None or judgement.raised:
+            if result.wrong is None or result.raised:
                 self.inside[slot][state] = None
                 return True
             if at > _WITHIN_EVALUATIONS_MAX:
@@ -374,7 +374,7 @@ class _ClosureBuilder:
     def _is_separable(self) -> bool:
         """Return whether every combination of the retained local states satisfies `within`."""
         assert self.within is not None
-        for at, judgement in enumerate(self.within.boxes(self.closure.space)):
-            if judgement.wrong is not None or at > _WITHIN_EVALUATIONS_MAX:
+        for at, result in enumerate(self.within.boxes(self.closure.space)):
+            if result.wrong is not None or at > _WITHIN_EVALUATIONS_MAX:
                 return False
         return True

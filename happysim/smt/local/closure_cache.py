@@ -7,12 +7,12 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.smt.errors import TooLargeError
-from happysim.smt.local.closure import Closure, close
-from happysim.smt.local.copy_bounds import are_copies_bounded, close_with_copy_bounds
+from happysim.smt.local.closure import Closure, build_closure
+from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
 from happysim.worlds.world import World
 
 
-class Closures:
+class ClosureCache:
     """Closures by the name of their initial state, bounded by `within` and `max_depth`.
 
     `too_large` maps a name to the reason why its closure could not be computed.
@@ -47,7 +47,7 @@ class Closures:
             ways = [False, True] if tried else [True, False]
         for plain in ways:
             try:
-                self._made[name] = self._close(start, effects_max, deadline, plain=plain)
+                self._made[name] = self._build(start, effects_max, deadline, plain=plain)
             except TooLargeError as error:
                 if plain:
                     self.too_large[name] = str(error)
@@ -55,9 +55,9 @@ class Closures:
                 return self._made[name]
         return None
 
-    def _close(self, start: World, effects_max: int, deadline: float, *, plain: bool) -> Closure:
+    def _build(self, start: World, effects_max: int, deadline: float, *, plain: bool) -> Closure:
         limits: dict[str, Any] = {"effects_max": effects_max, "deadline": deadline}
         if not plain:
-            return close_with_copy_bounds(start, self.within, **limits)
+            return build_closure_with_copy_bounds(start, self.within, **limits)
         rounds = math.inf if self.max_depth is None else self.max_depth - 1
-        return close(start, self.within, rounds=rounds, **limits)
+        return build_closure(start, self.within, rounds=rounds, **limits)

@@ -18,7 +18,7 @@ import math
 from collections.abc import Callable
 
 from happysim.smt.errors import TooLargeError
-from happysim.smt.local.closure import RAISED, Closure, Graph, close
+from happysim.smt.local.closure import RAISED, Closure, Graph, build_closure
 from happysim.smt.local.components import components
 from happysim.worlds.rows import DUPLICATE
 from happysim.worlds.world import World
@@ -32,14 +32,14 @@ def are_copies_bounded(world: World) -> bool:
     return world.tables.network.kind != "duplicating" and not math.isinf(budget)
 
 
-def close_with_copy_bounds(
+def build_closure_with_copy_bounds(
     start: World,
     within: Callable[[World], str | None] | None = None,
     *,
     effects_max: int = 200_000,
     deadline: float = math.inf,
 ) -> Closure:
-    """Compute the closure from `start` with limits on message copies; see `close`.
+    """Compute the closure from `start` with limits on message copies; see `build_closure`.
 
     Requires `are_copies_bounded(start)`. Also raises `TooLargeError` if the limits keep growing.
     """
@@ -50,7 +50,7 @@ def close_with_copy_bounds(
         return found.get(envelope, 1 + duplicates)
 
     for _ in range(_ROUNDS_MAX):
-        closure = close(
+        closure = build_closure(
             start,
             within,
             effects_max=effects_max,

@@ -29,7 +29,7 @@ PropertyFunction = Callable[..., str | None]
 _LOCAL = frozenset({"field", "status", "timers", "state", "past"})
 
 
-class BoxJudgement(NamedTuple):
+class BoxResult(NamedTuple):
     """A property's result, and the box of local states to which it applies."""
 
     box: Box
@@ -89,7 +89,7 @@ class PropertyEvaluator:
                 raise NotCoveredError(_PARTS.get(key[0], "more than local states"))
         return wrong, raised, list(dict.fromkeys(reads))
 
-    def boxes(self, space: Box, before: tuple[int, int] | None = None) -> Iterator[BoxJudgement]:
+    def boxes(self, space: Box, before: tuple[int, int] | None = None) -> Iterator[BoxResult]:
         """Partition `space` into boxes, and yield the property's result for each.
 
         For a step property, `before` is `(slot, state)`. The property then gets two worlds, which
@@ -99,22 +99,22 @@ class PropertyEvaluator:
         while waiting:
             box = waiting.pop()
             if all(box):
-                judgement, rest = self._judge_first(box, before)
+                result, rest = self._evaluate_first(box, before)
                 waiting += rest
-                yield judgement
+                yield result
         self._again.ask_at_end()
 
-    def judge_around(self, space: Box, states: Sequence[int]) -> BoxJudgement:
+    def evaluate_around(self, space: Box, states: Sequence[int]) -> BoxResult:
         """Evaluate the combination `states`, and return the result with its box within `space`."""
         first = [
             (state, *(other for other in every if other != state))
             for state, every in zip(states, space, strict=True)
         ]
-        return self._judge_first(tuple(first), None)[0]
+        return self._evaluate_first(tuple(first), None)[0]
 
-    def _judge_first(
+    def _evaluate_first(
         self, box: Box, before: tuple[int, int] | None
-    ) -> tuple[BoxJudgement, list[Box]]:
+    ) -> tuple[BoxResult, list[Box]]:
         """Evaluate the first combination of `box`. Return the result and the uncovered boxes."""
         states = [each[0] for each in box]
         combinations = [states]
@@ -128,7 +128,7 @@ class PropertyEvaluator:
                 continue
             box, rest = self._cut(box, key)
             others += rest
-        return BoxJudgement(box, wrong, raised), others
+        return BoxResult(box, wrong, raised), others
 
     def _cut(self, box: Box, key: tuple[Any, ...]) -> tuple[Box, list[Box]]:
         """Split `box` by whether a state agrees with the first combination on `key`."""

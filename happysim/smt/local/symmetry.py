@@ -48,11 +48,11 @@ def representatives(boxes: Sequence[Box], swapping: Sequence[Swap]) -> list[Box]
         widest = max(merge_boxes(left), key=lambda box: prod(map(len, box)))
         kept.append(widest)
         images = [[set(states) for states in image] for image in _images(widest, swapping)]
-        left = [box for box in left if not any(_lies_in(box, image) for image in images)]
+        left = [box for box in left if not any(_is_contained(box, image) for image in images)]
     return kept
 
 
-def _lies_in(box: Box, image: list[set[int]]) -> bool:
+def _is_contained(box: Box, image: list[set[int]]) -> bool:
     return all(wide.issuperset(states) for states, wide in zip(box, image, strict=True))
 
 

@@ -88,7 +88,7 @@ class _Unroller:
         self.copies: dict[tuple[int, int], int] = {}
         loops = [edge for edge in graph.edges if edge.source == edge.target]
         # Vertices with a loop that sends a useful message.
-        self.talks = {edge.source for edge in loops if useful & set(edge.sends)}
+        self.has_sending_loop = {edge.source for edge in loops if useful & set(edge.sends)}
 
     def run(self) -> UnrolledGraph:
         made, height = self.made, self._heights()
@@ -151,6 +151,6 @@ class _Unroller:
             return
         arcs.append(Arc(edge, copy, self.copies[edge.target, layer if stays else 0]))
         above = self.copies.get((edge.target, layer + 1))
-        gains = bool(self.useful & set(edge.sends)) or edge.source in self.talks
+        gains = bool(self.useful & set(edge.sends)) or edge.source in self.has_sending_loop
         if stays and gains and above is not None and edge.source != edge.target:
             arcs.append(Arc(edge, copy, above))

@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure
-from happysim.smt.local.property_evaluator import BoxJudgement, PropertyEvaluator
+from happysim.smt.local.property_evaluator import BoxResult, PropertyEvaluator
 
 # The limit on evaluations before the solver is called. Beyond it, the two alternate.
 _EVALUATIONS_MAX = 100_000
 
 
-class WrongStep(NamedTuple):
+class ViolatingStep(NamedTuple):
     """A local step that violates the property if the other processes are in `box`."""
 
     slot: int
@@ -22,20 +22,20 @@ class WrongStep(NamedTuple):
     box: Box
 
 
-def wrong_boxes(judgements: Iterator[BoxJudgement]) -> list[Box] | None:
+def violating_boxes(results: Iterator[BoxResult]) -> list[Box] | None:
     """Return the boxes that violate the property, or None if there are too many to evaluate."""
     wrong = []
-    for number, judgement in enumerate(judgements):
+    for number, result in enumerate(results):
         if number >= _EVALUATIONS_MAX:
             return None
-        if judgement.wrong is not None:
-            wrong.append(judgement.box)
+        if result.wrong is not None:
+            wrong.append(result.box)
     return wrong
 
 
-def wrong_steps(closure: Closure, evaluator: PropertyEvaluator) -> list[WrongStep] | None:
+def violating_steps(closure: Closure, evaluator: PropertyEvaluator) -> list[ViolatingStep] | None:
     """Return the steps that violate the property, or None if there are too many to evaluate."""
-    wrong: list[WrongStep] = []
+    wrong: list[ViolatingStep] = []
     for slot, graph in enumerate(closure.graphs):
         vertices = graph.vertices
         pairs = dict.fromkeys(
@@ -47,8 +47,8 @@ def wrong_steps(closure: Closure, evaluator: PropertyEvaluator) -> list[WrongSte
             if source == target:
                 continue
             space = (*closure.space[:slot], (target,), *closure.space[slot + 1 :])
-            boxes = wrong_boxes(evaluator.boxes(space, (slot, source)))
+            boxes = violating_boxes(evaluator.boxes(space, (slot, source)))
             if boxes is None or evaluator.evaluations > 2 * _EVALUATIONS_MAX:
                 return None
-            wrong += [WrongStep(slot, source, target, box) for box in boxes]
+            wrong += [ViolatingStep(slot, source, target, box) for box in boxes]
     return wrong

@@ -64,8 +64,8 @@ class BoundedSearch:
             "seconds": seconds,
         }
         # Every search reports whether a handler raises.
-        judged = () if self.prop.sort is Sort.NO_RAISE else (self.prop,)
-        report = explore(self.scenario, *judged, by=bfs(), **limits)
+        checked = () if self.prop.sort is Sort.NO_RAISE else (self.prop,)
+        report = explore(self.scenario, *checked, by=bfs(), **limits)
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
         verdicts = (each for prop, each in report.verdicts.items() if prop.sort is self.prop.sort)

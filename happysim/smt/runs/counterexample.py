@@ -11,12 +11,12 @@ from happysim.smt.local.components import components
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.reduction import Predicates
 from happysim.smt.local.symmetry import representatives, swaps
-from happysim.smt.local.violations import WrongStep, wrong_boxes, wrong_steps
+from happysim.smt.local.violations import ViolatingStep, violating_boxes, violating_steps
 from happysim.smt.runs.answer import Answer
 from happysim.smt.runs.bounded_search import MANY_WORLDS
 from happysim.smt.runs.encoding import Encoding
 from happysim.smt.runs.formulas import Formulas
-from happysim.smt.runs.query import Limits, Question
+from happysim.smt.runs.query import Limits, Query
 from happysim.smt.runs.run_finder import RunFinder
 from happysim.smt.runs.run_proposer import RunProposer
 from happysim.spec.property import Property, Sort
@@ -34,7 +34,7 @@ def find_counterexample(
     if prop.sort is Sort.STEP_ALWAYS:
         answer = _find_run_by_steps(closure, prop, evaluator, limits, best)
     else:
-        wrong = wrong_boxes(evaluator.boxes(closure.space))
+        wrong = violating_boxes(evaluator.boxes(closure.space))
         if wrong is None:
             answer = _find_run_by_proposals(closure, prop, evaluator, limits, best)
         else:
@@ -55,8 +55,8 @@ def find_raising_run(
     if not any(edge.target == RAISED for graph in closure.graphs for edge in graph.edges):
         return Answer(note="no handler raises in any local state")
     predicates: Predicates = [[] for _ in closure.graphs]
-    question = Question(lambda encoding: encoding.raises(), predicates, raising=True)
-    return RunFinder(closure, prop, limits, question, best).find()
+    query = Query(lambda encoding: encoding.raises(), predicates, raising=True)
+    return RunFinder(closure, prop, limits, query, best).find()
 
 
 def _find_run_into(
@@ -69,8 +69,8 @@ def _find_run_into(
     def goal(encoding: Encoding) -> Any:
         return encoding.z3.Or([encoding.ends_in(box) for box in boxes])
 
-    question = Question(goal, _predicates(closure, boxes), boxes)
-    return RunFinder(closure, prop, limits, question, best).find()
+    query = Query(goal, _predicates(closure, boxes), boxes)
+    return RunFinder(closure, prop, limits, query, best).find()
 
 
 def _predicates(closure: Closure, boxes: list[Box]) -> list[list[frozenset[int]]]:
@@ -92,21 +92,21 @@ def _find_run_by_steps(
     twice = PropertyEvaluator(
         closure.tables, lambda world: evaluator.function(world, world), limits.deadline
     )
-    idle = wrong_boxes(twice.boxes(closure.space))
+    idle = violating_boxes(twice.boxes(closure.space))
     if idle is None or (idle and not _find_run_into(closure, prop, idle, limits).is_proof):
         # Such as a drop, or a delivery that only sends.
         unknown = Answer(unknown="it may be violated by a step that changes no node")
         return limits.search.find(MANY_WORLDS) or unknown
-    wrong = wrong_steps(closure, evaluator)
+    wrong = violating_steps(closure, evaluator)
     if wrong is None:
         return Answer(unknown="it reads too many combinations of local states")
     if not wrong:
         return Answer(note="no local step violates it")
-    question = _question_of_steps(closure, wrong)
-    return RunFinder(_with_ends(closure, wrong), prop, limits, question, best).find()
+    query = _query_of_steps(closure, wrong)
+    return RunFinder(_with_ends(closure, wrong), prop, limits, query, best).find()
 
 
-def _question_of_steps(closure: Closure, wrong: list[WrongStep]) -> Question:
+def _query_of_steps(closure: Closure, wrong: list[ViolatingStep]) -> Query:
     """Build the query for a run whose last step is one of `wrong`."""
     boxes = [step.box for step in wrong]
     predicates = _predicates(closure, boxes)
@@ -123,10 +123,10 @@ def _question_of_steps(closure: Closure, wrong: list[WrongStep]) -> Question:
             ]
         )
 
-    return Question(goal, [list(dict.fromkeys(each)) for each in predicates], boxes)
+    return Query(goal, [list(dict.fromkeys(each)) for each in predicates], boxes)
 
 
-def _with_ends(closure: Closure, wrong: list[WrongStep]) -> Closure:
+def _with_ends(closure: Closure, wrong: list[ViolatingStep]) -> Closure:
     """Return a closure in which a walk can end with a step of `wrong` that it has taken before.
 
     Unrolling only preserves the final state and the messages of a walk, which never requires
@@ -167,23 +167,23 @@ def _find_run_by_proposals(
     if limits.search.verdict is not None:
         return Answer(unknown="it reads too many combinations of local states")
     predicates = [[frozenset({state}) for state in states] for states in closure.space]
-    question = Question(lambda encoding: encoding.z3.BoolVal(True), predicates)
-    proposer = RunProposer(Formulas(closure, question, limits), best)
+    query = Query(lambda encoding: encoding.z3.BoolVal(True), predicates)
+    proposer = RunProposer(Formulas(closure, query, limits), best)
     while limits.seconds > 0:
         steps = proposer.propose()
         if steps is None:
             return proposer.conclude()
         if isinstance(steps, str):
             return proposer.best or Answer(unknown=steps)
-        judgement = evaluator.judge_around(closure.space, proposer.encoding.final_states(steps))
-        if judgement.wrong is not None:
+        result = evaluator.evaluate_around(closure.space, proposer.encoding.final_states(steps))
+        if result.wrong is not None:
             # This box violates the property, so search for the best run into it.
-            answer = _find_run_into(closure, prop, [judgement.box], limits)
+            answer = _find_run_into(closure, prop, [result.box], limits)
             if answer.unknown or (answer.run is not None and limits.least != "steps"):
                 # Minimality was only established for this box.
                 return proposer.best or replace(answer, shortest=False, faults="")
             proposer.add_answer(answer)
-        proposer.exclude(judgement.box)
+        proposer.exclude(result.box)
     return proposer.best or Answer(
         unknown=f"the time ran out after {evaluator.evaluations:,} combinations"
     )

@@ -96,7 +96,7 @@ class Encoding:
         self.received = tuple(dict.fromkeys(e.receives for e in edges if e.receives >= 0))
         useful = frozenset(self.received)
         self.graphs = bounded or [
-            unroll(graph, useful, layers or 1, closure.down_at_first(slot))
+            unroll(graph, useful, layers or 1, closure.initial_down_vertices(slot))
             for slot, graph in enumerate(closure.graphs)
         ]
         self.is_complete = all(each.is_complete for each in self.graphs)
@@ -105,7 +105,7 @@ class Encoding:
         self._width = max(2, (events + 2).bit_length())
         self._solver = z3.SimpleSolver() if simple else z3.Solver()
         # The query that was suspended because its effort ran out.
-        self._question: list[Any] | None = None
+        self._query: list[Any] | None = None
         self.zero = self._constant(0)
         self.steps: list[PossibleStep] = []
         self.finals: list[list[Any]] = []
@@ -127,14 +127,14 @@ class Encoding:
     @property
     def solver(self) -> Any:
         """The solver, for adding constraints that apply to every query."""
-        self._forget()
+        self._drop_query()
         return self._solver
 
-    def _forget(self) -> None:
+    def _drop_query(self) -> None:
         """Drop the suspended query, and the clauses that the solver learned from it."""
-        if self._question is not None:
+        if self._query is not None:
             self._solver.pop()
-            self._question = None
+            self._query = None
 
     # -- times -----------------------------------------------------------------------------------
 
@@ -336,10 +336,10 @@ class Encoding:
             here, there = vertices[copies[arc.source]].state, vertices[copies[arc.target]].state
             if (here, there) == (source, target):
                 ends = self.finals[slot][arc.target]
-                ways.append(z3.And(step.taken, ends, self._nothing_follows(step)))
+                ways.append(z3.And(step.taken, ends, self._is_last_step(step)))
         return z3.Or(ways)
 
-    def _nothing_follows(self, last: PossibleStep) -> Any:
+    def _is_last_step(self, last: PossibleStep) -> Any:
         """Return the constraint that all other steps precede `last`, whose sends stay in flight."""
         slots = range(len(self.graphs))
         ends = [self._end_of(slot, loops=slot == last.slot) for slot in slots]
@@ -372,24 +372,24 @@ class Encoding:
         return z3.Sum([*ones, *self.extra.values()]) <= most
 
     def solve(
-        self, question: Iterable[Any], seconds: float, effort: Effort | None = None
+        self, query: Iterable[Any], seconds: float, effort: Effort | None = None
     ) -> list[ModelStep] | str | None:
         """Return a model's steps in time order, None if unsatisfiable, or the reason if unknown.
 
         If `effort` runs out, the solver keeps its state, and resumes if the next call has the same
-        `question`.
+        `query`.
         """
-        question = list(question)
-        if self._question is None or not _are_same(self._question, question):
-            self._forget()
+        query = list(query)
+        if self._query is None or not _are_same(self._query, query):
+            self._drop_query()
             self._solver.push()
-            self._solver.add(*question)
-            self._question = question
+            self._solver.add(*query)
+            self._query = query
         found = (effort or Effort()).check(self._solver, seconds)
         if found == SPENT:
             return SPENT
         steps = self._steps_of(self._solver.model()) if found is True else None
-        self._forget()
+        self._drop_query()
         return found if isinstance(found, str) else steps
 
     def _steps_of(self, model: Any) -> list[ModelStep]:

@@ -15,7 +15,7 @@ from happysim.smt.local.closure import Closure
 from happysim.smt.local.reduction import ReducedClosure, reduce_closure
 from happysim.smt.local.unrolling import layers_needed
 from happysim.smt.runs.encoding import Encoding, pairs_to_count
-from happysim.smt.runs.query import Limits, Question
+from happysim.smt.runs.query import Limits, Query
 from happysim.smt.solver import LATE, SPENT, Effort
 
 # The limit on unrolled arcs in a formula of bounded runs.
@@ -37,9 +37,9 @@ class Formula(NamedTuple):
 class Formulas:
     """Builds the formulas of one query, and caches the latest of each kind."""
 
-    def __init__(self, closure: Closure, question: Question, limits: Limits) -> None:
-        self.question, self.limits = question, limits
-        self.reduced = reduce_closure(closure, question.predicates, raising=question.raising)
+    def __init__(self, closure: Closure, query: Query, limits: Limits) -> None:
+        self.query, self.limits = query, limits
+        self.reduced = reduce_closure(closure, query.predicates, raising=query.raising)
         sizes = "+".join(str(size) for size in closure.sizes)
         small = "+".join(str(size) for size in self.reduced.closure.sizes)
         self.note = f"{sizes} local states, {small} after reduction"
@@ -69,7 +69,7 @@ class Formulas:
         made = Encoding(self.reduced.closure, layers=layers, clock=self.limits.clock)
         if self.limits.steps_max is not None:
             made.solver.add(made.steps_at_most(self.limits.steps_max))
-        self._in_layers = Formula(made, self.reduced, self.question.goal(made))
+        self._in_layers = Formula(made, self.reduced, self.query.goal(made))
         return self._in_layers
 
     def of_short_runs(self, steps_max: int, effort: Effort) -> Formula | str | None:
@@ -79,10 +79,10 @@ class Formulas:
         """
         if self._short is not None and self._short[0] == steps_max:
             return self._short[1]
-        question, reduced = self.question, self._within_reach(steps_max)
+        query, reduced = self.query, self._within_reach(steps_max)
         if reduced is None:
             return None
-        graphs = unroll_bounded(reduced.closure, question.ends_of(reduced.closure), steps_max)
+        graphs = unroll_bounded(reduced.closure, query.ends_of(reduced.closure), steps_max)
         if graphs is None:
             return None
         arcs = [arc for graph in graphs for arc in graph.arcs]
@@ -95,21 +95,21 @@ class Formulas:
         made = Encoding(reduced.closure, bounded=graphs, clock=self.limits.clock)
         for envelope in self.counted:
             made.count_copies(envelope)
-        formula = Formula(made, reduced, question.goal(made))
+        formula = Formula(made, reduced, query.goal(made))
         self._short = steps_max, formula
         return formula
 
     def _within_reach(self, steps_max: int) -> ReducedClosure | None:
         """Prune the closure to runs of at most `steps_max` steps. Return None if there is none."""
-        question, reduced = self.question, self.reduced
+        query, reduced = self.query, self.reduced
         edges = math.inf
         while (left := sum(len(graph.edges) for graph in reduced.closure.graphs)) < edges:
             edges = left
-            ends = question.ends_of(reduced.closure)
+            ends = query.ends_of(reduced.closure)
             kept = edges_within_reach(reduced.closure, ends, steps_max)
             if kept is None:
                 return None
-            reduced = reduced.restricted_to(kept, question.predicates, raising=question.raising)
+            reduced = reduced.restricted_to(kept, query.predicates, raising=query.raising)
         return reduced
 
     def count_copies(

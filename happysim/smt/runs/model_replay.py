@@ -61,7 +61,9 @@ def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | 
         if envelope >= 0 and not duplicates:
             if not copies[envelope]:
                 short.append(envelope)
-            elif copies[envelope] == 1 and left and _wanted_again(steps[place + 1 :], envelope):
+            elif (
+                copies[envelope] == 1 and left and _is_received_again(steps[place + 1 :], envelope)
+            ):
                 choices.append(_duplicate(closure, envelope))
                 copied.append(envelope)
                 copies[envelope] += 1
@@ -73,7 +75,7 @@ def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | 
     return SpuriousModel(tuple(dict.fromkeys((*short, *copied)))) if short else choices
 
 
-def _wanted_again(steps: Sequence[ModelStep], envelope: int) -> bool:
+def _is_received_again(steps: Sequence[ModelStep], envelope: int) -> bool:
     """Return whether `steps` receive `envelope` before they send it again."""
     for step in steps:
         if step.edge.receives == envelope:

@@ -43,7 +43,7 @@ class Limits(NamedTuple):
 Goal = Callable[[Encoding], Any]
 
 
-class Question(NamedTuple):
+class Query(NamedTuple):
     """A query: can a run reach `goal`, which depends only on `predicates` of local states?
 
     The run must end in one of the boxes in `ends`, or anywhere if that is empty. With `raising`, it

@@ -16,7 +16,7 @@ from happysim.smt.runs.bounded_search import MANY_WORLDS
 from happysim.smt.runs.encoding import Encoding, ModelStep
 from happysim.smt.runs.formulas import EFFORT_ARC, Formula, Formulas
 from happysim.smt.runs.model_replay import SpuriousModel, replay_model
-from happysim.smt.runs.query import Limits, Question
+from happysim.smt.runs.query import Limits, Query
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
 
@@ -41,12 +41,12 @@ class RunFinder:
         closure: Closure,
         prop: Property,
         limits: Limits,
-        question: Question,
+        query: Query,
         best: Answer | None = None,
     ) -> None:
-        self.formulas = Formulas(closure, question, limits)
+        self.formulas = Formulas(closure, query, limits)
         self.reduced, self.note = self.formulas.reduced, self.formulas.note
-        self.prop, self.limits, self.question, self.best = prop, limits, question, best
+        self.prop, self.limits, self.query, self.best = prop, limits, query, best
         # The layer counts that remain to be tried; 0 is the relaxed formula.
         relaxed = [0] if self.formulas.layers_needed > 1 else []
         self.layers = [*relaxed, *range(1, self.formulas.layers_max + 1)]
@@ -88,7 +88,7 @@ class RunFinder:
                 return answer
             is_spent = answer.unknown == SPENT
             effort = short if is_spent else _EFFORT_AFTER
-            other = self.solve_ever_longer(limits.effort.portion(effort))
+            other = self.deepen_iteratively(limits.effort.portion(effort))
             if other.run is not None or other.is_proof:
                 return other
             if not is_spent or limits.effort.is_spent or limits.seconds <= 0:
@@ -117,11 +117,11 @@ class RunFinder:
             note=self.note,
         )
 
-    def solve_ever_longer(self, effort: Effort) -> Answer:
+    def deepen_iteratively(self, effort: Effort) -> Answer:
         """Find a shortest run by iterative deepening."""
         if self.excluded < 0:
             closure = self.reduced.closure
-            self.excluded = steps_min(closure, self.question.ends_of(closure)) - 1
+            self.excluded = steps_min(closure, self.query.ends_of(closure)) - 1
         self.excluded = max(self.excluded, self.limits.search.excluded)
         steps_max = self.limits.steps_max
         while self.excluded < (math.inf if steps_max is None else steps_max):

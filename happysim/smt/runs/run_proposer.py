@@ -21,7 +21,7 @@ class RunProposer:
         self.encoding = formulas.of_all_runs(formulas.layers_max).encoding
         # Whether the encoding covers every run that is shorter than the best.
         self.is_complete = self.encoding.is_complete
-        self.judged: list[Box] = []
+        self.evaluated: list[Box] = []
         # Whether each counterexample is proved to be the shortest into its own box.
         self.all_shortest = True
 
@@ -35,7 +35,7 @@ class RunProposer:
         self.is_complete = not isinstance(shorter, str)
         if isinstance(shorter, Formula):
             self.encoding = shorter.encoding
-            for box in self.judged:
+            for box in self.evaluated:
                 self._exclude(box)
             found = self._solve()
         return found
@@ -49,7 +49,7 @@ class RunProposer:
 
     def exclude(self, box: Box) -> None:
         """Stop proposing runs that end in `box`, which has been evaluated."""
-        self.judged.append(box)
+        self.evaluated.append(box)
         self._exclude(box)
 
     def _exclude(self, box: Box) -> None:

@@ -16,8 +16,8 @@ from happysim.model.note import Note, info
 from happysim.search.judge import bound
 from happysim.search.schedule import Run
 from happysim.smt.errors import NotCoveredError, TooLargeError
-from happysim.smt.local.closure import Closure, close
-from happysim.smt.local.closure_cache import Closures
+from happysim.smt.local.closure import Closure, build_closure
+from happysim.smt.local.closure_cache import ClosureCache
 from happysim.smt.runs.answer import Answer
 from happysim.smt.runs.bounded_search import FEW_WORLDS, MANY_WORLDS, BoundedSearch
 from happysim.smt.runs.counterexample import find_counterexample, find_raising_run
@@ -34,12 +34,12 @@ if TYPE_CHECKING:
 
 # The run lengths to try if the complete closure is too large.
 _ROUNDS = (3, 5, 7, 8, 9, 10, 11, 12, 14, 16)
-_EFFECTS_IN_PART_MAX = 20_000
+_PARTIAL_EFFECTS_MAX = 20_000
 # The limit on local steps in the first attempt at each kind of closure.
-_EFFECTS_AT_FIRST = 10_000
+_FIRST_ATTEMPT_EFFECTS = 10_000
 # With more local states than this, short runs are tried before all runs.
 _LOCAL_STATES_FEW = 100
-_ROUNDS_AT_FIRST = (3, 5)
+_FIRST_ATTEMPT_ROUNDS = (3, 5)
 
 
 class SmtProver:
@@ -48,7 +48,7 @@ class SmtProver:
     def __init__(self, policy: Smt, scenario: Scenario, bounds: Bounds) -> None:
         self.policy, self.scenario, self.bounds = policy, scenario, bounds
         self.within = None if bounds.within is None else bound(bounds.within)
-        self.closures = Closures(self.within, bounds.max_depth)
+        self.closures = ClosureCache(self.within, bounds.max_depth)
         self.evaluations = 0
 
     def prove(self, prop: Property) -> Verdict:
@@ -112,19 +112,19 @@ class SmtProver:
         """
         search = limits.search
         short = search.find(FEW_WORLDS) or Answer()
-        if self._is_least(short):
+        if self._is_minimal(short):
             return short
-        few = min(self.policy.steps_max, _EFFECTS_AT_FIRST)
+        few = min(self.policy.steps_max, _FIRST_ATTEMPT_EFFECTS)
         closure = self.closures.find(name, start, few, limits.deadline)
         is_large = closure is None or sum(closure.sizes) > _LOCAL_STATES_FEW
         if short.run is None and is_large:
             has_closure = closure is not None
-            short = self._answer_in_part(
-                start, prop, limits, _ROUNDS_AT_FIRST, has_closure=has_closure
+            short = self._answer_from_partial_closures(
+                start, prop, limits, _FIRST_ATTEMPT_ROUNDS, has_closure=has_closure
             )
             if closure is None:
                 short = search.find(MANY_WORLDS) or short
-            if self._is_least(short):
+            if self._is_minimal(short):
                 return short
             if closure is None and search.verdict is not None:
                 return Answer(unknown=self.closures.too_large[name])
@@ -141,7 +141,7 @@ class SmtProver:
         elif short.run is not None:
             return short
         else:
-            answer = self._answer_in_part(start, prop, limits, _ROUNDS)
+            answer = self._answer_from_partial_closures(start, prop, limits, _ROUNDS)
             if answer.unknown:
                 unknown = f"{self.closures.too_large[name]}; {answer.unknown}"
                 answer = replace(answer, unknown=unknown)
@@ -155,14 +155,14 @@ class SmtProver:
         find = find_raising_run if prop.sort is Sort.NO_RAISE else find_counterexample
         return find(closure, prop, limits, best)
 
-    def _is_least(self, answer: Answer) -> bool:
+    def _is_minimal(self, answer: Answer) -> bool:
         """Return whether `answer` has a run that needs no further minimization."""
         least = self.policy.least
         return answer.run is not None and (not least or (least == "steps" and answer.shortest))
 
     # -- short runs, without a whole closure -----------------------------------------------------
 
-    def _answer_in_part(
+    def _answer_from_partial_closures(
         self,
         start: World,
         prop: Property,
@@ -194,9 +194,9 @@ class SmtProver:
         self, start: World, prop: Property, limits: Limits, rounds: int
     ) -> Answer | None:
         """Search the closure of `rounds` steps. Return None if even that is too large."""
-        most = min(_EFFECTS_IN_PART_MAX, self.policy.steps_max)
+        most = min(_PARTIAL_EFFECTS_MAX, self.policy.steps_max)
         try:
-            closure = close(
+            closure = build_closure(
                 start, self.within, effects_max=most, deadline=limits.deadline, rounds=rounds
             )
         except TooLargeError:

@@ -52,7 +52,7 @@ class TimedEncoding(Encoding):
 
     def __init__(self, closure: Closure, terms: TimingTerms, start: ScheduleStart) -> None:
         check_acyclic(closure)
-        check_hidden(closure)
+        check_no_timer_only_steps(closure)
         self.terms, self.start = terms, start
         self._paired: set[int] = set()
         super().__init__(closure, layers=1, clock="integers", simple=False, z3=terms.z3)
@@ -238,7 +238,7 @@ def check_acyclic(closure: Closure) -> None:
             )
 
 
-def check_hidden(closure: Closure) -> None:
+def check_no_timer_only_steps(closure: Closure) -> None:
     """Raise `NotTimedError` if a step only changes timers, because the graphs omit such steps."""
     tables = closure.tables
     sent = dict.fromkeys(closure.in_flight)

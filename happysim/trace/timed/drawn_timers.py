@@ -6,7 +6,7 @@ from typing import Any
 
 from happysim.sim.replay.guided import GuidedCluster, GuidedSimulation, GuidedTimers
 from happysim.sim.runtime.cluster import Cluster
-from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.timers import Timers
 from happysim.worlds.world import World
@@ -27,6 +27,6 @@ class WithDrawnTimers(GuidedSimulation):
     """Follows its guide in everything but the delays of timers."""
 
     def _new_cluster(
-        self, world: World, agenda: Agenda, seed: int, link: Any, recorder: Recorder | None
+        self, world: World, agenda: EventQueue, seed: int, link: Any, recorder: Recorder | None
     ) -> Cluster:
         return _Cluster(self._guide, world, agenda, seed, recorder)

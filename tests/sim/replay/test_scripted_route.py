@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Link, constant
 from happysim.sim.replay.scripted_route import ScriptedRoute
-from happysim.sim.runtime.event_queue import Agenda
+from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.route import Route
 from tests.sim.models import Tick
 
@@ -30,7 +30,7 @@ def pool(*numbers: int, ordered: bool = False) -> Any:
     """Return a route with ticks of these `numbers` in flight."""
     target: Any = Receiver()
     link = Link(constant(1.0))
-    made = ScriptedRoute(Agenda(), "a", target, None, link, lambda: 0.0, ordered=ordered)
+    made = ScriptedRoute(EventQueue(), "a", target, None, link, lambda: 0.0, ordered=ordered)
     send(made, *numbers)
     return made
 
@@ -41,7 +41,7 @@ def send(through: ScriptedRoute, *numbers: int) -> None:
 
 
 def there(found: ScriptedRoute) -> list[int]:
-    return [each.message.number for each in found.letters]
+    return [each.message.number for each in found.in_flight]
 
 
 def coming(found: ScriptedRoute) -> list[int]:
@@ -49,7 +49,7 @@ def coming(found: ScriptedRoute) -> list[int]:
 
 
 def test_a_scripted_route_has_no_fast_path() -> None:
-    surroundings: Any = (Agenda(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
+    surroundings: Any = (EventQueue(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
     assert Route(*surroundings, ordered=False).fast_path is not None
     assert ScriptedRoute(*surroundings, ordered=False).fast_path is None
 
@@ -63,9 +63,9 @@ def test_only_the_first_message_can_arrive_on_an_ordered_link(
 
 def test_the_oldest_equal_message_is_found_and_removed_on_delivery() -> None:
     found = pool(1, 2, 1)
-    letter = found.find("Tick(number=1)")
-    assert letter is found.letters[0]
-    found.hand_over(letter)
+    pending = found.find("Tick(number=1)")
+    assert pending is found.in_flight[0]
+    found.deliver(pending)
     assert (found.target.taken, there(found)) == ([1], [2, 1])
     assert found.find("Tick(number=3)") is None
 
@@ -73,9 +73,9 @@ def test_the_oldest_equal_message_is_found_and_removed_on_delivery() -> None:
 @pytest.mark.parametrize(("ordered", "after"), [(False, [1, 2, 1]), (True, [1, 1, 2])])
 def test_a_duplicate_arrives_next_on_an_ordered_link(ordered: bool, after: list[int]) -> None:
     found = pool(1, 2, ordered=ordered)
-    found.copy(found.letters[0])
+    found.copy(found.in_flight[0])
     assert (there(found), found.traffic.duplicated) == (after, 1)
-    assert len({each.ticket for each in found.letters}) == 3
+    assert len({each.ticket for each in found.in_flight}) == 3
 
 
 def test_a_duplicating_network_keeps_one_copy_forever() -> None:
@@ -83,7 +83,7 @@ def test_a_duplicating_network_keeps_one_copy_forever() -> None:
     found.copies = True
     send(found, 1, 1)
     for _ in range(2):
-        found.hand_over(found.letters[0])
+        found.deliver(found.in_flight[0])
     assert (found.target.taken, there(found)) == ([1, 1], [1])
 
 
@@ -115,7 +115,7 @@ def test_a_lost_message_does_not_hide_an_equal_one() -> None:
     found.mend()
     send(found, 1)
     assert coming(found) == [1]
-    assert found.find("Tick(number=1)") is found.letters[1]
+    assert found.find("Tick(number=1)") is found.in_flight[1]
 
 
 def test_a_lost_message_blocks_an_ordered_link_until_it_is_dropped() -> None:
@@ -125,8 +125,8 @@ def test_a_lost_message_blocks_an_ordered_link_until_it_is_dropped() -> None:
     found.mend()
     send(found, 3)
     assert (there(found), coming(found)) == ([1, 2, 3], [])
-    found.drop(found.letters[0])
-    found.drop(found.letters[0])
+    found.drop(found.in_flight[0])
+    found.drop(found.in_flight[0])
     assert coming(found) == [3]
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Host, Node, Pause, ScenarioError, Script, Simulation, World, at, on, post
 from happysim.content.prng import Random
-from happysim.sim.runtime.event_queue import Agenda, ns_of, seconds_text
+from happysim.sim.runtime.event_queue import EventQueue, ns_of, seconds_text
 from tests.sim.models import Ask, ticking
 from tests.support.kernels import kernel
 
@@ -16,7 +16,7 @@ __all__ = ["kernel"]
 
 
 def test_calls_are_ordered_by_time_and_then_by_insertion() -> None:
-    agenda, made = Agenda(), []
+    agenda, made = EventQueue(), []
     for time, name in ((5, "b"), (3, "a"), (5, "c"), (9, "late")):
         agenda.at(time, lambda name, *_: made.append((agenda.now, name)), name)
     agenda.run_until(8)
@@ -28,7 +28,7 @@ def test_calls_are_ordered_by_time_and_then_by_insertion() -> None:
 
 
 def test_setting_stopped_halts_the_queue_and_its_time() -> None:
-    agenda = Agenda()
+    agenda = EventQueue()
 
     def stop(*_: object) -> None:
         agenda.stopped = True
@@ -41,7 +41,7 @@ def test_setting_stopped_halts_the_queue_and_its_time() -> None:
 
 
 def test_many_calls_are_made_in_sorted_order() -> None:
-    random, agenda = Random(1), Agenda()
+    random, agenda = Random(1), EventQueue()
     made: list[int] = []
     times = [random.below(50) << random.below(80) for _ in range(2_000)]
     for number, time in enumerate(times):
@@ -54,7 +54,7 @@ def test_many_calls_are_made_in_sorted_order() -> None:
 
 
 def test_huge_times_are_supported() -> None:
-    agenda = Agenda()
+    agenda = EventQueue()
     never = 10**300
     agenda.at(never, lambda *_: None)
     agenda.run_until(2**70)
@@ -98,7 +98,7 @@ def posting() -> Any:
 def test_a_run_in_which_no_time_passes_is_ended(
     world: World, who: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("happysim.sim.runtime.event_queue._STEPS_AT_ONCE", 100)
+    monkeypatch.setattr("happysim.sim.runtime.event_queue._LIVELOCK_STEPS", 100)
     with pytest.raises(ScenarioError, match=f"{who} has taken 64 steps at 0 s, and no time"):
         Simulation(world).run(1)
 
@@ -106,7 +106,7 @@ def test_a_run_in_which_no_time_passes_is_ended(
 def test_a_node_may_take_many_steps_at_once_after_a_pause(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("happysim.sim.runtime.event_queue._STEPS_AT_ONCE", 100)
+    monkeypatch.setattr("happysim.sim.runtime.event_queue._LIVELOCK_STEPS", 100)
     simulation = Simulation(ticking(count=1000), faults=[at(0.5, Pause("n1"), lasting=998)])
     assert simulation.run(2000).world["n1"].total == 1000
 

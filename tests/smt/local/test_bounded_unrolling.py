@@ -11,7 +11,7 @@ import pytest
 from happysim import Choice, Host, Node, Random, World, action, on
 from happysim.model.choice import Kind
 from happysim.smt.local.bounded_unrolling import edges_within_reach, steps_min, unroll_bounded
-from happysim.smt.local.closure import RAISED, Closure, close
+from happysim.smt.local.closure import RAISED, Closure, build_closure
 from happysim.smt.local.step_bounds import EndVertices, LowerBound
 from happysim.smt.local.unrolling import UnrolledGraph
 from properties.support.sizes import sized, thinned
@@ -78,7 +78,7 @@ def test_bounded_unrolling_keeps_every_random_run(
     for seed in thinned(SEEDS, 2):
         start = lively(seed, "unordered")
         slots = range(len(start.cells))
-        closure = close(start)
+        closure = build_closure(start)
         schedule, _ = walk(start, seed, 9)
         taken, world = local_steps(start, schedule)
         most = len(schedule)
@@ -142,7 +142,7 @@ def test_a_step_is_kept_at_depths_beyond_its_minimum() -> None:
     act, hear = Choice(Kind.ACT, "walker", what="go"), Choice(Kind.DELIVER, "ear", "walker", SAID)
     schedule = [*[act] * 6, hear]
     taken, world = local_steps(start, schedule)
-    closure = close(start)
+    closure = build_closure(start)
     ends = [ends_at(closure, [world.state_number(slot) for slot in range(2)])]
     assert unroll_bounded(closure, ends, 6) is None
     unrolled = unroll_bounded(closure, ends, 7)

@@ -9,8 +9,8 @@ import pytest
 
 from happysim import Broken, bfs, check, explore, smt
 from happysim.smt.errors import TooLargeError
-from happysim.smt.local.closure import close
-from happysim.smt.local.copy_bounds import are_copies_bounded, close_with_copy_bounds
+from happysim.smt.local.closure import build_closure
+from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
 from properties.lock import single_server as lock
 from properties.lock.bugs.single_server import TrustsStaleWriters
 from properties.support.sizes import sized
@@ -27,14 +27,16 @@ def no_plain_closure(*_: Any, rounds: float = 0.0, **__: Any) -> Any:
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     network: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sys.modules["happysim.smt.local.closure_cache"], "close", no_plain_closure)
+    monkeypatch.setattr(
+        sys.modules["happysim.smt.local.closure_cache"], "build_closure", no_plain_closure
+    )
     decided = 0
     for seed in range(400, sized(405, 412)):
-        judged = properties(seed, network)
-        searched = explore(judged[0].scenario, *judged, by=bfs())
-        solved = explore(judged[0].scenario, *judged, by=smt())
-        raises = any(v.broken for p, v in searched.verdicts.items() if p not in judged)
-        for prop in judged:
+        checked = properties(seed, network)
+        searched = explore(checked[0].scenario, *checked, by=bfs())
+        solved = explore(checked[0].scenario, *checked, by=smt())
+        raises = any(v.broken for p, v in searched.verdicts.items() if p not in checked)
+        for prop in checked:
             verdict, expected = solved[prop], searched[prop]
             if verdict.unknown or (expected.unknown and raises):
                 continue
@@ -51,7 +53,7 @@ def test_every_local_state_of_an_exhaustive_search_is_in_the_closure(network: st
     for seed in range(30):
         start = next(iter(properties(seed, network)[0].scenario.worlds.values()))
         assert are_copies_bounded(start)
-        closure = close_with_copy_bounds(start)
+        closure = build_closure_with_copy_bounds(start)
         space = [set(states) for states in closure.space]
         seen, waiting = {start.numbers}, [start]
         while waiting and len(seen) < 400:
@@ -76,8 +78,8 @@ def test_a_lock_without_a_bound_on_its_tokens_is_decided() -> None:
 def test_copy_bounds_make_an_infinite_closure_finite() -> None:
     world = lock.two_workers()
     with pytest.raises(TooLargeError):
-        close(world, effects_max=10_000)
-    closure = close_with_copy_bounds(world, effects_max=10_000)
+        build_closure(world, effects_max=10_000)
+    closure = build_closure_with_copy_bounds(world, effects_max=10_000)
     assert closure.sizes[0] < 300
 
 

@@ -9,14 +9,14 @@ import pytest
 
 from happysim import Broken, Faults, World, always, bfs, check
 from happysim.search.schedule import Run, first_world, follow
-from happysim.smt.local.closure import close
+from happysim.smt.local.closure import build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
-from happysim.smt.local.violations import wrong_boxes
+from happysim.smt.local.violations import violating_boxes
 from happysim.smt.runs.answer import Answer, steps_of
 from happysim.smt.runs.bounded_search import BoundedSearch
 from happysim.smt.runs.encoding import Encoding
 from happysim.smt.runs.formulas import Formula
-from happysim.smt.runs.query import Limits, Question
+from happysim.smt.runs.query import Limits, Query
 from happysim.smt.runs.run_finder import RunFinder
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
@@ -40,8 +40,10 @@ def never_three(world: World) -> bool:
 def finder_of(prop: Property, best: Answer | None = None, seconds: float = 60) -> RunFinder:
     """Return a `RunFinder` for a violation of `prop` that is shorter than `best`."""
     start = first_world(prop.scenario, "")
-    closure = close(start)
-    boxes = wrong_boxes(PropertyEvaluator(closure.tables, prop.judge).boxes(closure.space)) or []
+    closure = build_closure(start)
+    boxes = (
+        violating_boxes(PropertyEvaluator(closure.tables, prop.judge).boxes(closure.space)) or []
+    )
 
     def goal(encoding: Encoding) -> object:
         return encoding.z3.Or([encoding.ends_in(box) for box in boxes])
@@ -51,7 +53,7 @@ def finder_of(prop: Property, best: Answer | None = None, seconds: float = 60) -
     deadline = time.perf_counter() + seconds
     search = BoundedSearch(prop.scenario, prop, Bounds(), deadline, idle=True)
     limits = Limits(deadline, 4, "integers", "steps", None, None, Effort(), search)
-    return RunFinder(closure, prop, limits, Question(goal, predicates, boxes), best)
+    return RunFinder(closure, prop, limits, Query(goal, predicates, boxes), best)
 
 
 def longer_by(more: int) -> Run:
