@@ -104,6 +104,7 @@ ORDERS = {
         "simulation",
         "ending_error liveness replay",
         "single_run",
+        "run_series",
         "policy",
         "scripted simulate swarm",
         "declared_swarm",

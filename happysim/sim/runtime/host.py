@@ -15,9 +15,10 @@ from happysim.model.timer import named
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import EventQueue, ns_of
 from happysim.sim.runtime.held_effects import TIMER, VISIBLE, HeldEffects
+from happysim.sim.runtime.message_check import NOTHING, MessageCheck, message_check
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
-from happysim.sim.runtime.values import NOTHING, MessageCheck, message_check, stable
+from happysim.sim.runtime.values import stable
 from happysim.step.process import NodeProcess
 
 _T = TypeVar("_T")

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from happysim.model.link import Link
 from happysim.model.script import Operation
 from happysim.sim.runtime.event_queue import EventQueue
-from happysim.sim.runtime.values import MessageCheck
+from happysim.sim.runtime.message_check import MessageCheck
 
 
 @dataclass

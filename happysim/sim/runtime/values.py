@@ -6,7 +6,7 @@ simulation keeps nodes alive, and gives handlers the same guarantees in three wa
 
 - After a handler, built-in sets in the node's fields are replaced by stable ones. Annotations
   determine which fields may hold sets, and the other fields are skipped.
-- A message that may hold a set or a mutable value is checked when it is sent.
+- `message_check.py` checks a sent message that may hold a set or a mutable value.
 - Because annotations may be wrong, the node and its messages are frozen as in a search after its
   1st, 2nd, 4th, 8th... call. So the same values are rejected, although later.
 """
@@ -20,18 +20,13 @@ import typing
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable
 from operator import attrgetter
-from typing import Any, Literal, NamedTuple, Union, get_args, get_origin
+from typing import Any, Literal, Union, get_args, get_origin
 
 from happysim.content.codec import field_names
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableFrozenSet, StableSet
-from happysim.errors import ProtocolError
 from happysim.sandbox.cpython import FIELD_ATOMS
 
-# The empty tuple is a singleton, so it can be tested with `is`.
-NOTHING: tuple[Any, ...] = ()
-# A stable set stays stable, whatever is added to it.
-_CLOSED = frozenset({StableSet, StableFrozenSet})
 _BOXES: tuple[type, ...] = (list, dict, deque, OrderedDict, defaultdict, Counter, bytearray)
 
 # What an annotation guarantees. SHARED: immutable and without sets. PLAIN: without sets. STABLE: a
@@ -57,10 +52,11 @@ def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
         if promised >= STABLE:
             return ANYTHING
         return promised if origin is tuple else PLAIN
-    return _promise_of_class(hint, within)
+    return promise_of_class(hint, within)
 
 
-def _promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
+def promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
+    """Like `promise_of`, for the class `kind` nested in the dataclasses `within`."""
     if not isinstance(kind, type) or kind in within or hasattr(kind, "__freeze__"):
         return ANYTHING
     if issubclass(kind, enum.Enum):
@@ -70,7 +66,7 @@ def _promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
     fields = hints_of(kind)
     promised = [promise_of(fields.get(name), (*within, kind)) for name in field_names(kind)]
     # The value may be an instance of a subclass, which may add fields.
-    promised += [_promise_of_class(each, within) for each in kind.__subclasses__()]
+    promised += [promise_of_class(each, within) for each in kind.__subclasses__()]
     if any(each >= STABLE for each in promised):
         return ANYTHING
     frozen = kind.__dataclass_params__.frozen  # type: ignore[attr-defined]
@@ -110,7 +106,8 @@ def stable(value: Any) -> Any:
     return known(value)
 
 
-def _itself(value: Any) -> Any:
+def identity(value: Any) -> Any:
+    """Return `value` unchanged."""
     return value
 
 
@@ -157,7 +154,7 @@ def _stable_dataclass(kind: type) -> Callable[[Any], Any]:
     # Skip the fields whose annotations rule out sets.
     names = [name for name in field_names(kind) if promise_of(hints.get(name)) > PLAIN]
     if not names:
-        return _itself
+        return identity
     if not kind.__dataclass_params__.frozen:  # type: ignore[attr-defined]
         return lambda value: _stable_in_place(value, names)
 
@@ -182,25 +179,25 @@ def _stable_in_place(value: Any, names: list[str]) -> Any:
 
 _STABILISERS: dict[type, Callable[[Any], Any]] = {
     set: _stable_set,
-    StableSet: _itself,
+    StableSet: identity,
     frozenset: _stable_frozenset,
-    StableFrozenSet: _itself,
+    StableFrozenSet: identity,
     tuple: _stable_tuple,
     list: _stable_list,
     deque: _stable_list,
-    bytearray: _itself,
+    bytearray: identity,
     **dict.fromkeys((dict, OrderedDict, defaultdict, Counter), _stable_dict),
 }
 
 
 def _make_stabiliser(kind: type) -> Callable[[Any], Any]:
     if hasattr(kind, "__freeze__") or issubclass(kind, enum.Enum):
-        return getattr(kind, "happysim_settled", _itself)
+        return getattr(kind, "happysim_settled", identity)
     if dataclasses.is_dataclass(kind):
         return _stable_dataclass(kind)
     if issubclass(kind, tuple) and hasattr(kind, "_fields"):
         return _stable_tuple
-    return _itself
+    return identity
 
 
 def is_log(hint: Any) -> bool:
@@ -306,63 +303,3 @@ def _can_hash(value: Any) -> bool:
     except TypeError:
         return False
     return True
-
-
-# -- messages ------------------------------------------------------------------------------------
-
-
-class MessageCheck(NamedTuple):
-    """Makes a message safe to share with `look`, unless `get(message)` is None or `()`."""
-
-    get: Callable[[Any], Any]
-    look: Callable[[Any], Any]
-
-    def __call__(self, message: Any) -> Any:
-        held = self.get(message)
-        return message if held is NOTHING or held is None else self.look(message)
-
-
-def message_check(kind: type) -> MessageCheck | None:
-    """Return the `MessageCheck` for messages of class `kind`, or None if they are safe to share."""
-    promised = _promise_of_class(kind, ())
-    if promised == SHARED:
-        return None
-    if _holds_hooks(kind):
-        return MessageCheck(_itself, lambda message: thaw(freeze(message)))
-
-    hints = hints_of(kind)
-    risky = [name for name in field_names(kind) if promise_of(hints.get(name, Any)) != SHARED]
-
-    def checked(message: Any) -> Any:
-        for name in risky:
-            held = getattr(message, name)
-            if held is None or held is NOTHING:
-                continue
-            try:
-                hash(held)
-            except TypeError as error:
-                raise ProtocolError(
-                    f"{kind.__name__}.{name} holds a mutable value ({error}); use a tuple for a "
-                    "list, a frozenset for a set, a tuple of pairs for a dict"
-                ) from None
-            if stable(held) is not held:
-                return thaw(freeze(message))
-        return message
-
-    # The one risky field is often empty, as in a heartbeat without entries.
-    return MessageCheck(attrgetter(risky[0]) if len(risky) == 1 else _itself, checked)
-
-
-def _holds_hooks(kind: type) -> bool:
-    """Return whether a field's class has `__freeze__`, and so may be hashable but mutable."""
-    pending, seen = [*hints_of(kind).values()], set()
-    while pending:
-        hint = pending.pop()
-        pending += [each for each in get_args(hint) if each is not Ellipsis]
-        if isinstance(hint, type) and hint not in seen:
-            seen.add(hint)
-            if hasattr(hint, "__freeze__"):
-                return True
-            if dataclasses.is_dataclass(hint):
-                pending += hints_of(hint).values()
-    return False

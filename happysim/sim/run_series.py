@@ -1,0 +1,348 @@
+"""Makes the runs of `simulated` and `swarm`, and combines their results into a report."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, nullcontext
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any, Protocol
+
+from happysim.cluster.runs import results_on
+from happysim.cluster.workers import results
+from happysim.errors import NotReproduced
+from happysim.model.choice import budget_text
+from happysim.model.external_control import children_stopped
+from happysim.model.note import info, vacuous
+from happysim.model.raised import is_deadlock
+from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
+from happysim.sim.losses import losses
+from happysim.sim.run_coverage import RunCoverage, actions_taken
+from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
+from happysim.spec.kept_outside import check_outside, note_outside, ownership_of
+from happysim.spec.leaks import LeakCheck
+from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stopped import after_runs
+from happysim.spec.suite import is_of_suite
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.witness import in_runs
+from happysim.worlds.program_forms import in_form
+
+# The kinds of property that get a warning if they were never evaluated.
+_WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
+# The seconds that a worker process gets to stop by itself and report why.
+_PATIENCE = 2.0
+
+
+@dataclass(frozen=True)
+class RunResult:
+    """The result of one run. Properties are given by index, so that it can be pickled.
+
+    `broken` holds each violated property with its message.
+    """
+
+    broken: tuple[tuple[int, str], ...]
+    handled: int
+    faults: int
+    reached: tuple[int, ...]
+    judged: tuple[int, ...]
+    # The nondeterministic facilities that handlers were allowed to use (`allows=`).
+    allows: tuple[str, ...] = ()
+    # The budget that ended the run early, and what was running then; see `Watch`.
+    ended: tuple[str, str] | None = None
+    covered: RunCoverage | None = None
+    # Names of the monitors that keep a node or a field without copying it.
+    aliasing: tuple[str, ...] = ()
+    # For each action of the user's, whether it was taken.
+    actions: tuple[tuple[str, bool], ...] = ()
+    has_crashed: bool = False
+
+    def agrees_with(self, other: RunResult) -> bool:
+        """Return whether this result and `other` can come from the same run."""
+        one, two = (
+            (each.broken, each.handled, each.faults, each.reached) for each in (self, other)
+        )
+        return one == two or bool(self.ended or other.ended)
+
+
+class RunPolicy(Protocol):
+    """The part of `Simulated` that a `RunSeries` uses."""
+
+    @property
+    def runs(self) -> int: ...
+
+    @property
+    def faults(self) -> Plans: ...
+
+    @property
+    def keep_going(self) -> bool: ...
+
+    @property
+    def workers(self) -> int | None: ...
+
+    @property
+    def executor(self) -> Any: ...
+
+    def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]: ...
+
+
+class RunSeries:
+    """The runs of one check. `report` makes them, and `job` makes a single one in a worker."""
+
+    def __init__(
+        self,
+        policy: RunPolicy,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        progress: Callable[[Any], None] | None,
+    ) -> None:
+        self.policy, self.scenario, self.bounds = policy, scenario, bounds
+        self.knobs = policy.drawer(scenario)
+        self.properties = [*properties, no_handler_raises(scenario)]
+        self.progress = progress
+        self.made = self.handled = self.faults = 0
+        self.allows: set[str] = set()
+        self.hidden_state: HiddenState | None = None
+        self.reached: dict[int, int] = {}
+        self.judged = [0] * len(self.properties)
+        # By property index: the first run that violated it, and the message.
+        self.broken: dict[int, tuple[int, str]] = {}
+        # By run number: the handler calls of each violating run.
+        self._lengths: dict[int, int] = {}
+        self.stopped: str | None = None
+        self.covered = RunCoverage()
+        self.aliasing: list[str] = []
+        self.actions: dict[str, bool] = {}
+        self.has_crashed = False
+        self.began = time.perf_counter()
+        self.memory_mib = bounds.memory_mib
+
+    @property
+    def seconds_left(self) -> float | None:
+        """The wall-clock time left for all runs."""
+        seconds = self.bounds.seconds
+        return None if seconds is None else seconds - (time.perf_counter() - self.began)
+
+    @children_stopped()
+    def job(self, number: int) -> RunResult:
+        """Make run `number`."""
+        knobs = self.knobs(number)
+        scenario = self._scenario(knobs)
+        _, world = start_of(scenario, knobs.seed)
+        note_outside(scenario, world.tables, self.properties, self.hidden_state)
+        self.hidden_state = world.tables.hidden_state
+        covered = RunCoverage() if self.bounds.coverage else None
+        # This watchdog only matters in a worker process. Otherwise the search's own applies.
+        with Watch(self.seconds_left, self.memory_mib) as watch, ExitStack() as stack:
+            if covered is not None:
+                ownership = ownership_of(scenario, world.tables, self.properties)
+                stack.enter_context(covered.tracing(world.tables, ownership))
+            try:
+                simulation, broken = run_once(
+                    world, self.properties, knobs, trace=covered is not None, is_limited=True
+                )
+            except OutOfBudget:
+                if watch.ended is None:
+                    raise
+                return RunResult((), 0, 0, (), (), ended=(watch.ended, watch.during))
+        check_outside(scenario, world.tables)
+        if programs := in_form(world).tables.programs:
+            programs.audit()
+        if covered is not None:
+            covered.note(world.tables, simulation.schedule)
+        return RunResult(
+            tuple((self.properties.index(prop), said) for prop, said in broken),
+            simulation.handled,
+            simulation.nemesis.count,
+            tuple(sorted(self.properties.index(each) for each in simulation.reached)),
+            tuple(simulation.judged.get(each, 0) for each in self.properties),
+            world.tables.allows,
+            covered=covered,
+            aliasing=() if number else tuple(p.name for p in simulation.keeping_live_state()),
+            actions=tuple(actions_taken(simulation.nodes).items()),
+            has_crashed=any(live.life for live in simulation.nodes),
+        )
+
+    def _scenario(self, knobs: Knobs) -> Scenario:
+        if not knobs.arguments:
+            return self.scenario
+        arguments = {**dict(self.scenario.arguments), **dict(knobs.arguments)}
+        return replace(self.scenario, arguments=tuple(sorted(arguments.items())))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the configuration for an executor's worker, without any results."""
+        return RunSeries, (self.policy, self.scenario, self.properties[:-1], self.bounds, None)
+
+    def _results(self) -> AbstractContextManager[Iterator[RunResult]]:
+        policy = self.policy
+        if policy.executor is None:
+            return results(self.job, policy.runs, policy.workers)
+        return results_on(policy.executor, self.job, policy.runs, RunResult.agrees_with)
+
+    def report(self) -> Report:
+        try:
+            with (
+                ended_by_the_watch(_PATIENCE),
+                self._results() as found,
+            ):
+                for number, result in enumerate(found):
+                    if result.ended is not None:
+                        end_with(*result.ended)
+                    self.take(number, result)
+                    if self.broken and not self.policy.keep_going:
+                        break
+                    if self.seconds_left is not None and self.seconds_left < 0:
+                        self.stopped = "seconds"
+                        break
+        except KeyboardInterrupt:
+            self.stopped = "interrupt"
+        verdicts = {prop: self.verdict(at, prop) for at, prop in enumerate(self.properties)}
+        return Report(
+            self.scenario,
+            verdicts,
+            worlds=self.handled,
+            steps=self.handled,
+            depth=self.made,
+            runs=self.made,
+            is_simulated=True,
+            coverage=self.covered.whole if self.bounds.coverage and self.made else None,
+            seconds=time.perf_counter() - self.began,
+            complete=False,
+            stopped=self.stopped or "runs",
+            handler_calls=self.handled,
+            evaluations=sum(self.judged),
+            handlers=self.actions,
+            warnings=self.warnings(),
+            allows=tuple(sorted(self.allows)),
+        )
+
+    def take(self, number: int, result: RunResult) -> None:
+        """Add the `result` of run `number` to the totals. Results must come in order."""
+        self.made += 1
+        self.handled += result.handled
+        self.faults += result.faults
+        self.allows.update(result.allows)
+        self.aliasing += result.aliasing
+        self.has_crashed |= result.has_crashed
+        self.actions |= {name: was or self.actions.get(name, False) for name, was in result.actions}
+        if result.covered is not None:
+            self.covered.add(result.covered)
+        for at in result.reached:
+            self.reached.setdefault(at, number)
+        self.judged = [one + other for one, other in zip(self.judged, result.judged, strict=True)]
+        on_found = getattr(self.progress, "found", None) if self.policy.keep_going else None
+        for at, said in result.broken:
+            self._lengths[number] = result.handled
+            if on_found is not None and at not in self.broken:
+                on_found(
+                    self.properties[at], partial(self.failure, self.properties[at], number, said)
+                )
+            self.broken.setdefault(at, (number, said))
+        if self.progress is not None:
+            self.progress(RunsSoFar(self.handled, self.handled, self.made))
+
+    def verdict(self, at: int, prop: Property) -> Verdict:
+        if at in self.broken:
+            return self.failure(prop, *self.broken[at])
+        if prop.sort is Sort.REACHABLE and at in self.reached:
+            return self.witness(prop, self.reached[at])
+        said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
+        runs = f"{self.made:,} simulated run{'s' * (self.made != 1)}"
+        others = ", ".join(self.properties[each].name for each in sorted(self.broken))
+        more = (
+            f"; stopped because {others} was violated"
+            if self.broken and not self.policy.keep_going
+            else ""
+        )
+        return Unknown(prop, reason=after_runs(f"{said} in {runs}", self.stopped, more))
+
+    def failure(self, prop: Property, number: int, reason: str) -> Broken:
+        """Repeat run `number` with tracing, and return its counterexample to `prop`."""
+        knobs = self.knobs(number)
+        start, world = start_of(self._scenario(knobs), knobs.seed)
+        programs = in_form(world).tables.programs
+        leaks = LeakCheck(prop, in_form(world))
+        leaks.before_replay()
+        with programs.confirming() if programs else nullcontext():
+            simulation, broken = run_once(world, self.properties, knobs, trace=True)
+        leaks.after_replay(has_steps=False)
+        if programs and prop in dict(broken) and simulation.handled != self._lengths[number]:
+            raise leaks.error("the same run took another number of steps when it was repeated")
+        if programs and prop not in dict(broken):
+            raise NotReproduced.of(prop.name)
+        reason = dict(broken).get(prop, reason)  # errors are recorded by text, per process
+        of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
+        drawn = f": {knobs.description}" if knobs.description else ""
+        notes = (info(f"run {number}, seed {knobs.seed}{drawn}"),)
+        schedule = simulation.schedule
+        if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
+            lost = losses(of.scenario.worlds[start], schedule, simulation.now)
+            schedule = (*schedule, *lost)
+        course = course_of(simulation, prop, world, knobs, self.policy.faults)
+        return Broken(of, reason=reason, schedule=schedule, start=start, notes=notes, course=course)
+
+    def witness(self, prop: Property, number: int) -> Holds:
+        """Repeat run `number` with tracing until it reaches `prop`, and return the witness."""
+        knobs = self.knobs(number)
+        start, world = start_of(self._scenario(knobs), knobs.seed)
+        # A run stops at a violation, so replace `prop` by the invariant that it is not reached.
+        not_yet = Property(Sort.ALWAYS, prop.scenario, lambda now: prop.judge(now) is None)
+        judged = [not_yet if each is prop else each for each in self.properties]
+        simulation, _ = run_once(world, judged, knobs, trace=True)
+        of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
+        return Holds(of, schedule=simulation.schedule, start=start)
+
+    def warnings(self) -> tuple[str, ...]:
+        """Return warnings about vacuous passes and about monitors that alias live state."""
+        if self.broken:
+            return ()
+        found: list[str] = [
+            vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
+            for at, prop in enumerate(self.properties)
+            if prop.sort in _WARNED and not self.judged[at] and self.made
+        ]
+        found += [
+            f"{name} keeps a node or a field that changes with the run; to remember an earlier "
+            "state, keep copy.deepcopy(...) of it"
+            for name in self.aliasing
+        ]
+        if self.policy.faults and not self.faults:
+            found.append(vacuous("no fault ever happened, although some were declared"))
+        elif budget := self._unused_budget():
+            found.append(
+                vacuous(
+                    f"{budget} was never injected{in_runs(self.made)}; "
+                    "a simulation injects the faults of its own faults= or menu=",
+                    f"{budget} was never injected",
+                )
+            )
+        return tuple(found)
+
+    def _unused_budget(self) -> str:
+        """Return a fault budget of the scenario that no run has used, if any."""
+        if self.stopped or not self.made or self.scenario.loose or is_of_suite(self.scenario):
+            return ""
+        knobs = self.knobs(0)
+        tables = start_of(self._scenario(knobs), knobs.seed)[1].tables
+        if (
+            tables.faults.crashes
+            and not self.has_crashed
+            and not (tables.has_programs and self.faults)
+        ):
+            return budget_text("crashes", tables.faults.crashes)
+        is_unused = tables.faults.partitions and not self.faults
+        return budget_text("partitions", tables.faults.partitions) if is_unused else ""
+
+
+@dataclass(frozen=True)
+class RunsSoFar:
+    """The progress of a series of runs, for the progress line."""
+
+    worlds: int
+    steps: int
+    depth: int = 0
