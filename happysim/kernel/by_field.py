@@ -19,7 +19,7 @@ from happysim.kernel.contract import DONE, OUTSIDE, Exploration, Plan
 State = tuple[int, ...]
 # The columns that an outcome writes, each followed by its new number.
 Changes = list[int]
-# The cache is emptied when its edges and outcomes exceed a floor plus so many for each state.
+# The cache is cleared when its edges and outcomes exceed (a floor, plus this many per state).
 CACHE = (250_000, 3)
 _BOUND, _INSIDE, _OUTSIDE, _STEPS, _STEPS_OUT = range(5)
 
@@ -97,7 +97,7 @@ class _Trees:
 
 
 class FieldKernel:
-    """One search. Of `plan` it follows the order and the limits on depth and on states.
+    """One search. It uses the search order and the depth and state limits of `plan`.
 
     A depth-first search must have no limit on depth.
     """
@@ -140,7 +140,7 @@ class FieldKernel:
         return self._states[index]
 
     def parent(self, index: int) -> int:
-        """Return the index of the state from which that one was first reached, or -1."""
+        """Return the index of the state from which state `index` was first reached, or -1."""
         return self._parents[index]
 
     def _expand(self, index: int, depth: int) -> None:
@@ -217,7 +217,7 @@ class FieldKernel:
         return True
 
     def _heard(self, said: int) -> int:
-        """Return `said`, the result of a call that may have decided a property."""
+        """Reload the open checks, because `said` may have decided a property. Return `said`."""
         self._checks = self._model.checks()
         return said
 

@@ -1,8 +1,9 @@
-"""What a kernel is: the inner loop of an exhaustive search, over small integers only.
+"""The interface of a kernel: the inner loop of an exhaustive search, over small integers only.
 
-A world reaches the kernel as its numbers: one cell a process (`slots` of them), the ledger, the
-history. The `Model` answers what may happen next; the `Judge` says which worlds matter. Neither
-shows the kernel what a number stands for. Two kernels with one contract must agree on every count.
+A kernel sees a world (a global state) as a tuple of numbers: one *cell* (local state and inbox) for
+each of the `slots` processes, then the *ledger* (remaining fault budgets and partition), then the
+history. The `Model` gives the transitions, and the `Judge` checks the properties. The kernel never
+learns the values behind the numbers. All kernels must agree on every count.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from typing import Any, Protocol
 
 Numbers = tuple[int, ...]
 
-# Raised with each change of this file, or of what else Python uses of the native library: one that
-# was built for another version is refused.
+# Increment this with each change to this interface, or to anything else that Python uses from the
+# native library. A library that was built for another version is rejected.
 VERSION = 20
 
 
@@ -36,43 +37,44 @@ class Move(Protocol):
 
 
 class Model(Protocol):
-    """The tables of one world shape. Every answer is a function of the numbers given."""
+    """The transition tables of one scenario. Every method is a pure function of its arguments."""
 
     def moves(self, slot: int, cell: int) -> tuple[Sequence[Move], Sequence[Move]]:
-        """The steps of a process in a cell: free ones that lead on, and all others.
+        """Return the steps of process `slot` from `cell`, as two lists.
 
-        Those are faults, which a budget pays, and deliveries that only use a message up.
+        The first has the ordinary steps, which are free. The second has the faults, which use a
+        budget, and the deliveries that only consume an ignored message.
         """
 
     def state(self, slot: int, cell: int) -> int:
-        """The number of the local state of a cell."""
+        """Return the number of the local state in `cell`."""
 
     def put(self, slot: int, cell: int, batch: int) -> int:
-        """The cell after a batch of messages arrived in its inbox."""
+        """Return the cell that results if the messages of `batch` are added to its inbox."""
 
     def pay(self, ledger: int, cost: int) -> int:
-        """The ledger after a fault; -1 where there is no budget."""
+        """Return the ledger after a fault of this `cost`, or -1 if no budget is left."""
 
     def record(self, history: int, batch: int) -> int:
-        """The history after a batch of records."""
+        """Return the history after the records of `batch` are appended to `history`."""
 
     def ledger_moves(self, ledger: int) -> Sequence[int]:
-        """The ledgers that a partition or a heal leads to."""
+        """Return the ledgers that a partition or a heal leads to from `ledger`."""
 
     def blocked(self, ledger: int, source: int, target: int) -> bool:
-        """True where a partition holds back what `source` sent to `target`."""
+        """Return whether a partition blocks messages from `source` to `target`."""
 
     @property
     def kernel_view(self) -> KernelView:
-        """The same tables, for a kernel that keeps inboxes and cells itself."""
+        """The same tables, for a kernel that manages inboxes and cells itself."""
 
     @property
     def symmetry(self) -> Symmetry | None:
-        """Which processes are interchangeable; None where none are."""
+        """The symmetric processes, or None if there are none."""
 
 
 class Effect(Protocol):
-    """One local step, whatever waits in the inbox; see `happysim.worlds.rows.Effect`."""
+    """One local step, independent of the inbox; see `happysim.worlds.rows.Effect`."""
 
     @property
     def state(self) -> int: ...
@@ -89,154 +91,160 @@ class Effect(Protocol):
 
 
 class KernelView(Protocol):
-    """Local transitions: what a kernel must ask that keeps inboxes and cells itself.
+    """The local transitions, for a kernel that manages inboxes and cells itself.
 
-    An inbox is what `happysim.model.network` says it is, for each kind of network.
+    `happysim.model.network` defines the inbox of each kind of network.
     """
 
     def network(self) -> tuple[str, int, int]:
-        """The kind of network; what a drop and a duplicate cost, 0 where there are none."""
+        """Return the network's kind, and the costs of a drop and a duplicate (0 if disabled)."""
 
     @property
     def spared(self) -> Sequence[int]:
         """The slots whose messages, sent or received, are never dropped."""
 
     def cell_content(self, slot: int, cell: int) -> tuple[int, tuple[Any, ...]]:
-        """The local state and the inbox of a cell."""
+        """Return the local state and the inbox of `cell`."""
 
     def cell_number(self, slot: int, state: int, inbox: tuple[Any, ...]) -> int:
-        """The number of the cell with that content: what a judge and a path are given."""
+        """Return the number of the cell with `state` and `inbox`, for a `Judge` or a path."""
 
     @property
     def forgetful(self) -> bool:
-        """True where some messages are left out of inboxes; then ask `forgets`."""
+        """True if some messages are omitted from inboxes. The kernel then calls `forgets`."""
 
     def forgets(self, slot: int, state: int, envelope: int) -> bool:
-        """True where a message is left out of the inbox of a process in a local state."""
+        """Return whether `envelope` is omitted from the inbox of process `slot` in `state`."""
 
     def rank(self, envelope: int) -> tuple[int, str]:
-        """The slot that sent a message, and its text: the order of messages in an inbox."""
+        """Return the sort key of `envelope` in an inbox: its sender's slot and its text."""
 
     def batch(self, number: int) -> tuple[tuple[int, ...], int]:
-        """The messages of a batch; or none, and the slot whose link is cut (else -1)."""
+        """Return (messages, -1) for batch `number`, or ((), slot) if it cuts that slot's link."""
 
     def receives(self, slot: int, state: int) -> bool:
-        """True where a process takes messages."""
+        """Return whether process `slot` can receive messages in `state`."""
 
     def delivery(self, slot: int, state: int, envelope: int) -> Sequence[Effect]:
-        """What the delivery of a message does; nothing where that is no step.
+        """Return the effects of delivering `envelope`. There are none if that is not a step.
 
-        One that has a cost and is `idle` only uses the message up, and does not lead on. In any
-        other one with a cost the node crashes inside the handler, which breaks its links.
+        An `idle` effect with a cost only consumes the message, and does not prevent quiescence. Any
+        other effect with a cost is a crash inside the handler, which breaks the node's links.
         """
 
     def own(
         self, slot: int, state: int
     ) -> tuple[Sequence[Effect], Sequence[Effect], Sequence[bool]]:
-        """The steps of a process by itself, the faults, and which of those break its links."""
+        """Return a process's spontaneous steps, its faults, and which faults break its links."""
 
 
 class Symmetry(Protocol):
-    """Which processes are interchangeable, and what exchanging two of them makes of each number.
+    """Symmetry reduction: the symmetric processes, and the effect of swapping two of them.
 
-    `sets` holds their slots, ascending. A *swap* exchanges two neighbours of a set; swaps are
-    numbered from 0, set by set. An image under a swap is that of its kind: of a world, another
-    world; of what a process holds, what the process holds that has changed places with it.
+    `sets` holds their slots in ascending order. A *swap* exchanges two neighbours in a set. Swaps
+    are numbered from 0, set by set. The *image* of a value is that value after the swap. The image
+    of a world is another world, and the image of one process's state belongs to the process that it
+    was swapped with.
     """
 
     sets: tuple[tuple[int, ...], ...]
 
     def world(self, swap: int, numbers: Numbers) -> Numbers:
-        """The image of a world; one whose history is -1 keeps that."""
+        """Return the image of the world `numbers`. A history of -1 stays -1."""
 
     def ledger(self, swap: int, ledger: int) -> int:
-        """The image of a ledger."""
+        """Return the image of `ledger`."""
 
     def history(self, swap: int, history: int) -> int:
-        """The image of a history."""
+        """Return the image of `history`."""
 
     def signature(self, slot: int, cell: int, sought: int) -> int:
-        """How a cell speaks of a process of a set, or of its own: a number of no other meaning.
+        """Return an opaque number for how `cell` refers to the symmetric process `sought`.
 
-        The same for any cell and process sought that some row of swaps turns into these.
+        `sought` may be `slot` itself. If a permutation maps one pair of a cell and a process to
+        another, both pairs have the same signature.
         """
 
-    # For a kernel that keeps inboxes and cells itself.
+    # For a kernel that manages inboxes and cells itself.
 
     def state(self, swap: int, slot: int, state: int) -> int:
-        """The image of a local state."""
+        """Return the image of the local state `state`."""
 
     def envelope(self, swap: int, number: int) -> int:
-        """The image of a message."""
+        """Return the image of the message `number`."""
 
     def state_signature(self, slot: int, state: int, sought: int) -> int:
-        """As `signature`, of a local state."""
+        """Like `signature`, for a local state."""
 
     def envelope_signature(self, number: int, sought: int) -> int:
-        """As `signature`, of a message and its receiver."""
+        """Like `signature`, for a message and its receiver."""
 
 
-# What a judge answers, as bits. LOCAL: the answer depends on the processes' local states and the
-# history only. OUTSIDE: the world lies outside the bounds. DONE: nothing is left to find out.
-# FOUND: some property was found broken or reached just now.
+# The bits that a `Judge` returns.
+# LOCAL: the result depends only on the local states and the history.
+# OUTSIDE: the world is outside the bounds.
+# DONE: every property is decided.
+# FOUND: this call found a violation, or a state that satisfies a `reachable` property.
 LOCAL, OUTSIDE, DONE, FOUND = 1, 2, 4, 8
 
 
 class Judge(Protocol):
-    """Properties, as a kernel sees them. Each call returns some of the bits above."""
+    """The property checker, as a kernel sees it. Each check returns some of the bits above."""
 
     judges_steps: bool
     judges_quiescence: bool
-    # False: no world is OUTSIDE. A kernel may take steps for granted then that lead to a world
-    # which another way has met for certain.
+    # If False, no world is OUTSIDE. A kernel may then skip computing a step whose target is certain
+    # to have been visited by another path.
     judges_bounds: bool
 
     def world(self, index: int, numbers: Numbers) -> int:
-        """A new world; `index` is the place it will have if it is not OUTSIDE."""
+        """Check a new world. `index` is the index that it gets if it is not OUTSIDE."""
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
-        """A step from the world at `index`. Only asked where `judges_steps`.
+        """Check a step from the world at `index`. Called only if `judges_steps` is set.
 
-        A step to a world that is OUTSIDE is asked about too, although it is not counted.
+        A step to a world that is OUTSIDE is checked too, although it is not counted.
         """
 
     def quiescent(self, index: int, numbers: Numbers) -> int:
-        """A world from which only faults lead on. Only asked where `judges_quiescence`."""
+        """Check a world in which only faults are enabled. Called only if `judges_quiescence`."""
 
     def raised(self, index: int, slot: int, move: Any) -> int:
-        """A handler raised in a step from the world at `index`."""
+        """Report that a handler raised in `move`, a step from the world at `index`."""
 
-    # For a kernel that remembers answers itself, more finely than LOCAL says: by part of a world.
+    # For a kernel that caches results itself, keyed by the parts of a world that were read. This is
+    # finer than LOCAL.
 
     def reads(self) -> tuple[int, ...] | None:
-        """The parts that the last answer of `world` or `step` depended on, in order of reading.
+        """Return the parts that the last call of `world` or `step` read, in order.
 
-        None: on the whole world. What is read next depends only on what was found before.
+        None means the whole world. The next part read depends only on the values read before it.
         """
 
     def place(self, part: int) -> int:
-        """Where a part of a world lies.
+        """Return the position of `part` in a world.
 
-        Of `slots` processes, place `slot` is a cell, `slots` the ledger, `slots + 1` the history,
-        `slots + 2 + slot` the local state in a cell. For a part of the world after a step: that,
-        plus the number of such places, which is 2 * slots + 2.
+        With `slots` processes, position `slot` is a cell, `slots` the ledger, `slots + 1` the
+        history, and `slots + 2 + slot` the local state in a cell. For a part of the world after a
+        step, add the number of these positions, which is 2 * slots + 2.
         """
 
     def mark(self, part: int, number: int) -> int:
-        """A part's content as a small number, where the number at its place is `number`.
+        """Return a small number for the value of `part`, given the `number` at its position.
 
-        Of a ledger and a history a kernel may take the number itself.
+        For a ledger or a history, a kernel may use `number` itself.
         """
 
 
 class BadCheckpoint(ValueError):
-    """A checkpoint was read, but does not fit together."""
+    """A checkpoint could be read, but is inconsistent."""
 
 
 class Checkpointer(Protocol):
-    """What a kernel asks when it writes a checkpoint.
+    """The callbacks that a kernel uses to write a checkpoint.
 
-    It writes one to `path` every so many seconds, and where a search ends early, but for `worlds`.
+    It writes one to `path` at intervals of `every` seconds, and when a search ends early for any
+    reason other than the limit on `worlds`.
     """
 
     @property
@@ -245,32 +253,33 @@ class Checkpointer(Protocol):
     def every(self) -> float: ...
 
     def head(self, worlds: int) -> bytes:
-        """What to write first, for a search that has met so many worlds."""
+        """Return the header of the checkpoint of a search that has visited `worlds` states."""
 
     def written(self, trouble: str) -> None:
-        """A checkpoint was written, or could not be: what the system said."""
+        """Report that a checkpoint was written, or the system's error message in `trouble`."""
 
 
 @dataclass(frozen=True)
 class Plan:
-    """How to search, and for how long; None is no limit. The first world has depth 1.
+    """The options and limits of a search. None means no limit. An initial state has depth 1.
 
-    Worlds leave a queue first in, first out, or last in, first out where `depth_first`.
-    `partitions` says whether a delivery may ever be blocked, `histories` whether the history is
-    part of a world. `threads` is how many may work at a time, None: as many as there are
-    processors. It changes nothing that a search finds, and a kernel may use fewer.
+    The queue of states is FIFO, or LIFO if `depth_first` is set. `partitions` says whether a
+    delivery can ever be blocked, and `histories` whether the history is part of a state. `threads`
+    is the maximum number of threads; None means one per processor. It does not affect the results,
+    and a kernel may use fewer.
 
-    With `symmetric` worlds that differ only by which of some interchangeable processes is which are
-    one: the first that is met is visited, judged and counted, and steps from it are counted.
+    With `symmetric`, states that differ only by a permutation of symmetric processes count as one.
+    Only the first one found is visited, checked and counted, along with its steps.
 
-    With `fingerprints` a kernel may tell worlds apart by 64 bits of hash; without `traces` it need
-    not keep how a world was met, and `Exploration.path` is not to be asked for.
+    With `fingerprints`, a kernel may compare states by a 64-bit hash. Without `traces`, it need not
+    record how each state was reached, and `Exploration.path` must not be called.
 
-    With a folder `disk` a kernel may keep worlds there, breadth first, once all that it keeps of
-    them takes more than `spill_bytes` of memory.
+    If `disk` names a folder, a breadth-first search may move states there once they take more than
+    `spill_bytes` of memory.
 
-    `checkpointer` wants checkpoints; `resume` is the file of one, and where the kernel's part of it
-    begins: one that does not fit together raises `BadCheckpoint`. Both breadth first only.
+    `checkpointer` enables checkpoints. `resume` is a checkpoint's file and the offset of the
+    kernel's part in it. An inconsistent checkpoint raises `BadCheckpoint`. Both options need a
+    breadth-first search.
     """
 
     depth_first: bool = False
@@ -292,7 +301,7 @@ class Plan:
 
 @dataclass
 class Exploration:
-    """What a search did, and how to get from a start to any world it found."""
+    """The counts of a search, and the path from an initial state to each state that it found."""
 
     worlds: int = 0
     steps: int = 0
@@ -300,15 +309,15 @@ class Exploration:
     waiting: int = 0
     outside: bool = False
     depth_limited: bool = False
-    # None: the queue ran empty. Else "worlds", "seconds", "memory", "disk full", "disk" (it could
-    # not be written or read), "interrupt" or "done"; of searches that are not exhaustive, "runs" or
-    # "schedule".
+    # Why the search ended. None means that the queue is empty. Otherwise "worlds", "seconds",
+    # "memory", "disk full", "disk" (a read or write failed), "interrupt" or "done". A search that
+    # is not exhaustive may also give "runs" or "schedule".
     stopped: str | None = None
-    # What the system said where it took or gave no more.
+    # The system's error message, if a read or write failed.
     trouble: str = ""
-    # Where worlds were told apart by their fingerprints: of how many bits.
+    # The width of the fingerprints, if states were compared by fingerprint.
     fingerprint_bits: int | None = None
-    # Where worlds were told apart up to symmetry: how many there are of which one was visited.
+    # With symmetry reduction: the number of states that the visited ones represent.
     in_full: int | None = None
     path: Callable[[int], list[Numbers]] = field(default=lambda index: [], repr=False)
 
@@ -319,7 +328,7 @@ class Exploration:
 
     @property
     def complete(self) -> bool:
-        """True where every reachable world inside the bounds was visited."""
+        """True if every reachable state inside the bounds was visited."""
         return self.stopped is None and not self.depth_limited
 
 

@@ -1,4 +1,4 @@
-"""How much memory this process uses, and how much there is, in MiB, as far as the system says."""
+"""The memory use of this process and the memory of the machine, in MiB."""
 
 from __future__ import annotations
 
@@ -9,16 +9,17 @@ from pathlib import Path
 
 try:
     import resource
-except ImportError:  # there only on Unix
+except ImportError:  # Unix only
     resource = None  # type: ignore[assignment]
 
 _STATM = "/proc/self/statm"
 
 
 def used_mib() -> float:
-    """Memory of this process now; its peak where the system says no more; else 0."""
+    """Return this process's memory use: current if available, otherwise the peak, otherwise 0."""
     try:
-        # No file object: a signal may ask while Python imports an encoding, or interrupt this.
+        # Avoid a file object: a signal handler may call this while Python imports an encoding, or
+        # may interrupt this call.
         descriptor = os.open(_STATM, os.O_RDONLY)
         try:
             pages = int(os.read(descriptor, 256).split()[1])
@@ -34,7 +35,7 @@ def used_mib() -> float:
 
 
 def machine_mib() -> float:
-    """Memory of the machine; infinite where the system does not say."""
+    """Return the machine's physical memory, or infinity if it is unknown."""
     try:
         return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**20
     except (AttributeError, ValueError, OSError):
@@ -42,7 +43,7 @@ def machine_mib() -> float:
 
 
 def available_mib() -> float | None:
-    """Memory that this process could still get; None where the system does not say."""
+    """Return the memory that this process could still allocate, or None if it is unknown."""
     try:
         lines = Path("/proc/meminfo").read_bytes().splitlines()
         return next(int(line.split()[1]) / 2**10 for line in lines if line.startswith(b"MemAvail"))

@@ -1,11 +1,11 @@
-"""Orbits: which worlds differ only by which of some interchangeable processes is which.
+"""Symmetry reduction: computes the canonical member of the orbit of a state.
 
-Two worlds are of one orbit where swaps turn the one into the other. Each orbit has one *canonical*
-member, which any member leads to: the least, as numbers, of the arrangements of the world that put
-its interchangeable processes in an order that does not depend on their names. Where nothing tells
-two of them apart they are tried in each place; where exchanging them changes nothing, in one.
-This is how graph canonizers work (McKay, *Practical graph isomorphism*, 1981): refine, and where
-refining ends, single one out.
+Two states are in the same orbit if a permutation of the symmetric processes maps one to the other.
+To find the *canonical* member, sort those processes in an order that does not depend on their
+names, and take the numerically smallest arrangement. Processes that tie are tried in each position,
+unless swapping them leaves the state unchanged. Graph canonizers work the same way (McKay,
+*Practical graph isomorphism*, 1981): refine a colouring until it is stable, then individualize one
+vertex.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from math import factorial, prod
 
 from happysim.kernel.contract import Numbers, Symmetry
 
-# By slot: processes that nothing tells apart so far have one colour. Fixed processes have 0.
+# A colour for each slot. Processes that have not been distinguished yet share a colour. Processes
+# that are not symmetric have colour 0.
 Colours = list[int]
 
 
@@ -25,7 +26,7 @@ class Orbits:
     def __init__(self, symmetry: Symmetry, slots: int) -> None:
         self.symmetry, self.slots = symmetry, slots
         self.sets = symmetry.sets
-        # For each set the first of its swaps: number `first + k` exchanges its k-th and next.
+        # The first swap of each set. Swap `first + k` exchanges its members k and k + 1.
         sizes = [len(each) for each in self.sets]
         self.first_swap = [sum(sizes[:at]) - at for at in range(len(sizes))]
         self.permutations = prod(map(factorial, sizes))
@@ -33,9 +34,9 @@ class Orbits:
         self.fixed = [slot for slot in range(slots) if slot not in self.moving]
 
     def canonical(self, numbers: Numbers) -> tuple[Numbers, int]:
-        """The member that stands for the orbit of a world, and how many members there are.
+        """Return the canonical member of the orbit of `numbers`, and the size of the orbit.
 
-        A world without a history has -1 for it, here and in the answer.
+        A world without a history has -1 in its place, both in `numbers` and in the result.
         """
         colours = [0] * self.slots
         for slots in self.sets:
@@ -47,11 +48,11 @@ class Orbits:
                 best, same = arranged, times
             elif arranged == best:
                 same += times
-        # Orbit and stabilizer: `same` permutations make the same world.
+        # Orbit-stabilizer theorem: `same` permutations give the same world.
         return best, self.permutations // same
 
     def arrangements(self, numbers: Numbers, colours: Colours) -> Iterator[tuple[Numbers, int]]:
-        """The arrangements to compare, each with how many permutations lead to it."""
+        """Yield the candidate arrangements, each with the number of permutations that give it."""
         numbers = self.sorted(numbers, colours)
         tie, told_apart = self.first_tie(colours), 0
         while tie is not None and told_apart < len(set(colours)):
@@ -66,7 +67,7 @@ class Orbits:
         slots = self.sets[at]
         chains = self.twins(numbers, at, first, end)
         if len(chains) == 1:
-            # Whatever their order, the world is the same.
+            # Every order of these processes gives the same world.
             for place in range(first, end):
                 colours[slots[place]] = colours[slots[place]] * self.slots + place
             times = factorial(end - first)
@@ -78,7 +79,7 @@ class Orbits:
             yield from ((each, more * times) for each, more in self.arrangements(numbers, apart))
 
     def sorted(self, numbers: Numbers, colours: Colours) -> Numbers:
-        """The world with the processes of each set in order of colour; `colours` is sorted too."""
+        """Return `numbers` with each set's processes sorted by colour. Sort `colours` in place."""
         for slots, first in zip(self.sets, self.first_swap, strict=True):
             for end in range(1, len(slots)):
                 at = end
@@ -90,7 +91,7 @@ class Orbits:
         return numbers
 
     def first_tie(self, colours: Colours) -> tuple[int, int, int] | None:
-        """The first run of one colour in a sorted world: its set, its first place, its end."""
+        """Return (set, start, end) of the first run of equal colours in a sorted world, or None."""
         for at, slots in enumerate(self.sets):
             for first in range(len(slots) - 1):
                 colour, end = colours[slots[first]], first + 1
@@ -101,7 +102,7 @@ class Orbits:
         return None
 
     def refined(self, numbers: Numbers, colours: Colours) -> Colours:
-        """Colours that also tell processes apart by how they see others, and are seen."""
+        """Refine `colours` by how each process refers to the others, and they to it."""
         signature = self.symmetry.signature
         seen = {}
         for at, slots in enumerate(self.sets):
@@ -127,10 +128,10 @@ class Orbits:
         return made
 
     def twins(self, numbers: Numbers, at: int, first: int, end: int) -> list[tuple[int, int]]:
-        """A run of one colour as chains of processes whose exchange changes nothing.
+        """Split a run of equal colours into chains of processes that can be swapped freely.
 
-        Of each chain its first place, and how many they are. Neighbours only are compared: chains
-        that a longer look would join are tried one by one, to the same end.
+        Return the start and the length of each chain. Only neighbours are compared, so some chains
+        that could be merged are tried separately. The result is the same.
         """
         chains = [(first, 1)]
         for place in range(first + 1, end):

@@ -1,11 +1,11 @@
-"""The reference kernel: exhaustive search in plain Python, exact, over integers only.
+"""The reference kernel: exact exhaustive search in plain Python, over integers only.
 
-A world is one integer: its numbers side by side, 29 bits each. A step adds to it: the change of the
-acting process's cell is known in advance, and the change that a message makes to its receiver's
-inbox is looked up. So most steps cost an addition or two and one look-up in the set of worlds seen.
+A world is packed into one integer, with 29 bits for each of its numbers. A step is an addition: the
+change to the acting process's cell is precomputed, and the change to each receiver's inbox is
+looked up. So most steps cost one or two additions and one lookup in the visited set.
 
-`local` is the same kind of integer over the local states and the history alone. Most properties
-depend on nothing else, and there are few of them, so what the judge said is remembered by it.
+`local` packs only the local states and the history in the same way. Most properties depend on
+nothing else, and it has few distinct values, so it is the cache key for their results.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ from happysim.kernel.orbits import Orbits
 
 name = "reference"
 
-# Python hashes an integer modulo 2**61 - 1, where a shift is a rotation. With 32 bits a number,
-# every other number would lie 3 bits beside the last, and many worlds would share a hash.
+# Python hashes an integer modulo 2**61 - 1, which turns a shift into a rotation. With 32 bits per
+# number, every second number would be only 3 bits apart, and many hashes would collide.
 _BITS = 29
 _MASK = (1 << _BITS) - 1
-# Between two looks at the clock, the memory and the progress callback.
+# States expanded between checks of the time and memory limits and calls of `progress`.
 _WORLDS_A_TICK = 512
 
-# A prepared move: what to add to the world, what to add to `local`, and the messages it sends.
+# A precomputed move: the increment of the world, the increment of `local`, and the messages sent.
 Plain = tuple[int, int, tuple[tuple[int, int], ...]]
 
 
 class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
-    """Per cell of one process: plain moves, other free moves, faults. Filled on first use."""
+    """Maps a cell of one process to its plain moves, other free moves and faults. Filled lazily."""
 
     def __init__(self, model: Model, slot: int, partitions: bool) -> None:
         super().__init__()
@@ -54,7 +54,7 @@ class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
         free, faults = self.model.moves(self.slot, cell)
         plain, other = [], []
         for move in free:
-            # What needs a look at the ledger or the history is not plain, nor is a raise.
+            # A move is not plain if it raises, or needs the ledger or the history.
             if move.record or move.cell < 0 or (self.partitions and move.source >= 0):
                 other.append((*self.prepare(cell, move), move))
             else:
@@ -73,7 +73,7 @@ class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
 
 
 class _Put(dict[int, dict[int, int]]):
-    """Per cell of one process, per batch: what the arrival of the batch adds to the world."""
+    """Maps a cell of one process and a batch to the increment of the world when it arrives."""
 
     def __init__(self, model: Model, slot: int) -> None:
         super().__init__()
@@ -97,7 +97,7 @@ class _PutCell(dict[int, int]):
 
 
 class _SeenOrbits(set[int]):
-    """The worlds met, up to symmetry: it holds the canonical member of the orbit of each."""
+    """The visited set under symmetry reduction. It holds the canonical member of each orbit."""
 
     def __init__(
         self,
@@ -123,7 +123,7 @@ class _SeenOrbits(set[int]):
 
 
 class _Search:
-    """One exploration. `advance` is the loop; the other methods are what it does now and then."""
+    """One search. `advance` is its main loop."""
 
     def __init__(
         self,
@@ -147,8 +147,8 @@ class _Search:
         self.parents = array("q")
         self.queue: deque[tuple[int, int, int, int]] = deque()
         self.take = self.queue.pop if plan.depth_first else self.queue.popleft
-        # Where a depth-first search is cut by depth, a world met again nearer to the start must be
-        # expanded again: here its place and the least depth at which it was met.
+        # A depth-limited DFS must expand a state again if it reaches it at a smaller depth. This
+        # maps each state to its index and its smallest depth so far.
         self.nearest: dict[int, tuple[int, int]] | None = (
             {} if plan.depth_first and plan.depth is not None else None
         )
@@ -156,7 +156,7 @@ class _Search:
         self.ended: set[int] = set()
         self.fine: set[int] = set()
         self.fine_steps: set[tuple[int, int]] = set()
-        # Outside the bounds: local states that are so wherever they occur, and single worlds.
+        # Outside the bounds: values of `local` that are always outside, and individual worlds.
         self.beyond: set[int] = set()
         self.outside: set[int] = set()
         self.started = time.perf_counter()
@@ -168,10 +168,10 @@ class _Search:
             if key not in self.seen:
                 self.meet(key, local, -1, 1)
 
-    # -- what happens at a new world -------------------------------------------------------------
+    # -- visiting a state ------------------------------------------------------------------------
 
     def meet(self, key: int, local: int, parent: int, depth: int) -> bool:
-        """Take in a world not seen before; False where it lies outside the bounds."""
+        """Visit the new state `key`. Return False if it is outside the bounds or the limit."""
         said = LOCAL
         if local not in self.fine:
             if local in self.beyond or key in self.outside:
@@ -201,20 +201,20 @@ class _Search:
         return True
 
     def meet_again(self, key: int, local: int, parent: int, depth: int) -> None:
-        """A world seen before, in a depth-first search that is cut by depth."""
+        """Requeue the visited state `key` if a depth-limited DFS reaches it at a smaller depth."""
         assert self.nearest is not None
         orbit = self.representative(key)
         index, before = self.nearest[orbit]
         if depth < before:
             self.nearest[orbit] = (index, depth)
             self.parents[index] = parent
-            # Another of its orbit, perhaps. The worlds that were met from the one before are
-            # steps from this one up to a permutation.
+            # This may be another member of the orbit. The successors of the previous member are
+            # successors of this one, up to a permutation.
             self.keys[index] = key
             self.queue.append((key, local, index, depth))
 
     def judge_step(self, index: int, key: int, after: int, local: int, local_after: int) -> None:
-        """A step, where some property looks at steps."""
+        """Check the step from `key` to `after`, unless it is cached as passing."""
         pair = (local, local_after)
         if pair not in self.fine_steps:
             said = self.judge.step(index, self.numbers(key), self.numbers(after))
@@ -223,33 +223,33 @@ class _Search:
                 self.fine_steps.add(pair)
 
     def judge_end(self, index: int, key: int) -> None:
-        """A world from which only faults lead on: judged once, however often it is expanded."""
+        """Check a state in which only faults are enabled: once, even if it is expanded again."""
         if self.judge.judges_quiescence and index not in self.ended:
             if self.nearest is not None:
                 self.ended.add(index)
             self.conclude(self.judge.quiescent(index, self.numbers(key)))
 
     def conclude(self, said: int) -> None:
-        """Stop where the judge has nothing left to find out."""
+        """Stop the search if `said` reports that every property is decided."""
         if said & DONE:
             self.found.stopped = "done"
 
     def numbers(self, key: int) -> Numbers:
-        """The world that an integer stands for."""
+        """Unpack `key` into the numbers of a world."""
         ledger, history = key >> self.at_ledger & _MASK, key >> self.at_history
         return (*[key >> shift & _MASK for shift in self.shifts], ledger, history)
 
     def key(self, numbers: Numbers) -> int:
-        """A world as one integer."""
+        """Pack the `numbers` of a world into one integer."""
         shifts = (*self.shifts, self.at_ledger, self.at_history)
         return sum(number << shift for number, shift in zip(numbers, shifts, strict=True))
 
     def representative(self, key: int) -> int:
-        """The world that is kept for this one: itself, or the canonical member of its orbit."""
+        """Return the canonical member of the orbit of `key`, or `key` itself without symmetry."""
         return self.seen.canonical(key) if isinstance(self.seen, _SeenOrbits) else key
 
     def path(self, index: int) -> list[Numbers]:
-        """The worlds from a start to the world at `index`, both included."""
+        """Return the states from an initial state to the one at `index`, both included."""
         steps = []
         while index >= 0:
             steps.append(self.numbers(self.keys[index]))
@@ -282,7 +282,7 @@ class _Search:
         if self.queue and self.found.stopped is None:
             self.found.stopped = "interrupt"
         if self.nearest is not None:
-            # Some worlds at the limit were met again nearer to the start.
+            # Some states at the depth limit were reached again at a smaller depth.
             at_limit = [key for key, (_, depth) in self.nearest.items() if depth == self.plan.depth]
             self.found.depth_limited = any(map(self.leads_on, at_limit))
             self.found.depth = max((depth for _, depth in self.nearest.values()), default=0)
@@ -292,7 +292,7 @@ class _Search:
     def expand(  # noqa: C901, PLR0912 - the hot loop: a call for each step would cost a third of it
         self, key: int, local: int, index: int, depth: int
     ) -> None:
-        """Take every step that leads on from one world."""
+        """Take every enabled step from the state `key`."""
         if depth == self.plan.depth:
             self.judge_at_limit(key, index)
             return
@@ -302,7 +302,7 @@ class _Search:
         judges_steps, cut_depth_first = self.judge.judges_steps, self.nearest is not None
         steps, moving, special = 0, False, []
         if cut_depth_first:
-            # Expanded before, from farther away: its steps have been counted.
+            # If it was expanded before at a greater depth, its steps are already counted.
             steps_before = self.found.steps if index in self.expanded else -1
             self.expanded.add(index)
         for slot, cell in enumerate(cells):
@@ -343,7 +343,7 @@ class _Search:
     def special_steps(
         self, key: int, local: int, index: int, depth: int, cells: list[int], special: list[Any]
     ) -> None:
-        """Steps that look at the ledger or the history, or raise."""
+        """Take the steps that raise, or that need the ledger or the history."""
         model = self.model
         ledger, history = key >> self.at_ledger & _MASK, key >> self.at_history
         for slot, change, local_change, sends, move in special:
@@ -365,7 +365,7 @@ class _Search:
             after = key + change + paid + recorded
             for target, batch in sends:
                 after += self.puts[target][cells[target]][batch]
-            # That a message is ignored, and used up, is no step for properties of steps.
+            # Step properties do not see a delivery that only consumes an ignored message.
             is_judged = not (move.cost and move.source >= 0 and move.is_ignored)
             self.arrive(key, local, index, depth, after, local + local_change + recorded, is_judged)
 
@@ -379,7 +379,7 @@ class _Search:
         local_after: int,
         is_judged: bool = True,
     ) -> None:
-        """One step has led to `after`, seen before or not."""
+        """Count and check a step to `after`, and visit `after` if it is new."""
         is_inside = True
         if after not in self.seen:
             is_inside = self.meet(after, local_after, index, depth)
@@ -392,8 +392,8 @@ class _Search:
             self.judge_step(index, key, after, local, local_after)
 
     def judge_at_limit(self, key: int, index: int) -> None:
-        """A world at the depth limit: it is judged, and not expanded."""
-        # Its steps may be most of a search, so they are only computed if somebody needs to know.
+        """Check a state at the depth limit without expanding it."""
+        # Computing these steps could dominate the search, so do it only if they are needed.
         if self.judge.judges_quiescence:
             rows = [self.rows[slot][key >> shift & _MASK] for slot, shift in enumerate(self.shifts)]
             if not any(plain or other for plain, other, _ in rows):
@@ -402,7 +402,7 @@ class _Search:
             self.found.depth_limited = self.leads_on(key)
 
     def leads_on(self, key: int) -> bool:
-        """True where the world has a step, so that a depth limit left something out."""
+        """Return whether the state `key` has an enabled step, which a depth limit would omit."""
         ledger = key >> self.at_ledger & _MASK
         for slot, shift in enumerate(self.shifts):
             plain, other, faults = self.rows[slot][key >> shift & _MASK]
@@ -413,7 +413,7 @@ class _Search:
         return bool(self.model.ledger_moves(ledger))
 
     def tick(self) -> None:
-        """Look at the clock and the memory, and report how far the search is."""
+        """Check the time and memory limits, and report progress."""
         self.count()
         plan = self.plan
         if plan.seconds is not None and time.perf_counter() - self.started > plan.seconds:

@@ -1,6 +1,6 @@
-"""Which kernel a search runs on: the native one where it was built, else the reference.
+"""Selects the kernel: the native one if it is built, otherwise the reference.
 
-`HAPPYSIM_KERNEL=reference` or `native` in the environment chooses. Both do the same, one faster.
+Set `HAPPYSIM_KERNEL` to `reference` or `native` to override this. Both give the same results.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ VARIABLE = "HAPPYSIM_KERNEL"
 
 
 def kernel() -> Any:
-    """The kernel to use: a module with `name`, `start` and `explore`, as `kernel/reference.py`.
+    """Return the kernel: a module with `name`, `start` and `explore`, like `kernel/reference.py`.
 
-    Raises `ImportError` where the native one is asked for and cannot be had.
+    Raises `ImportError` if the native kernel is requested but unavailable.
     """
     wanted = os.environ.get(VARIABLE, "")
     if wanted not in ("", "reference", "native"):
@@ -31,9 +31,9 @@ def kernel() -> Any:
 
 
 def kernel_for(plan: contract.Plan) -> Any:
-    """The kernel to use for a search: `kernel()`, or the reference for what that cannot do.
+    """Return `kernel()`, or the reference kernel if only that supports `plan`.
 
-    Up to symmetry the native kernel does not search depth first with a limit on depth.
+    The native kernel cannot combine symmetry reduction with a depth-limited DFS.
     """
     chosen = kernel()
     cut = plan.depth_first and plan.depth is not None
@@ -42,7 +42,7 @@ def kernel_for(plan: contract.Plan) -> Any:
 
 @functools.cache
 def native() -> tuple[Any, str]:
-    """The native kernel; where it cannot be used: None, and why."""
+    """Return (the native kernel, ""), or (None, the reason) if it is unavailable."""
     try:
         built = import_module("happysim.kernel._native")
     except ImportError as error:

@@ -31,7 +31,8 @@ class ActionRunner:
         self.state: tuple[int, ...] = ()
         self.reads: dict[int, int] = {}
         self.is_void = False
-        # For each choice of the current run: the indexes of the options left, its own last.
+        # For each choice of the current run: the indexes of its remaining options, with the current
+        # one last.
         self._pending: list[list[int]] = []
         self._at = 0
 

@@ -21,12 +21,13 @@ from happysim.step.process import NodeProcess, Process
 from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
 
 _T = TypeVar("_T")
-# A handler starts with this credit. A hit adds to it, a miss takes 1, and at 0 the cache goes.
+# A handler's cache starts with this credit. A hit adds `_HIT`, a miss subtracts 1, and at 0 the
+# cache is dropped.
 _CREDIT, _HIT = 200, 2
 # A handler's first misses are compared with a direct call, and so is every hit numbered 2**n.
 _COMPARED_FIRST = 2
 _CACHED_KINDS = frozenset({"deliver", "fire", "act"})
-# In the fields that a tracked run leaves: one that it has not touched.
+# Marks a field that a tracked run has not touched.
 _KEPT: Any = object()
 _new = tuple.__new__
 
@@ -104,7 +105,7 @@ class FieldCache:
         kind, what = event[:2]
         if kind not in _CACHED_KINDS or state.status != UP or state.full:
             return self._process.run(state, event)
-        # Frozen, a message begins with its class.
+        # A frozen message begins with its class.
         trees = self._trees[what[0] if kind == "deliver" else _name_of(what)]  # type: ignore[index]
         if trees.credit <= 0:
             return self._process.run(state, event)
@@ -145,7 +146,7 @@ class FieldCache:
         return steps
 
     def _tracked(self, call: Callable[..., list[_T]], state: NodeState, of: Any) -> list[_T] | None:
-        """Return what `call` makes of tracked nodes, or None if only a direct call can tell."""
+        """Return the result of `call` on tracked nodes, or None if a direct call is needed."""
         self.state, self.reads, self.is_void = state.fields, {}, False
         try:
             result = call(state, of)

@@ -21,11 +21,11 @@ from happysim.step.process import NodeProcess
 from happysim.step.tracked_node import Helper, fields_of, tracked_class
 
 _new = object.__new__
-# What a `ValueTable` raises for something that a handler may hold while it runs, but not leave.
+# The errors that a `ValueTable` raises for a value that cannot be stored in a field.
 _NO_VALUE = (ProtocolError, KeyError, RecursionError)
 # The columns that were read, in order, each with its number.
 Reads = dict[int, int]
-# Those, and for each outcome the columns that it writes, each followed by its new number.
+# The reads, and for each outcome the columns that it writes, each followed by its new number.
 Result = tuple[Reads, list[list[int]]]
 
 
@@ -40,7 +40,7 @@ class _ChoosingHost(Host):
 
     def __init__(self, process: NodeProcess, runner: ActionRunner) -> None:
         super().__init__(process.site, "", ())
-        # Closed, it passes every call through `_use`.
+        # A closed host passes every call through `_use`.
         self._closed, self._runner = True, runner
         self.choose = runner.choose  # type: ignore[method-assign]
 
@@ -128,7 +128,7 @@ class FieldSteps:
         """Call `method`. If it wrote nothing, keep a result that is constant or a new flat list."""
         runner = self._runner
         outer = runner.reads
-        # It can read the fields that are already thawed without a trace.
+        # Its reads of fields that are already thawed are not logged, so count those as read.
         reads = runner.reads = {at: outer[at] for at in map(self._columns.__getitem__, fields)}
         try:
             result = method(node)

@@ -1,4 +1,4 @@
-"""A guard that raises. In a counterexample the last step is the attempt to take its action."""
+"""The error for a guard that raises. The counterexample ends with an attempt at its action."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class GuardError(ProtocolError):
 
     @classmethod
     def of(cls, where: str, declared: Action, error: BaseException) -> GuardError:
-        """The error for what the guard let out."""
+        """Return the `GuardError` for the `error` that the guard of `declared` raised."""
         said = f"{type(error).__name__}: {error}"
         if declared.over is None:
             made = cls(f"{where}: its guard raised {said}; a guard should only read fields")

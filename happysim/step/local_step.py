@@ -1,6 +1,6 @@
-"""What a local step is made of: the states of processes, what happens to them, what comes of it.
+"""The data types of a local step: the states of processes, events and outcomes.
 
-All of it is content: frozen values, that can be compared, numbered and remembered.
+All are frozen values, so they can be compared, numbered and cached.
 """
 
 from __future__ import annotations
@@ -16,24 +16,24 @@ from happysim.model.network import CausalClock, Stamp
 from happysim.model.raised import Raised
 from happysim.model.script import Operation, Response
 
-# A node that is failing has let out that its disk is full: a crash follows, and nothing else.
+# A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
 NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"
 
-# What a handler may depend on, as errors say it.
+# The advice in errors about nondeterministic handlers.
 ADVICE = (
     "a handler may depend only on its fields, its message and its host, not on other state, "
     "id() or the hash() of a string; use host.choose and timers"
 )
-# The faults of disks that show at a restart.
+# The disk faults that take effect at a restart.
 AT_RESTART = tuple(name for name, base in DISK_BUDGETS.items() if base == "restarts")
 
 
 class Event(NamedTuple):
-    """What happens to one process: deliver, fire, act, start, crash, restart, fill, free or invoke.
+    """An input to one process: deliver, fire, act, start, crash, restart, fill, free or invoke.
 
-    `what` is a frozen message, a timer, an action or `BoundAction`, a disk fault, or the
-    class to restart as. `readings` is what its handler finds on its clock, each time it looks, in
-    nanoseconds, and "full" where it syncs a full disk. `stamp` is that of a causal network.
+    `what` is a frozen message, a timer, an action or `BoundAction`, a disk fault, or the class to
+    restart as. `readings` has the result of each clock read by the handler, in nanoseconds, and
+    "full" for each sync of a full disk. `stamp` is set by a causal network.
     """
 
     kind: str
@@ -45,18 +45,18 @@ class Event(NamedTuple):
 
     @property
     def text(self) -> str:
-        """A crash or a restart, as a choice shows it behind the name of the node."""
+        """The text that follows the node's name in the choice for a crash or a restart."""
         return self.what.text if isinstance(self.what, DiskFault | Version) else ""
 
 
 class NodeState(NamedTuple):
-    """A node as content.
+    """The frozen local state of a node.
 
-    `unsynced` lists older images of its disk that a crash may fall back to, `bad_records` what is
-    damaged on it, `synced` what was synced: the latest image last, for faults that go back further.
-    `version` is the number of the upgrade that it runs, 0 for the class it began with. `full` says
-    that its disk has no room. `past` has a value for each `Past` that the tables keep; no text and
-    no digest shows it. `clock` is kept by a causal network.
+    `unsynced` lists the older disk images that a crash may revert to, and `bad_records` the damaged
+    records. `synced` lists the synced images, newest last, for faults that revert further.
+    `version` is the number of the upgrade that the node runs, or 0 for its original class. `full`
+    is set if its disk is full. `past` has a value for each `Past` that the tables keep, and appears
+    in no text or digest. `clock` is maintained by a causal network.
     """
 
     status: str
@@ -79,12 +79,12 @@ class Version(NamedTuple):
 
     @property
     def text(self) -> str:
-        """As a choice shows it, behind the name of the node."""
+        """The text that follows the node's name in a choice."""
         return f"as {self.name}"
 
 
 class ScriptState(NamedTuple):
-    """A client script as content: the answers so far, and whether it awaits one more."""
+    """The frozen state of a client script: its responses so far, and whether it awaits another."""
 
     answers: tuple[Frozen, ...] = ()
     waiting: bool = False
@@ -108,11 +108,11 @@ class Progress(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """What one local step does. `sends` are (receiver, frozen message, operation), in order.
+    """The result of one local step. `sends` has (receiver, frozen message, operation), in order.
 
-    `forged` are (pretended sender, receiver, frozen message). `delays` are the timers that it sets,
-    by name, each with its range of seconds; a search takes no notice of them. `progress` is set if
-    the node may crash inside this handler; see `interrupted.py`.
+    `forged` has (claimed sender, receiver, frozen message). `delays` has the name and the range in
+    seconds of each timer that was set; a search ignores it. `progress` is set if the node may crash
+    inside this handler; see `interrupted.py`.
     """
 
     state: Any
@@ -137,8 +137,8 @@ _STAND_IN = "happysim.programs.shims.stand_in"
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
-    """What a handler let out, and where; `handler` stands for a call that itself failed."""
-    # Code that was generated, as for a dataclass, is in no file that a person could look into.
+    """Describe `error` and its location. If the call itself failed, point at `handler`."""
+    # Skip generated code, such as a dataclass's methods, because it has no source file.
     frame, line = next(
         (frame, line)
         for frame, line in reversed(list(traceback.walk_tb(error.__traceback__)))
@@ -161,11 +161,11 @@ def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
 
 
 def is_response(frozen: Frozen) -> bool:
-    """True for the content of an answer to a client script."""
+    """Return whether `frozen` is a response to a client script."""
     return type(frozen) is tuple and frozen[0] is Response
 
 
 def response_parts(frozen: Any) -> tuple[int, Frozen]:
-    """The number of the operation that an answer is for, and the frozen answer."""
+    """Return the operation number and the frozen value of the response `frozen`."""
     _, number, value = frozen
     return number, value

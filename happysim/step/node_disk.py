@@ -1,7 +1,7 @@
-"""The disk of a node as part of its state: what a handler writes to it, and what may befall it.
+"""The disk of a node as part of its state: the writes of handlers, and disk faults.
 
-`happysim.model.disk` says what a disk holds and how it fails; here is which of that the faults of a
-world allow, and what it makes of the state of a node.
+`happysim.model.disk` defines disks and their faults. This module selects the faults that a world
+allows, and applies them to a node's state.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from happysim.step.local_step import AT_RESTART, DOWN, NodeState
 
 
 class NodeDisk:
-    """The disk of one node: `names` are those of its durable fields, `made` what it began with."""
+    """The disk of one node. `names` lists its durable fields, and `made` is its initial image."""
 
     def __init__(
         self, kind: type[Node], made_with: tuple[Frozen, ...], site: Site, faults: Faults
@@ -42,15 +42,15 @@ class NodeDisk:
         self._ghosts = [name in kind.happysim_ghosts for name in kind.happysim_fields]
         self.made = Image(self.values(made_with))
         self.budgets = [name for name in AT_RESTART if getattr(faults, name)]
-        # No fault looks at what was on the disk before: it is what the fields hold.
+        # If no fault needs earlier images, the disk is just the current values of the fields.
         self.is_plain = not (faults.tracks_writes or faults.images_kept or faults.damages)
 
     def image(self, state: NodeState) -> Image:
-        """What is on the disk, if nothing written is lost."""
+        """Return the disk's image in `state`, assuming that no write is lost."""
         return Image(self.values(state.fields), state.bad_records)
 
     def tracked(self, state: NodeState) -> NodeState:
-        """The state with what faults need to know of its disk: it holds what it holds, synced."""
+        """Return `state` with its current image recorded as synced, if the faults need one."""
         if self.faults.images_kept and not state.synced:
             return state._replace(synced=(self.image(state),))
         return state
@@ -58,7 +58,7 @@ class NodeDisk:
     def written(
         self, state: NodeState, fields: tuple[Frozen, ...], synced: Sequence[tuple[Frozen, ...]]
     ) -> NodeState:
-        """The state after a handler that leaves these fields, and has synced those on its way."""
+        """Return `state` after a handler that synced each of `synced` and ended with `fields`."""
         faults, before = self.faults, self.image(state)
         now = self._image_after(before, fields)
         unsynced: tuple[Image, ...] = ()
@@ -74,7 +74,7 @@ class NodeDisk:
         )
 
     def crashes(self, state: NodeState) -> Iterator[DiskFault]:
-        """What a crash may do: how many unsynced writes it loses, or more."""
+        """Yield the possible crashes: each number of lost unsynced writes, then tears and lies."""
         faults = self.faults
         lost = len(state.unsynced) if faults.unsynced_loss else 0
         yield from (DiskFault("crashes", losing) for losing in range(lost + 1))
@@ -85,26 +85,26 @@ class NodeDisk:
             yield from filter(self._in_atlas, lies(state.synced))
 
     def crashed(self, state: NodeState, fault: DiskFault) -> NodeState:
-        """The node once it is down."""
+        """Return the node's state after the crash `fault`."""
         now = self.image(state)
         image = crashed(self.names, state.unsynced, state.synced, now, fault)
         synced = state.synced
         if self.faults.images_kept:
-            # What the crash has left is what is on the disk, synced or not.
+            # The image that survives the crash is now on disk, whether or not it was synced.
             if fault.budget == "lies":
                 synced = synced[: -fault.losing]
             synced = synced_after(synced, [image], self.faults.images_kept)
         return self._holding(state, image)._replace(status=DOWN, timers=(), synced=synced)
 
     def restarts(self, state: NodeState) -> Iterator[DiskFault]:
-        """How the disk may be other at a restart than the crash has left it."""
+        """Yield the faults that can change the disk between a crash and the restart."""
         if self.budgets:
             now = self.image(state)
             found = restarts(self.names, state.synced, now, self.made, self.budgets)
             yield from filter(self._in_atlas, found)
 
     def restarted(self, state: NodeState, fault: DiskFault) -> NodeState:
-        """The node, still down, with what is found on the disk."""
+        """Return `state`, still down, with the disk as the restart `fault` leaves it."""
         image = restarted(self.names, state.synced, self.image(state), self.made, fault)
         synced = state.synced
         if self.faults.images_kept:
@@ -134,7 +134,7 @@ class NodeDisk:
 
 
 def in_atlas(atlas: Atlas | None, site: Site, fault: DiskFault) -> bool:
-    """True where an atlas allows this to befall the disk of the node at a site."""
+    """Return whether `atlas` allows `fault` on the disk of the node at `site`."""
     if atlas is None:
         return True
     nodes = (site.name, *site.peers)

@@ -1,4 +1,4 @@
-"""The fields of a live node as content, and the errors for those that have none."""
+"""Freezes the fields of a live node, and reports those that cannot be frozen."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from happysim.model.node import Node
 def freeze_fields(
     node: Node, name: str, where: str, before: tuple[Frozen, ...] = ()
 ) -> tuple[Frozen, ...]:
-    """The content of a node's fields, in order of declaration, without its name."""
+    """Return the frozen fields of `node` in order of declaration, without its name."""
     kind, values = type(node), node.__dict__
     if len(values) != len(kind.happysim_fields) + 1 or values.get("name") != name:
         _check_names(kind, values, name, where)
-    # Frozen together, so that two fields that hold one list are noticed.
+    # Freeze them together, to detect two fields that share one list.
     frozen = freeze_attributes(values, kind.happysim_fields, before)
     if frozen is not None:
         return frozen
@@ -29,7 +29,7 @@ def freeze_fields(
 
 
 def check_fields(node: Node, name: str, where: str) -> None:
-    """Raise what `freeze_fields` raises, where it does."""
+    """Raise the error that `freeze_fields` would raise for `node`, if any."""
     values, kind = vars(node), type(node)
     _check_names(kind, values, name, where)
     if not have_content(values, kind.happysim_fields):

@@ -1,8 +1,8 @@
 """Processes: how one node or one client script takes one local step, on frozen values.
 
-The state of a process is a tuple of frozen values, an event says what happens to it, and `run`
-computes every outcome (one for each way to answer `host.choose`). Nothing here knows of worlds:
-`tables` numbers what this file computes and remembers it.
+The state of a process is a tuple of frozen values. `run` applies an event to it and computes every
+outcome, one for each combination of results of `host.choose`. This module is independent of worlds:
+`tables` numbers and caches its results.
 """
 
 from __future__ import annotations
@@ -58,9 +58,9 @@ from happysim.step.node_fields import freeze_fields
 from happysim.step.program_steps import outcomes_of_programs
 from happysim.step.script_process import ScriptProcess
 
-# A handler's first runs are all checked for determinism, then one in so many.
+# A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
 _CHECKED_FIRST, CHECKED_EVERY = 8, 61
-# A named tuple from all of its parts, in half the time that its class takes.
+# Builds a named tuple from all its items in half the time of its constructor.
 _new = tuple.__new__
 # A run of an action that had nothing to choose from. It is not a step.
 _DISABLED = Outcome(None)
@@ -68,7 +68,7 @@ _DISABLED = Outcome(None)
 
 @dataclass
 class NodeProcess:
-    """One node: its class, the values its fields were made with, and its surroundings."""
+    """One node: its class, the initial values of its fields, its site and the faults to inject."""
 
     name: str
     kind: type[Node]
@@ -100,7 +100,7 @@ class NodeProcess:
         )
 
     def _made_as(self, kind: type[Node]) -> tuple[Frozen, ...]:
-        """What a node of another class is made with: as this one where fields have its names."""
+        """Return the initial fields for an upgrade to `kind`; volatile ones carry over by name."""
         try:
             made = kind(self.name)
             fresh = freeze_fields(made, self.name, f"{kind.__name__}({self.name!r})")
@@ -114,20 +114,20 @@ class NodeProcess:
         return tuple(default if keep else mine.get(name, default) for name, default, keep in pairs)
 
     def at(self, state: NodeState) -> NodeProcess:
-        """The process of the class that the node runs in a state."""
+        """Return the process for the class that the node runs in `state`."""
         return self.upgrades[state.version - 1] if self.upgrades and state.version else self
 
     @property
     def assumed(self) -> set[str]:
-        """What its adopted objects have met so far that no search varies."""
+        """The assumptions that its adopted objects have needed so far, which no search varies."""
         return {*assumed_of(self.made_with), *self.site.assumed}
 
     def initial(self) -> NodeState:
-        """The node before it has started."""
+        """Return the node's state before it starts."""
         return self.disk.tracked(NodeState(NEW, self.made_with))
 
     def events(self, state: NodeState) -> Iterable[Event]:
-        """What this node may do by itself, in a fixed order; faults are not among it."""
+        """Return the node's spontaneous events in `state`, in a fixed order, without faults."""
         if self.at(state) is not self:
             return self.at(state).events(state)
         if state.status == NEW:
@@ -172,7 +172,7 @@ class NodeProcess:
         return arguments_of(step)
 
     def _is_checked(self, call: Hashable) -> bool:
-        """True where a run of a handler, or of a guard, is to be repeated and compared."""
+        """Count a run of the handler or guard `call`. Return whether to rerun and compare it."""
         count = self._calls.get(call, 0)
         self._calls[call] = count + 1
         return count < _CHECKED_FIRST or count % CHECKED_EVERY == 0 or self.is_suspect
@@ -183,11 +183,11 @@ class NodeProcess:
         return handler in (self._taken if is_action else self._calls)
 
     def _where(self, name: str) -> str:
-        """A handler of this node, as errors name it."""
+        """Return the description of the handler `name` for error messages."""
         return self._refusal(name).where
 
     def _refusal(self, name: str) -> Refusal:
-        """What surrounds a handler of this node."""
+        """Return the sandbox in which the handler `name` runs."""
         known = self._refusals.get(name)
         if known is None:
             where = self.kind.happysim_where(name, self.name)
@@ -195,7 +195,7 @@ class NodeProcess:
         return known
 
     def crashes(self, state: NodeState) -> Iterable[Event]:
-        """Each way in which this node may crash now: how many unsynced writes it loses, or more."""
+        """Return each way in which this node can crash in `state`; see `NodeDisk.crashes`."""
         if self.at(state) is not self:
             return self.at(state).crashes(state)
         if state.status == FAILING or (state.status == UP and self._may_crash):
@@ -207,13 +207,13 @@ class NodeProcess:
         return not self.faults.crashable or self.name in self.faults.crashable
 
     def disk_fills(self, state: NodeState) -> Iterable[Event]:
-        """That the disk of this node becomes full now, or has room again."""
+        """Return the event that fills this node's disk, or that frees it if it is full."""
         if state.full:
             return [Event("free")]
         return [Event("fill")] if state.status == UP and self._may_crash else []
 
     def restarts(self, state: NodeState) -> Iterable[Event]:
-        """Each way in which this node may restart now: as its disk is, or with a disk fault."""
+        """Return the possible restarts in `state`: plain, with a disk fault, or as an upgrade."""
         if state.status != DOWN:
             return []
         if self.at(state) is not self:
@@ -229,9 +229,10 @@ class NodeProcess:
         ]
 
     def upgraded(self, state: NodeState, number: int) -> NodeState:
-        """A node that is down, with its durable fields carried over to another class by name.
+        """Return the crashed `state` converted to upgrade `number`, copying durable fields by name.
 
-        Raises `ProtocolError` where `migrate` of that class gives what it has no place for.
+        Raises `ProtocolError` if the new class's `migrate` returns a name that is not one of its
+        durable fields.
         """
         old, new = self.at(state), self.upgrades[number - 1]
         pairs = zip(old.kind.happysim_fields, state.fields, strict=True)
@@ -259,13 +260,13 @@ class NodeProcess:
         return new.disk.tracked(NodeState(DOWN, fields, version=number, full=state.full))
 
     def run(self, state: NodeState, event: Event) -> list[Outcome]:
-        """Every outcome of `event` in `state`, in order of what the handler chose."""
+        """Return every outcome of `event` in `state`, ordered by the handler's picks."""
         if isinstance(event.what, Version):
             state, event = self.upgraded(state, event.what.number), event._replace(what=None)
         if self.upgrades and self.at(state) is not self:
             return self.at(state).run(state, event)
         if event.kind == "deliver":
-            # Frozen, a message begins with its class.
+            # A frozen message begins with its class.
             name = self._messages.get(event.what[0])  # type: ignore[index]
             if name is None:
                 self._check_unknown(event)
@@ -296,21 +297,21 @@ class NodeProcess:
         return [outcome for _, outcome in outcomes if outcome is not _DISABLED]
 
     def _after_fault(self, state: NodeState, event: Event) -> Outcome:
-        """What a crash makes of the node, or that its disk is full, or has room again."""
+        """Return the outcome of `event`, which crashes the node, or fills or frees its disk."""
         if event.kind != "crash":
             return Outcome(state._replace(full=event.kind == "fill"))
         assert isinstance(event.what, DiskFault)
         after = self.disk.crashed(state, event.what)
-        # What this node had asked for as a client may still happen, but it gets no answer.
+        # Any open call that this node made as a client becomes indeterminate.
         return Outcome(after, records=(("abandon", self.name, None),))
 
     def _check_unknown(self, event: Event) -> None:
-        """Raise `ProtocolError` where this class should handle a message that it does not."""
+        """Raise `ProtocolError` for an unhandled message, unless `ignores_unknown` is set."""
         if not self.faults.ignores_unknown:
             raise unknown_message(self.kind, self.name, event.what[0])  # type: ignore[index]
 
     def _handler_of(self, event: Event, state: NodeState) -> str | None:
-        """The name of the handler for what is no message; None where there is nothing to run."""
+        """Return the name of the handler for an `event` other than a delivery, or None."""
         if event.kind in ("start", "restart"):
             return None if self.kind.on_start is Node.on_start else "on_start"
         name = str(event.what)
@@ -343,7 +344,7 @@ class NodeProcess:
         name: str,
         picks: tuple[int, ...],
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
-        # Taken apart at once: to read the parts of a named tuple one by one takes longer.
+        # Unpacking is faster than reading the fields of a named tuple one by one.
         kind, what, source, operation, readings, _ = event
         was, before, timers, _, bad_records, _, version, is_full, past, clock = state
         refusal = self._refusals.get(name) or self._refusal(name)
@@ -357,7 +358,7 @@ class NodeProcess:
         raised, fails = None, False
         try:
             if kind == "deliver":
-                # Each run gets a copy of its own: a hooked value inside a message may be mutable.
+                # Each run gets its own copy, because a value with freeze hooks may be mutable.
                 result = refusal.run(getattr(node, name), host, source, thaw(what))
             else:
                 result = refusal.run(getattr(node, name), host, *carried)
@@ -376,7 +377,7 @@ class NodeProcess:
         chosen = picks_text(host._options, used) if used else ""
         if raised is not None:
             return Outcome(None, choosing=chosen, raised=raised), host._options, used
-        # What a handler that let out DiskFull has not synced is undone; a crash follows.
+        # If the handler did not catch `DiskFull`, undo its unsynced writes. A crash follows.
         fields = self._freeze(node, self.name, where, before)
         if fails:
             fields = syncs[-1].fields if syncs else before
@@ -453,14 +454,14 @@ def _in_order(delays: dict[str, tuple[float, float]]) -> tuple[tuple[str, float,
 
 
 def _with_data(text: Any, timers: Iterable[str]) -> DataTimer:
-    """The timer of that text, which is set and carries data."""
+    """Return the timer with data among `timers` that has this `text`."""
     return next(each for each in timers if each == text and isinstance(each, DataTimer))
 
 
 def _other_picks(
     begun: int, options: list[list[Frozen]], used: tuple[int, ...]
 ) -> list[tuple[int, ...]]:
-    """What else a handler could have chosen, from the choice numbered `begun` on."""
+    """Return the alternatives to the picks `used`, branching at choice `begun` or later."""
     return [
         (*used[:at], other)
         for at in range(begun, len(options))
@@ -469,7 +470,7 @@ def _other_picks(
 
 
 def refuse_result(result: object, where: str) -> NoReturn:
-    """Raise `ProtocolError` for what a handler has returned."""
+    """Raise `ProtocolError` because a handler returned `result` instead of None."""
     if isinstance(result, Coroutine):
         result.close()
     raise ProtocolError(
@@ -479,7 +480,7 @@ def refuse_result(result: object, where: str) -> NoReturn:
 
 
 def unknown_message(kind: type[Node], name: str, message: type) -> ProtocolError:
-    """The error for a message that the class which a node runs does not handle."""
+    """Return the error for a `message` that the node's class `kind` does not handle."""
     return ProtocolError(
         f"{name} runs {kind.__name__}, which does not handle {message.__name__}; add a handler, or "
         "drop such messages with Faults(ignores_unknown=True)"

@@ -53,7 +53,7 @@ def _picks(
         picks = pending.pop()
         try:
             outcome, options, used = process._run_once(state, event, name, picks)
-        except ProtocolError:  # It ends the step, whatever the handler has chosen.
+        except ProtocolError:  # The error ends the step, regardless of the handler's picks.
             return picks
         if outcome.choosing == choosing and (outcome.state or outcome.raised):
             return used

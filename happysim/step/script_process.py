@@ -1,7 +1,8 @@
 """Client scripts as processes: how a generator takes one local step, on frozen values.
 
-A script's state is the tuple of answers sent into it; it is rebuilt by running it again on them.
-One that was just run up to the last of them goes on from there, as in a single long run.
+A script's state is the tuple of responses that it has received, and the generator is rebuilt by
+replaying them. If the latest generator lacks only the last response, as in a single long run, it is
+resumed instead.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ _TIMED_OUT = freeze(TimedOut())
 
 
 class Step(NamedTuple):
-    """What a script does after some answers: what it asks next, its calls so far, what it posts."""
+    """A script's position after some responses: its next request, call number and posts."""
 
     asked: Request | Post | Sleep | None
     number: int
@@ -51,7 +52,7 @@ class ScriptProcess:
         watch()
         rebind_from(self.script.function)
         self._steps: dict[tuple[Frozen, ...], Step] = {}
-        # The script as it was last run, and as it was run again to compare, with their answers.
+        # The latest generator and its responses, for the first run and for the determinism check.
         self._latest: dict[bool, tuple[tuple[Frozen, ...], LiveScript]] = {}
         self._refusal = Refusal(f"script {self.name}", self.site.allows)
 
@@ -63,7 +64,7 @@ class ScriptProcess:
         return ScriptState()
 
     def events(self, state: ScriptState) -> Iterable[Event]:
-        """The next request, the end of a sleep, or the end of the wait for an answer."""
+        """Return the enabled event, if any: the next request, the end of a sleep, or a timeout."""
         step = self._checked_step(state.answers)
         if state.waiting:
             timed = isinstance(step.asked, Request) and step.asked.timeout_ns is not None
@@ -73,7 +74,7 @@ class ScriptProcess:
         return [] if step.asked is None else [Event("invoke")]
 
     def waits_ns(self, state: ScriptState) -> tuple[int, int] | None:
-        """The least and the most that a sleep, or the patience with a call, lasts from here."""
+        """Return the minimum and maximum duration of the current sleep or timeout, or None."""
         asked = self._step(state.answers).asked
         if isinstance(asked, Sleep):
             return asked.low_ns, asked.high_ns
@@ -116,7 +117,7 @@ class ScriptProcess:
         return Step(live.request, live.number, live.posted)
 
     def _content(self, step: Step) -> Frozen:
-        """A step as content: its messages need not have an `==` of their own."""
+        """Freeze `step` for comparison, because its messages need not define `==`."""
         asked = step.asked
         if asked is None or isinstance(asked, Sleep):
             return asked, *map(self._sent, step.posted)
@@ -126,7 +127,7 @@ class ScriptProcess:
     def _sent(
         self, asked: Request | Post, number: int | None = None
     ) -> tuple[str, Frozen, Operation | None]:
-        """A request as an entry of `Outcome.sends`; one without a number is one-way."""
+        """Return `asked` as an entry of `Outcome.sends`. Without a `number`, it is one-way."""
         if number is None or isinstance(asked, Post):
             where, operation = f"script {self.name}, a message to {asked.to}", None
         else:
@@ -158,7 +159,7 @@ class ScriptProcess:
         return [self._answered(state, value, records=(("complete", self.name, value),))]
 
     def answer_in(self, event: Event) -> Frozen:
-        """Return what is sent into the script, if `event` lets it go on."""
+        """Return the value that is sent into the generator if `event` resumes it."""
         if event.kind == "deliver":
             return response_parts(event.what)[1]
         return _TIMED_OUT if event.what == "timeout" else None
@@ -170,7 +171,7 @@ class ScriptProcess:
         sends: tuple[tuple[str, Frozen, Operation | None], ...] = (),
         records: tuple[tuple[str, str, Frozen], ...] = (),
     ) -> Outcome:
-        """The script goes on with `value`; what its code posts is sent in the same step."""
+        """Resume the script with `value`. Any messages that it posts are sent in the same step."""
         answers = (*state.answers, value)
         try:
             asked, number, posted = self._step(answers)
@@ -179,5 +180,5 @@ class ScriptProcess:
         except (Exception, SystemExit) as error:
             return Outcome(None, sends, raised=raised_by(f"script {self.name}", error))
         if isinstance(asked, Request | Post):
-            self._sent(asked, number)  # one that cannot be sent is an error of this step
+            self._sent(asked, number)  # report an invalid request as an error of this step
         return Outcome(ScriptState(answers, False), (*sends, *map(self._sent, posted)), records)

@@ -22,7 +22,7 @@ from happysim.sandbox.type_calls import View, redirect_type_calls
 
 # With one of these, a class could reach its fields without the descriptors.
 _HOOKS = ("__getattribute__", "__setattr__", "__delattr__", "__del__")
-# These see the node as a whole.
+# These methods access the whole node.
 _OF_WHOLE = ("__reduce_ex__", "__reduce__", "__getstate__", "__dir__", "__sizeof__", "__delattr__")
 
 # Returns the real `__dict__` of a node, without reading anything.
@@ -36,8 +36,8 @@ def _no_content(*_: object) -> NoReturn:
     raise FreezeError("a node cannot hold another node")
 
 
-# These keep `freeze` from taking the instances of a class. `refuse_kind` would do that too, but
-# it keeps the class for good, and with it all values of a search.
+# These make `freeze` reject the instances of a class. `refuse_kind` would do that too, but it keeps
+# the class alive forever, and with it all values of a search.
 NO_CONTENT = {"__freeze__": _no_content, "__thaw__": _no_content}
 
 

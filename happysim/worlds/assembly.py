@@ -1,4 +1,4 @@
-"""From the nodes and scripts that an author lists to the tables of a world, checked by name."""
+"""Validates the arguments of `World.of`, and builds the tables of a world from them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from happysim.worlds.tables import Tables
 
 _NO_FAULTS = Faults()
 _SYMMETRIC_MAX = 20
-# A kernel counts with numbers of so many bits.
+# A kernel counts states with 128-bit integers.
 _PERMUTATIONS_MAX = 2**128
 
 
@@ -38,9 +38,9 @@ def tables_of(
     allows: str | Iterable[str] = (),
     form: str = SEARCHED,
 ) -> Tables:
-    """The tables of the worlds that `World.of` describes; see there.
+    """Build the tables for the arguments of `World.of`, which documents them.
 
-    Raises `ScenarioError` for what is none of these.
+    Raises `ScenarioError` if an argument is invalid.
     """
     faults = _NO_FAULTS if faults is None else faults
     delivery = unordered() if network is None else network
@@ -79,9 +79,9 @@ def _processes_of(
     symmetric: tuple[tuple[str, ...], ...],
     allows: frozenset[str],
 ) -> list[Process]:
-    """The processes of a world, in the order given. Raises `ScenarioError` for bad names.
+    """Return a process for each of `given`, in order. Raises `ScenarioError` for invalid names.
 
-    What names one of the `symmetric` ones becomes a `Name`.
+    The names in `symmetric` become instances of `Name`.
     """
     receivers: dict[str, Any] = {}
     for each in given:
@@ -124,14 +124,14 @@ def _processes_of(
 
 
 def _check_together(nodes: list[Node]) -> None:
-    """Let each node look at its peers."""
+    """Let each of `nodes` validate its configuration against its peers."""
     for each in nodes:
         names = _peers(each, tuple(nodes))
         each.happysim_check_together([node for node in nodes if node.name in names])
 
 
 def _allowed(declared: str | Iterable[str]) -> frozenset[str]:
-    """The kinds of calls to the outside that a world allows. Raises `ScenarioError` for others."""
+    """Return the `declared` kinds of side effects as a set. Raises `ScenarioError` if unknown."""
     kinds = frozenset((declared,) if isinstance(declared, str) else declared)
     for kind in kinds - set(KINDS):
         raise ScenarioError(
@@ -144,9 +144,9 @@ def _allowed(declared: str | Iterable[str]) -> frozenset[str]:
 def _symmetric_sets(
     declared: Iterable[str | Iterable[str]], given: tuple[Node | Script, ...]
 ) -> tuple[tuple[str, ...], ...]:
-    """The sets of interchangeable names that a world declares: of two or more, each in its order.
+    """Return the `declared` sets of symmetric names that have two or more members, in order.
 
-    Raises `ScenarioError` for an unknown name and for one that is there twice.
+    Raises `ScenarioError` for an unknown or repeated name.
     """
     groups: list[Any] = [declared] if isinstance(declared, str) else list(declared)
     if groups and all(isinstance(each, str) for each in groups):
@@ -195,7 +195,7 @@ def _check_symmetric(
 
 
 def _with_names(script: Script, names: set[str]) -> Script:
-    """The script, with no `Name` among its arguments but these."""
+    """Return `script`, keeping only `names` as instances of `Name` in its arguments."""
     arguments = keep_names(script.arguments, names)
     if arguments is script.arguments:
         return script
@@ -205,7 +205,7 @@ def _with_names(script: Script, names: set[str]) -> Script:
 
 
 def _add_upgrades(faults: Faults, receivers: dict[str, Any]) -> None:
-    """Let a node also take the messages of the classes that it may become."""
+    """Let each node also receive the messages of the classes that it can be upgraded to."""
     for name, kind in faults.upgrades:
         if receivers.get(name) is None:
             raise ScenarioError(f"Faults(upgrades=...): {name!r} is not a node of this world")

@@ -1,4 +1,4 @@
-"""What is read so often that it is kept by number: each a dict that fills itself."""
+"""Caches for frequent lookups by number. Each is a dict that computes its missing entries."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from happysim.worlds.rows import Envelope, Numbering
 
 
 class FieldsByCell(dict[int, tuple[Frozen, ...]]):
-    """Of a cell of one node: the contents of its fields."""
+    """Maps a cell of one node to the frozen values of its fields."""
 
     def __init__(self, cells: Numbering, states: Numbering) -> None:
         super().__init__()
@@ -23,7 +23,7 @@ class FieldsByCell(dict[int, tuple[Frozen, ...]]):
 
 
 class LetterLines(dict[tuple[int, int], str]):
-    """Of messages in flight to one process, with how many copies: the line in a world's text."""
+    """Maps a message in flight to one process, and its count, to its line in a world's text."""
 
     def __init__(self, envelopes: Envelopes, names: Sequence[str], target: str) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""The numbers of messages in flight: one for each sender, receiver and content."""
+"""Numbers the messages in flight: one number for each sender, receiver and value."""
 
 from __future__ import annotations
 
@@ -11,24 +11,24 @@ from happysim.worlds.texts import message_text
 
 
 class Envelopes(Numbering):
-    """The numbers of all messages that were sent in worlds of one shape."""
+    """The numbering of all messages sent in the worlds of one `Tables`."""
 
     __slots__ = ("_by_text", "_messages", "_sent", "rank")
 
     def __init__(self) -> None:
         super().__init__()
-        # By number: what orders the messages of an inbox.
+        # The sort key of each envelope in an inbox.
         self.rank: dict[int, tuple[int, str]] = {}
-        # Of a message, wherever it goes: a number, and its text.
+        # Maps a message, regardless of its route, to its number and its text.
         self._messages: dict[tuple[Frozen, Operation | None], tuple[int, str]] = {}
-        # Of a sender, a receiver and the number of a message: the envelope.
+        # Maps (sender, receiver, message number) to the number of the envelope.
         self._sent: dict[tuple[int, int, int], int] = {}
         self._by_text: dict[tuple[int, int, str], int] = {}
 
     def sent(self, source: int, target: int, message: Frozen, operation: Operation | None) -> int:
-        """The number of a message from one process to another.
+        """Return the number of the envelope that carries `message` from `source` to `target`.
 
-        Raises `ProtocolError` where another message, of another class, reads the same as text.
+        Raises `ProtocolError` if a message of another class has the same text.
         """
         what, text = self._message(message, operation)
         known = self._sent.get((source, target, what))
@@ -40,7 +40,7 @@ class Envelopes(Numbering):
                     f"two different messages are both written as {text}; give the two classes "
                     "different names"
                 )
-            # Last, so that what was refused, or interrupted, is done again.
+            # Cache it last, so that a call that failed or was interrupted is repeated.
             known = self._sent[source, target, what] = number
         return known
 
@@ -56,7 +56,7 @@ class Envelopes(Numbering):
         return self._by_text.get((source, target, text), NOWHERE)
 
     def text(self, message: Frozen, operation: Operation | None) -> str:
-        """A message as people read it, wherever it goes."""
+        """Return the text of `message`, without its sender and receiver."""
         return self._message(message, operation)[1]
 
     def _message(self, message: Frozen, operation: Operation | None) -> tuple[int, str]:

@@ -1,9 +1,9 @@
-"""Calls as columns: every call of a history, with its place in one order of all events.
+"""A history in columnar form, with each call's position in a total order of all events.
 
-A history keeps what real time means to clients and no clock, so many orders of events make the same
-history. One of them stands for all: invocations between which no call returned go by client, and so
-do returns between which no call was invoked, but for the client that is the next to invoke, which
-comes first. `recorded` finds it for calls with times, in one pass over them.
+A history stores the real-time order of calls but no timestamps, so many orders of events give the
+same history. One of them is canonical. Consecutive invocations are sorted by client. So are
+consecutive returns, except that the client that invokes next comes first. `recorded` computes this
+order from timestamped calls in one pass.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ class HistoryError(HappysimError):
 
 
 class Events(NamedTuple):
-    """A row is a call, in order of invocation; each column has one value for each call.
+    """The calls of a history as columns, with one row per call in order of invocation.
 
     `invoked` and `returned` number the events from 0, and `returned` is None for an open call.
-    `indexes` says the how manieth of its client a call is, from 0. The last two columns are the
-    contents of operations and results; equal contents of operations are one object.
+    `indexes` is each call's index among its client's calls, from 0. The last two columns are the
+    frozen operations and results. Equal frozen operations are the same object.
     """
 
     clients: Sequence[str]
@@ -46,7 +46,7 @@ class Events(NamedTuple):
 
 @contextmanager
 def without_collecting() -> Iterator[None]:
-    """No garbage is collected in here: what makes many objects and no rings takes half the time."""
+    """Disable the garbage collector. This halves the time to create many acyclic objects."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -57,14 +57,14 @@ def without_collecting() -> Iterator[None]:
 
 
 def recorded(calls: Iterable[Any]) -> Events:
-    """The events of calls that were recorded with times; `History.timed` says what those are."""
+    """Convert timestamped `calls` to `Events`. See `History.timed` for their format."""
     with without_collecting():
         rows, native = [*calls], native_part("record_events")
         made = native(rows, freeze) if native is not None else None
         if made is not None:
             return Events(*made)
         clients, operations, invoked, returned, results = _columns(rows)
-        if None in returned:  # what an open call returned is nothing, whatever stands there
+        if None in returned:  # ignore any result that is given for an open call
             pairs = zip(results, returned, strict=True)
             results = [None if end is None else result for result, end in pairs]
         try:
@@ -90,14 +90,14 @@ def recorded(calls: Iterable[Any]) -> Events:
 
 
 def _picker(order: list[int]) -> Callable[[Sequence[Any]], Sequence[Any]]:
-    """What brings a column into an order."""
+    """Return a function that permutes a column into `order`."""
     if len(order) > 1:
         return itemgetter(*order)
     return lambda column: [column[at] for at in order]
 
 
 def _columns(rows: list[Any]) -> Sequence[Any]:
-    """Clients, operations, times of invocation and of return, and results."""
+    """Transpose `rows` into clients, operations, invocation times, return times and results."""
     if not rows:
         return (), (), (), (), ()
     try:
@@ -123,9 +123,9 @@ def _is_call(row: Any) -> bool:
 
 
 def lanes_of(clients: Sequence[str], invoked: Any, returned: Any) -> list[str]:
-    """The lane of each call: its client, or `c/2` and so on while another call of it goes on."""
+    """Return each call's lane: its client `c`, or `c/2` and so on if calls of `c` overlap."""
     busy: dict[str, Any] = {}
-    # Of a client that has open calls: its first lane that none of them keeps busy for ever.
+    # For each client with open calls: its first lane that no open call occupies forever.
     first: dict[str, int] = {}
     lanes = [*clients]
     for at in sorted(range(len(lanes)), key=invoked.__getitem__):
@@ -145,11 +145,11 @@ def lanes_of(clients: Sequence[str], invoked: Any, returned: Any) -> list[str]:
 def _numbered(
     lanes: list[str], invoked: Any, returned: Any
 ) -> tuple[list[int], list[int], list[int | None]]:
-    """The calls in order of invocation, and in that order the numbers of both events of each."""
+    """Return the calls in order of invocation, with their invocation and return event numbers."""
     count, lane_of = len(lanes), lanes.__getitem__
     rank = {lane: at for at, lane in enumerate(sorted({*lanes}), 1)}
     width = len(rank) + 1
-    # An event comes after so many of the other kind, and by that and its client it has its place.
+    # Sort each event by the number of earlier events of the other kind, then by its client.
     stops = sorted([end for end in returned if end is not None])
     after = [bisect_left(stops, start) for start in invoked]
     places = [each * width + rank[lane] for each, lane in zip(after, lanes, strict=True)]
@@ -171,14 +171,14 @@ def _numbered(
 
 
 def _contents(values: Sequence[Any]) -> list[Frozen]:
-    """The contents of values. Raises where one cannot be hashed or has none."""
+    """Freeze `values`. Raises if one of them cannot be hashed or frozen."""
     deque(map(hash, values), maxlen=0)
     known: dict[Frozen, Frozen] = {}
     return [known.setdefault(content, content) for content in map(freeze, values)]
 
 
 def _refuse_value(lanes: list[str], columns: Any) -> None:
-    """Raise what `check_value` has to say of the first event whose value is refused."""
+    """Raise the error of `check_value` for the first event that has an invalid value."""
     operations, invoked, returned, results = columns
     events = [(start, False, at) for at, start in enumerate(invoked)]
     events += [(end, True, at) for at, end in enumerate(returned) if end is not None]
@@ -190,7 +190,7 @@ def _refuse_value(lanes: list[str], columns: Any) -> None:
 
 
 def check_value(value: Hashable, where: str) -> None:
-    """Raise HistoryError for what cannot be hashed, and FreezeError for what has no content."""
+    """Raise `HistoryError` if `value` is unhashable, or `FreezeError` if it cannot be frozen."""
     try:
         hash(value)
     except TypeError:

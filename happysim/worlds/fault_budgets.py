@@ -1,4 +1,4 @@
-"""The faults left to a world, and the partition in force: its ledger; and what a fault costs."""
+"""The fault state of a world, called its ledger: the remaining budgets and the partition."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from happysim.worlds.rows import (
 
 
 class FaultBudgets(Numbering):
-    """The ledgers of the worlds of one shape, by number. The first has every budget in full."""
+    """Numbers the ledgers of one `Tables`. In ledger 0, no budget has been used."""
 
     def __init__(self, processes: Sequence[Process], faults: Faults) -> None:
         super().__init__(Ledger(faults.budgets))
@@ -35,7 +35,7 @@ class FaultBudgets(Numbering):
         self.known_moves: dict[int, tuple[int, ...]] = {}
 
     def pay(self, ledger: int, cost: int) -> int:
-        """The ledger after a fault was paid for; -1 where there is no budget for it."""
+        """Return the ledger after a fault of this `cost`, or -1 if no budget is left."""
         known = self.paid.get((ledger, cost))
         if known is None:
             known = self.paid[ledger, cost] = self._pay(self.values[ledger], cost)
@@ -54,7 +54,7 @@ class FaultBudgets(Numbering):
         return self.number(ledger._replace(budgets=budgets, down=down))
 
     def was_paid(self, budget: int) -> bool:
-        """True where some fault of that index in `Faults.budgets` was ever taken."""
+        """Return whether a fault with index `budget` in `Faults.budgets` was ever injected."""
         name = list(BUDGETS)[budget]
         return any(
             name in PAID.get(cost, ()) and after >= 0 for (_, cost), after in self.paid.items()
@@ -64,7 +64,7 @@ class FaultBudgets(Numbering):
         )
 
     def network_faults(self, ledger: int) -> list[tuple[int, Choice]]:
-        """Partitions and heals possible now: the ledger after each, and its choice."""
+        """Return the enabled partitions and heals, each as (next ledger, choice)."""
         value: Ledger = self.values[ledger]
         made = []
         if value.budgets[PARTITION - 1] and not value.cut:
@@ -78,7 +78,7 @@ class FaultBudgets(Numbering):
         return made
 
     def moves(self, ledger: int) -> tuple[int, ...]:
-        """The ledgers that a partition or a heal leads to now."""
+        """Return the ledgers that a partition or a heal leads to from `ledger`."""
         known = self.known_moves.get(ledger)
         if known is None:
             known = tuple(after for after, _ in self.network_faults(ledger))
@@ -86,7 +86,7 @@ class FaultBudgets(Numbering):
         return known
 
     def cut_text(self, side: frozenset[int]) -> str:
-        """A split as text: the names on each side."""
+        """Format the partition that isolates `side`, as in `n1 | n2 n3`."""
         return " | ".join(map(" ".join, self.sides(side)))
 
     def sides(self, side: frozenset[int]) -> tuple[tuple[str, ...], ...]:
@@ -95,16 +95,16 @@ class FaultBudgets(Numbering):
         return here, tuple(self.names[slot] for slot in self._nodes if slot not in side)
 
     def blocked(self, ledger: int, source: int, target: int) -> bool:
-        """True where a partition keeps messages of `source` from `target`."""
+        """Return whether a partition blocks messages from `source` to `target`."""
         cut = self.values[ledger].cut
         if not cut or source not in self._nodes or target not in self._nodes:
             return False
         return (source in cut) != (target in cut)
 
     def side_like(self, side: frozenset[int]) -> frozenset[int]:
-        """The side that names the partition which keeps `side` from the rest.
+        """Return the side that represents the partition between `side` and the other nodes.
 
-        Raises `ScenarioError` where no such partition is declared.
+        Raises `ScenarioError` if that partition is not declared.
         """
         if not side:
             return side
@@ -118,7 +118,7 @@ class FaultBudgets(Numbering):
         return known
 
     def _sides(self) -> list[frozenset[int]]:
-        """One side of each partition to try, each partition once."""
+        """Return one side of each distinct partition to explore."""
         nodes = self._nodes
         if not self.faults.partitions:
             return []

@@ -1,10 +1,10 @@
-"""What clients invoked and got back: the only thing a linearizability check may look at.
+"""The history of client operations and their results: the input of a linearizability check.
 
-A history is an immutable value and part of a world's state, so it keeps no clock. It keeps what
-real time means to a client: which calls had completed before a call was invoked. Two runs that
-agree on that are one value, whatever the order of the rest, and a search visits them once.
+A history is an immutable part of a world's state, so it has no timestamps. It stores only the
+real-time order: which calls had completed before each call was invoked. Two runs that agree on this
+order have equal histories, and a search visits them once.
 
-This file knows nothing of nodes and networks, nor of what a correct answer is.
+This module is independent of nodes, networks and specifications.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _first = itemgetter(0)
 
 
 class _Kept:
-    """What is worked out once of an immutable value: its content, and the hash of that."""
+    """Slots that cache the frozen form of an immutable value, and its hash."""
 
     __slots__ = ("_content", "_hash")
     _content: Any
@@ -59,7 +59,7 @@ class Call(_Kept):
 
     @property
     def content(self) -> Frozen:
-        """For the engine: all of the call as a hashable key, types included."""
+        """For the engine: the whole call as a hashable key that includes the types of values."""
         try:
             return self._content  # type: ignore[no-any-return]
         except AttributeError:
@@ -86,12 +86,12 @@ class Call(_Kept):
 
 
 Lane = tuple[str, tuple[Call, ...]]
-# An event: "invoke", "complete" or "abandon", the client, and the content of operation or result.
+# An event: "invoke", "complete" or "abandon"; the client; and the frozen operation or result.
 Record = tuple[str, str, Frozen]
 
 
 class SharedRecord:
-    """A record that many histories of a search have. It is equal to itself alone: a cheap key."""
+    """A record shared by many histories. It is compared by identity, which makes it a cheap key."""
 
     __slots__ = ("record",)
 
@@ -120,7 +120,7 @@ class Span:
 
 
 class _Grown(_Kept):
-    """What is kept of a history besides: how a search came to it, or the calls as recorded."""
+    """Slots for the source of a history: its predecessor in a search, or its recorded events."""
 
     __slots__ = ("_events", "_origin")
     _origin: tuple[History, tuple[SharedRecord, ...]]
@@ -188,7 +188,7 @@ class History(_Grown):
     if not TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> Any:
-            """The lanes of a recorded history are made when they are first asked for."""
+            """Build the `lanes` of a recorded history on first access."""
             if name != "lanes":
                 raise AttributeError(f"a History has no attribute {name!r}")
             lanes = _lanes_of(self._events)
@@ -212,7 +212,7 @@ class History(_Grown):
         return self._with(client, (*calls, Call(client, operation, self._returned_to(client))))
 
     def _returned_to(self, client: str) -> tuple[tuple[str, int], ...]:
-        """What a call that `client` invokes now comes after; see `Call.after`."""
+        """Return `Call.after` for a call that `client` invokes now."""
         return tuple(
             [
                 (other, len(theirs) - (1 if theirs[-1].done else 2))
@@ -238,11 +238,9 @@ class History(_Grown):
         return self._with(client, (*calls[:-1], call))
 
     def recorded(self, what: str, client: str, frozen: Frozen, known: object) -> History:
-        """For the engine.
+        """For the engine: apply `what` ("invoke", "complete" or "abandon") with a frozen value.
 
-        the history after "invoke", "complete" or "abandon", with frozen content.
-
-        Raises what those methods raise. `known` is not used; older programs pass it.
+        Raises the errors of the method of that name. `known` is unused; older programs pass it.
         """
         if what == "abandon":
             return self.abandon(client)
@@ -252,11 +250,10 @@ class History(_Grown):
 
     @property
     def before(self) -> tuple[History, str] | None:
-        """For the engine.
+        """For the engine: the history before the last event and the client that returned in it.
 
-        The history one event before this one, where it was kept, and the client that returned.
-
-        The client is empty where the event was an invocation.
+        The client is empty if the event was an invocation. The result is None if the previous
+        history is unknown, or if the event abandoned a call.
         """
         history, records = self.origin
         what, client, _ = records[-1].record if records else ("abandon", "", None)
@@ -267,7 +264,7 @@ class History(_Grown):
         return history, client if what == "complete" else ""
 
     def grown(self, lanes: tuple[Lane, ...], records: tuple[SharedRecord, ...]) -> History:
-        """For the engine: the history of those lanes, which these records make of this one."""
+        """For the engine: return the history with `lanes`, which is this one plus `records`."""
         first, before = self.origin
         made = object.__new__(History)
         _set_lanes(made, lanes)
@@ -276,7 +273,7 @@ class History(_Grown):
 
     @property
     def origin(self) -> tuple[History, tuple[SharedRecord, ...]]:
-        """For the engine: a history, perhaps this one, and the records that make this one of it."""
+        """For the engine: an earlier history (or this one), and the records added since."""
         return getattr(self, "_origin", None) or (self, ())
 
     def abandon(self, client: str) -> History:
@@ -366,14 +363,14 @@ class History(_Grown):
 
     @property
     def events(self) -> Events:
-        """For the engine: the same as columns, which for a recorded history costs nothing."""
+        """For the engine: this history as columns. A recorded history has them already."""
         try:
             return self._events
         except AttributeError:
             return events_of(self.lanes)
 
     def __str__(self) -> str:
-        """One line a call. `after` names only what the client's previous call was not yet after."""
+        """Return one line per call. `after` lists only additions since the client's last call."""
         return "\n".join(
             f"{client}[{index}] {call}{_news(calls, index)}"
             for client, calls in self.lanes
@@ -382,7 +379,7 @@ class History(_Grown):
 
 
 def _lanes_of(events: Events) -> tuple[Lane, ...]:
-    """The calls of a recorded history, each with what it comes after."""
+    """Build the lanes of a recorded history from its `events`, computing each `Call.after`."""
     clients, indexes, invoked, _, operations, results = events[:6]
     returned: Sequence[Any] = events.returned
     lanes: dict[str, list[Call]] = {client: [] for client in sorted({*clients})}
@@ -414,7 +411,7 @@ def _news(calls: tuple[Call, ...], index: int) -> str:
     return f"  after {', '.join(news)}" if news else ""
 
 
-# Slots of what is immutable.
+# Setters for the slots of the frozen dataclass.
 _set_lanes = vars(History)["lanes"].__set__
 _set_hash: Callable[[History, int], None] = vars(_Kept)["_hash"].__set__
 _set_events: Callable[[History, Events], None] = vars(_Grown)["_events"].__set__

@@ -1,7 +1,8 @@
-"""The numbers of histories.
+"""Numbers the histories of a search.
 
-A search meets many histories, and few lanes: the calls of one client. So lanes are numbered too, a
-history is found by the numbers of its lanes, and what an event makes of a lane is worked out once.
+A search visits many histories but few distinct lanes (the calls of one client). So lanes are
+numbered too, a history is keyed by the numbers of its lanes, and the effect of an event on a lane
+is computed once.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _HASHED = 8
 
 
 class _LaneKey(tuple[Any, ...]):
-    """A lane that is hashed by its last calls: in one long run it grows with every event."""
+    """A lane that hashes only its last calls, because in a long run it grows with every event."""
 
     __slots__ = ()
 
@@ -29,30 +30,30 @@ class _LaneKey(tuple[Any, ...]):
 
 
 class HistoryTable:
-    """Histories in order of first sight; the first is empty. `batches` numbers records."""
+    """Numbers histories in order of discovery; 0 is the empty one. `batches` numbers records."""
 
     def __init__(self, batches: Numbering) -> None:
         self.values = [History()]
         self._keys = Numbering(())
         self._lane_keys = Numbering()
         self._lanes: dict[int, Lane] = {}
-        # By lane: its client; and that with how many of its calls have returned, if any has.
+        # For each lane: its client, and (client, number of completed calls) if there are any.
         self._clients: dict[int, str] = {}
         self._returned: dict[int, tuple[str, int] | None] = {}
         self._batches = batches
         self._records: dict[int, tuple[SharedRecord, ...]] = {}
-        # Of a record, a lane and, for an invocation, what it comes after: the next lane.
+        # Maps a record, a lane and (for an invocation) the completed calls to the next lane.
         self._following: dict[tuple[object, ...], int] = {}
 
     def number(self, history: History) -> int:
-        """The number of a history: the same for equal ones."""
+        """Return the number of `history`. Equal histories have the same number."""
         number = self._keys.number(tuple(map(self._lane_number, history.lanes)))
         if number >= len(self.values):
             self._keep(number, history)
         return number
 
     def after(self, history: int, batch: int) -> int:
-        """The history after a batch of records. Raises what the methods of `History` raise."""
+        """Return `history` after the records of `batch`. Raises the errors of `History`."""
         records = self._records.get(batch)
         if records is None:
             records = self._records[batch] = tuple(map(SharedRecord, self._batches.values[batch]))
@@ -65,7 +66,7 @@ class HistoryTable:
         return number
 
     def _keep(self, number: int, history: History) -> None:
-        # Ctrl-C may have come between the numbering of another key and this.
+        # Ctrl-C may have interrupted an earlier call after it numbered a key, so fill the gap.
         for key in self._keys.values[len(self.values) : number]:
             self.values.append(History(self._lanes_of(key)))
         self.values.append(history)

@@ -1,9 +1,10 @@
-"""Worlds in which programs stand beside nodes and scripts, as a search has them.
+"""The tables for searching worlds that mix programs with nodes and scripts.
 
-Each program is a process, with its own inbox, choices and faults. But programs share time and
-connections, so the local state of each names the *moment* of all, and a step of one moves the
-others along: by a batch without messages. So steps of two processes need not commute, and what
-relies on that (the native kernel, symmetry, dead messages, proofs) leaves such worlds alone.
+Each program is a process with its own inbox, choices and faults. But programs share a clock and
+connections, so the local state of each one names their joint state, the *moment*. A step of one
+program updates the others through a batch that has no messages. Steps of two processes therefore
+need not commute, and the features that rely on commuting steps (the native kernel, symmetry
+reduction, dead-message elimination, proofs) are not used for these worlds.
 """
 
 from __future__ import annotations
@@ -27,13 +28,13 @@ _Side = frozenset[int]
 
 
 class _Waiting(NodeState):
-    """It awaits an answer, or the end of a partition: its world is not quiescent."""
+    """The state of a program that awaits a response or a heal. Its world is not quiescent."""
 
     waiting = True
 
 
 class _Moved(tuple[int, ...]):
-    """The batch by which a program comes to a moment."""
+    """A batch that moves a program to the joint state `moment`."""
 
     moment: str
 
@@ -45,7 +46,7 @@ class _Moved(tuple[int, ...]):
 
 
 class _JointHost(Host):
-    """All programs begin in one step, and each sends under its own name."""
+    """A host for all programs, which start in one step but each send under their own name."""
 
     others: dict[str, Host]
 
@@ -66,7 +67,7 @@ class JointProcess(NodeProcess):
         self._known: dict[str, tuple[NodeState, set[str]]] = {}
 
     def at_moment(self, moment: Any) -> tuple[NodeState, set[str]]:
-        """Its local state, and the kinds of choices that it has there."""
+        """Return this program's local state at `moment`, and the kinds of choices it has there."""
         if moment not in self._known:
             values, has = self.kind.happysim_at(moment)
             fields = tuple(freeze(values[name]) for name in self.kind.happysim_fields)
@@ -82,7 +83,7 @@ class JointProcess(NodeProcess):
         return [outcome for outcome, _, _ in self.steps(state, event)]
 
     def steps(self, state: NodeState, event: Event) -> list[tuple[Outcome, list[str], _JointHost]]:
-        """Every outcome of an event, with the faults that happen in it."""
+        """Return every outcome of `event` in `state`, with its injected faults and its host."""
         found, where = [], self._where("")
         pending: list[tuple[int, ...]] = [()]
         while pending:
@@ -104,12 +105,12 @@ class JointProcess(NodeProcess):
 
 
 class _JointBudgets(FaultBudgets):
-    """Programs have costs of their own, beyond `IGNORED`: budgets, and the partition after."""
+    """Adds costs above `IGNORED` for programs. Each is (budgets used, partition afterwards)."""
 
     def __init__(self, processes: Sequence[Process], faults: Faults, programs: _Side) -> None:
         super().__init__(processes, faults)
         self.costs = Numbering(*range(IGNORED + 1))
-        # Partitions between programs are steps of these.
+        # A partition between programs is a step of those programs.
         self.between = [each for each in self.splits if programs & each and programs - each]
 
     def _pay(self, ledger: Ledger, cost: int) -> int:
@@ -203,7 +204,7 @@ class JointTables(Tables):
             yield self._numbered(slot, state, self._misused(error), choice, FREE)
             return
         for outcome, paid, host in steps:
-            # A delivery has no cost. A disk that it finds full is counted by the programs alone.
+            # A delivery has no cost. If it finds a disk full, only the programs count that fault.
             is_free = not paid or choice.kind is Kind.DELIVER
             cost = FREE if is_free else self.fault_budgets.costs.number((tuple(paid), cut))
             taken = replace(choice, choosing=outcome.choosing)

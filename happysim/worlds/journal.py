@@ -1,7 +1,7 @@
-"""A journal of the tables: which local steps were computed, in order.
+"""A journal of the local steps that the tables have computed, in order, for checkpoints.
 
-Numbers depend on what was seen first. So whoever wants the same numbers in another process has the
-same steps computed again in the same order, and compares what they do by content.
+Numbers depend on the order of discovery. To reproduce them in another process, `redo` computes the
+same steps in the same order, and compares their effects by value.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from happysim.worlds.texts import state_texts
 if TYPE_CHECKING:
     from happysim.worlds.tables import Tables
 
-# What was computed: DELIVER (slot, local state, message), OWN (slot, local state, 0), RECORD
+# The kinds of entries: DELIVER (slot, local state, message), OWN (slot, local state, 0) and RECORD
 # (history, batch, 0).
 DELIVER, OWN, RECORD = range(3)
 Entry = tuple[int, int, int, int]
@@ -28,14 +28,14 @@ _DIGEST_BYTES = 8
 
 
 class HasCrashPoints(CheckpointError):
-    """The step that differs from the journal is one inside which its node can crash."""
+    """A step differs from the journal, and its node can crash inside that step."""
 
 
 def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> None:
-    """Compute the steps of a journal in a world's tables.
+    """Recompute the journal's `entries` in `tables`, and compare them with `digests`.
 
-    Raises `CheckpointError` where one does something else than it did, or where the tables have
-    been used for something else before.
+    Raises `CheckpointError` if a step now has other effects, or if `tables` have already been used
+    for other steps.
     """
     known = tables.journal
     if any(ours != theirs for ours, theirs in zip(known, entries, strict=False)):
@@ -76,7 +76,7 @@ def _compute(tables: Tables, entry: Entry) -> None:
 
 
 def digest_of(tables: Tables, entry: Entry) -> str:
-    """What a step of the journal does, by content and by number, as a short text."""
+    """Return a short hash of the effects of `entry`, covering both values and numbers."""
     what, one, other, _ = entry
     made = blake2b(repr(entry).encode(), digest_size=_DIGEST_BYTES)
     if what == RECORD:
@@ -107,7 +107,7 @@ def _envelope_text(tables: Tables, envelope: int) -> tuple[int, int, str]:
 
 
 def _entry_text(tables: Tables, entry: Entry) -> str:
-    """A step of the journal, for people."""
+    """Describe `entry` for an error message."""
     what, slot, _, envelope = entry
     if what == RECORD:
         return "the history"
@@ -119,11 +119,11 @@ def _entry_text(tables: Tables, entry: Entry) -> str:
     return name
 
 
-# -- ledgers, which are small enough to be kept by value -------------------------------------------
+# -- ledgers, which are small enough to be saved by value ------------------------------------------
 
 
 def ledgers_as_data(tables: Tables) -> dict[str, Any]:
-    """The ledgers by number, and what was paid; as JSON takes it."""
+    """Return the numbered ledgers and the transitions between them, as JSON data."""
     ledgers = tables.fault_budgets
     values = [
         [[None if math.isinf(each) else each for each in value.budgets], value.down, [*value.cut]]
@@ -137,7 +137,7 @@ def ledgers_as_data(tables: Tables) -> dict[str, Any]:
 
 
 def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
-    """Give the ledgers the same numbers. Raises `CheckpointError` where that cannot be."""
+    """Restore the numbering of ledgers from `data`. Raises `CheckpointError` on a mismatch."""
     ledgers = tables.fault_budgets
     for number, (budgets, down, cut) in enumerate(data["values"]):
         left = tuple(math.inf if each is None else each for each in budgets)

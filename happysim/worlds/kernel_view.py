@@ -1,8 +1,8 @@
-"""What a kernel needs of the tables where it keeps inboxes and cells itself: local steps only.
+"""The local steps of the tables, for a kernel that manages inboxes and cells itself.
 
-Such a kernel asks what a handler does in a local state, once, and from then on puts messages into
-inboxes and takes them out by the rules of `network` on its own. So the protocol's Python runs for
-new local transitions, and not for every new combination of a local state and what waits for it.
+Such a kernel asks once for the effects of a handler in a local state, and applies the rules of
+`network` to the inboxes on its own. So the protocol's Python code runs only for new local
+transitions, not for each new combination of a local state and an inbox.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ if TYPE_CHECKING:
 class KernelView:
     """The local steps of one `Tables`; see `happysim.kernel.contract.KernelView`."""
 
-    # Every message stays in its inbox until something takes it out.
+    # No message is omitted from an inbox.
     forgetful = False
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
 
     def network(self) -> tuple[str, int, int]:
-        """The kind of network; what a drop and a duplicate cost, `FREE` where there are none."""
+        """Return the network's kind, and the costs of a drop and a duplicate (`FREE` if off)."""
         budgets, kind = self.tables.budgets, self.tables.network.kind
         return (
-            "unordered" if kind == "causal" else kind,  # Its order is kept by the local steps.
+            "unordered" if kind == "causal" else kind,  # The local steps enforce causal order.
             DROP if budgets[DROP - 1] else FREE,
             DUPLICATE if budgets[DUPLICATE - 1] else FREE,
         )
@@ -41,33 +41,33 @@ class KernelView:
         return [slot for slot, name in enumerate(self.tables.names) if not may_drop(name, name)]
 
     def cell_content(self, slot: int, cell: int) -> Cell:
-        """The local state and the inbox of a cell."""
+        """Return the local state and the inbox of `cell`."""
         found: Cell = self.tables.cells[slot].values[cell]
         return found
 
     def cell_number(self, slot: int, state: int, inbox: Inbox) -> int:
-        """The number of the cell with that content."""
+        """Return the number of the cell with `state` and `inbox`."""
         return self.tables.cells[slot].number(tuple.__new__(Cell, (state, inbox)))
 
     def rank(self, envelope: int) -> tuple[int, str]:
-        """Who sent a message, and its text: messages in an inbox are in this order."""
+        """Return the sort key of `envelope` in an inbox: its sender's slot and its text."""
         return self.tables.envelopes.rank[envelope]
 
     def forgets(self, slot: int, state: int, envelope: int) -> bool:
-        """True where a message is left out of an inbox: never here."""
+        """Return False, because this view omits no message from an inbox."""
         return False
 
     def batch(self, number: int) -> tuple[tuple[int, ...], int]:
-        """The messages of a batch; or none, and the slot whose link is cut (else -1)."""
+        """Return (messages, -1) for batch `number`, or ((), slot) if it cuts that slot's link."""
         numbers = self.tables.batches.values[number]
         if numbers and numbers[0] == "cut":
             return (), numbers[1]
         return numbers, -1
 
     def delivery(self, slot: int, state: int, envelope: int) -> list[Effect]:
-        """What the delivery of a message does, and last that it may be ignored.
+        """Return the effects of delivering `envelope`, ending with those that ignore it.
 
-        Nothing where that is no step.
+        The list is empty if the delivery is not a step.
         """
         tables = self.tables
         effects = tables.delivery_effects(slot, state, envelope)
@@ -76,10 +76,10 @@ class KernelView:
         return effects
 
     def receives(self, slot: int, state: int) -> bool:
-        """True where a process takes messages: not while it is down."""
+        """Return whether process `slot` can receive messages in `state`, that is, is up."""
         return self.tables.receives(slot, state)
 
     def own(self, slot: int, state: int) -> tuple[list[Effect], list[Effect], tuple[bool, ...]]:
-        """The steps of a process by itself, the faults, and which of those break its links."""
+        """Return a process's spontaneous steps, its faults, and which faults break its links."""
         own, faults = self.tables.own_effects(slot, state)
         return own, faults, tuple([effect.choice.is_crash for effect in faults])

@@ -47,11 +47,12 @@ from happysim.worlds.rows import (
 
 # The messages that a process sends to itself, and the batch that it sends to each other one.
 _Posted = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
-# A named tuple from all of its parts, in half the time that its class takes.
+# Builds a named tuple from all its items in half the time of its constructor.
 _new = tuple.__new__
-# By names of their own: Python 3.11 takes long to look a member of an enum up.
+# Aliases, because looking up an enum member is slow in Python 3.11.
 _DELIVER, _INVOKE, _CRASH = Kind.DELIVER, Kind.INVOKE, Kind.CRASH
-# A node with so many local states gets a cache by fields. They are counted once in so many misses.
+# A node with `MANY_STATES` local states gets a `FieldCache`. The count is checked once every
+# `_MISSES_A_LOOK` cache misses.
 MANY_STATES, _MISSES_A_LOOK = 1000, 512
 
 
@@ -60,7 +61,7 @@ class LocalSteps:
 
     def __init__(self, processes: Sequence[Process], network: Delivery, faults: Faults) -> None:
         self.processes = tuple(processes)
-        # What computes the steps of each.
+        # The object that computes the steps of each process.
         self._runners: list[Process | FieldCache] = list(processes)
         self.names = tuple(process.name for process in processes)
         self.slot_of = {name: slot for slot, name in enumerate(self.names)}
@@ -77,32 +78,33 @@ class LocalSteps:
         self.on_computed: Callable[[int, int, int | None], None] | None = None
         # Which steps were computed, in order.
         self.journal: list[Entry] = []
-        # Errors of ours by what they say, where one ends a step and not the search; see `Scenario`.
+        # If set, a `ProtocolError` ends its step instead of the search, and is stored here under
+        # its message. See `Scenario`.
         self.errors: dict[str, HappysimError] | None = None
         self._deliveries: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
-        # Whether a message that is ignored is used up. A search that judges nothing which depends
-        # on that leaves such steps out; see `using_up`.
+        # Whether consuming an ignored message is a step. A search omits those steps if none of its
+        # properties depends on them; see `using_up`.
         self.uses_up = True
-        # Where outcomes of a delivery leave everything as it was: these.
+        # The outcomes of each delivery that change nothing.
         self._ignored: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
         self._own: list[dict[int, tuple[list[Effect], list[Effect]]]] = [{} for _ in slots]
         self._events: list[dict[int, tuple[Event, ...]]] = [{} for _ in slots]
         self._by_event: list[dict[tuple[int, Event], list[Effect]]] = [{} for _ in slots]
-        # Of all that a step of a process sends: what `Effect` says of it.
+        # Maps the messages that a step sends to `Effect.own` and `Effect.sends`.
         self._posted: list[dict[tuple[Any, Any], _Posted]] = [{} for _ in slots]
-        # Of an envelope: what it does to its receiver, and the choice that lets it.
+        # Maps an envelope to the event and the choice of its delivery.
         self._arrivals: dict[int, tuple[Event, Choice]] = {}
 
     @property
     def assumptions(self) -> tuple[str, ...]:
-        """What the classes of its nodes say was not varied."""
+        """The assumptions that the node classes and their adopted objects report."""
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
         adopted = sorted({text for each in nodes for text in each.assumed})
         return (*filter(None, (each.kind.happysim_assumption() for each in nodes)), *adopted)
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
-        """Within which bounds its programs were varied, and which crashes were left out."""
+        """Notes on the bounds within which programs were explored, and on omitted crashes."""
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
         found = [text for each in nodes for text in each.kind.happysim_held_fixed()]
         if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
@@ -121,18 +123,18 @@ class LocalSteps:
 
     @property
     def gap(self) -> str:
-        """What was too much to try, so that nothing can be said to hold; or nothing."""
+        """Why the exploration is incomplete, so that no property can hold; empty if it is not."""
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
         return joined(each.kind.happysim_gap() for each in nodes)
 
     @property
     def allows(self) -> tuple[str, ...]:
-        """Which kinds of calls to the outside are not refused; see `World.of`."""
+        """The kinds of side effects that handlers may have; see `World.of`."""
         return tuple(sorted(self.processes[0].site.allows))
 
     @contextmanager
     def using_up(self, uses_up: bool) -> Iterator[None]:
-        """While a search counts deliveries that are ignored as steps, or does not."""
+        """Set, within a `with` block, whether consuming an ignored message is a step."""
         before, self.uses_up = self.uses_up, uses_up
         try:
             yield
@@ -140,7 +142,7 @@ class LocalSteps:
             self.uses_up = before
 
     def crash_effects(self, slot: int, state: int, wanted: str | None = None) -> list[Effect]:
-        """Each way in which a process may crash, if there is a budget; or the one of that text."""
+        """Return a process's possible crashes, if budgeted, or only the one with text `wanted`."""
         made: list[Effect] = []
         value = self.states[slot].values[state]
         fails = isinstance(value, NodeState) and value.status == FAILING
@@ -155,7 +157,7 @@ class LocalSteps:
         return made
 
     def disk_fills(self, slot: int, value: Any) -> Iterator[tuple[Event, Choice, int]]:
-        """That the disk of a process becomes full, or has room again, if there is a budget."""
+        """Yield the steps that fill or free the disk of a process, if `Faults.fills` is set."""
         process = self.processes[slot]
         if self.faults.fills and isinstance(process, NodeProcess):
             for event in process.disk_fills(value):
@@ -163,7 +165,7 @@ class LocalSteps:
                 yield event, choice, COSTS[BUDGET_OF[choice.kind]]
 
     def restarts(self, slot: int, value: Any) -> Iterator[tuple[Event, Choice, int]]:
-        """Each way in which a process may restart, if there is a budget for restarts."""
+        """Yield each way in which a process can restart, if restarts have a budget."""
         process = self.processes[slot]
         if self.budgets[RESTART - 1] and isinstance(process, NodeProcess):
             for event in process.restarts(value):
@@ -172,26 +174,26 @@ class LocalSteps:
                 yield event, choice, cost
 
     def ignored_effects(self, slot: int, state: int, number: int) -> list[Effect]:
-        """The ways to ignore a message, where that is a step: all it does is to use the message up.
+        """Return the effects that only consume the ignored message `number`, if these are steps.
 
-        What else its delivery does is asked first.
+        Call `delivery_effects` first.
         """
         if not self.uses_up:
             return []
         made = self._ignored[slot].get((state, number), [])
         if made and made[0].cost != IGNORED:
-            # Made only where it is asked for.
+            # Converted lazily, because many searches do not need these.
             made = [each._replace(cost=IGNORED) for each in made]
             self._ignored[slot][state, number] = made
         return made
 
     def receives(self, slot: int, state: int) -> bool:
-        """True where a process in a local state takes messages: not while it is down."""
+        """Return whether process `slot` can receive messages in `state`, that is, is up."""
         value = self.states[slot].values[state]
         return not isinstance(value, NodeState) or value.status == UP
 
     def delivery_effects(self, slot: int, state: int, number: int) -> list[Effect]:
-        """What the delivery of a message does, where it does something; remembered.
+        """Return the cached effects of delivering message `number`, except those that ignore it.
 
         Effects with a cost are crashes inside the handler.
         """
@@ -218,15 +220,15 @@ class LocalSteps:
         return made
 
     def raising_effects(self, slot: int) -> Iterator[Effect]:
-        """The steps of a process in which a handler raised, of those computed so far."""
+        """Yield the steps of process `slot` computed so far in which a handler raised."""
         known = [*self._deliveries[slot].values(), *(own for own, _ in self._own[slot].values())]
         known += [faults for _, faults in self._own[slot].values()]
         return (effect for effects in known for effect in effects if effect.raised is not None)
 
     def free_effects(self, slot: int) -> Iterator[tuple[int, int, Effect]]:
-        """The steps of a process that are no faults, of those computed so far.
+        """Yield the steps of process `slot` computed so far, other than faults.
 
-        Each with the local state before it, and the message that it takes, or `NOWHERE`.
+        Each is (local state before it, delivered message or `NOWHERE`, effect).
         """
         for known in (self._deliveries[slot], self._ignored[slot]):
             for (state, envelope), effects in known.items():
@@ -261,7 +263,7 @@ class LocalSteps:
         return faults
 
     def events(self, slot: int, state: int) -> tuple[Event, ...]:
-        """What a process may do by itself in a local state; remembered."""
+        """Return the spontaneous events that process `slot` has in `state`. They are cached."""
         known = self._events[slot].get(state)
         if known is None:
             value = self.states[slot].values[state]
@@ -276,7 +278,7 @@ class LocalSteps:
         return known
 
     def event_effects(self, slot: int, state: int, event: Event) -> list[Effect]:
-        """What one of these events does; remembered, whether the others are looked at or not."""
+        """Return the cached effects of one of `events`, without computing the others."""
         key = state, event
         known = self._by_event[slot].get(key)
         if known is None:
@@ -288,9 +290,10 @@ class LocalSteps:
     def effects_of(
         self, slot: int, state: int, event: Event, choice: Choice, cost: int
     ) -> list[Effect]:
-        """Run the process, and number what it does. Crashes inside its handler come last.
+        """Run process `slot` on `event`, and return its numbered effects.
 
-        Those are the ones with a new outcome, or only the one that `choice.crashing` names.
+        Crashes inside the handler come last, and only those with a new outcome are included. If
+        `choice.crashing` is set, only that crash is returned.
         """
         self.misses += 1
         if not self.misses % _MISSES_A_LOOK:
@@ -316,7 +319,7 @@ class LocalSteps:
             if outcome.progress is not None:
                 crashes += self._crashes_inside(slot, state, outcome, taken, wanted)
         if crashes and not wanted:
-            # Runs that differ only in what the handler chose after the crash are one.
+            # Merge runs that differ only in choices that the handler made after the crash.
             made += reversed({each[:5]: each for each in reversed(crashes)}.values())
         return crashes if wanted else made
 
@@ -339,7 +342,7 @@ class LocalSteps:
             crash = replace(choice, crashing=point.text)
             effect = self._numbered(slot, state, left, crash, COST_OF[crash.budgets])
             if is_ordered:
-                # A link stays if it carries a message of this handler, so that this can arrive.
+                # Keep a link that carries a message from this handler, so that it can arrive.
                 sends = {**dict(self._cuts(slot)), **dict(effect.sends)}
                 effect = effect._replace(sends=tuple(sends.items()))
             yield effect
@@ -350,7 +353,7 @@ class LocalSteps:
         return tuple([(other, cut) for other in range(len(self.names)) if other != slot])
 
     def _misused(self, error: ProtocolError) -> Outcome:
-        """What ends a run where errors of protocols are kept; raises it where they are not."""
+        """Record `error` and return it as an outcome if `errors` is set. Otherwise raise it."""
         if self.errors is None or isinstance(error, NoClock | RunsDiffer):
             raise error
         self.errors[str(error)] = error
@@ -359,8 +362,8 @@ class LocalSteps:
     def _numbered(
         self, slot: int, before: int, outcome: Outcome, choice: Choice, cost: int
     ) -> Effect:
-        """An outcome in numbers; `before` is that of the state in which it came about."""
-        # Taken apart at once, and effects made from all parts at once: many have no other cost.
+        """Convert `outcome` to an `Effect`. `before` is the number of the preceding state."""
+        # Unpack and build the tuples in one operation each: for many steps that is the only cost.
         value, sent, records, _, raised, _, forged, _ = outcome
         if raised is not None:
             return Effect(-1, (), (), 0, cost, choice, raised, False)

@@ -1,7 +1,7 @@
 """Finds the enabled step that a choice's text names, without computing the others.
 
-A choice may say what its handler reads from a clock: the handler is then run on that. So a schedule
-that was found where time passes can be followed where none does.
+The text of a choice may include clock readings, which are then fed to its handler. So a schedule
+from a simulation can be replayed in a search, which has no clock.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ _RUN_PROGRAMS = (Kind.FIRE, Kind.DELIVER, Kind.RESTART)
 
 
 def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] | None:
-    """For the engine: an enabled choice by its text, as `World.enabled` gives it; else None.
+    """For the engine: return the entry of `World.enabled` for `choice`, or None.
 
-    Only the moves of the node that it names are looked at.
+    Only the moves of the node that `choice` names are computed.
     """
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is None:
@@ -46,7 +46,7 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
 
 
 def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
-    """As `find`, but a program takes the step again, with only the picks that `wanted` names."""
+    """Like `find`, but make a program rerun the step with only the picks that `wanted` names."""
     tables: Any = world.tables
     slot = tables.slot_of.get(wanted.node, -1)
     kind = tables.fixed_kinds[slot] if slot >= 0 else None
@@ -102,7 +102,7 @@ def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int]
         return next(((each, -1, after) for after, each in faults if str(each) == text), None)
     slot = tables.slot_of.get(wanted.node, -1)
     for move in _moves_wanted(tables, slot, world.cells[slot], wanted) if slot >= 0 else ():
-        # An error of ours ends a handler as a whole: its move stands for whatever was drawn.
+        # A happysim error ends the whole handler, so its move matches any picks.
         if str(move.choice) == text or isinstance(move.raised, Misused):
             return (move.choice, slot, move) if tables.can_take(world.ledger, move, slot) else None
     return None
@@ -128,9 +128,9 @@ def find_by_prefix(world: World, prefix: str) -> Choice:
 
 
 def not_enabled(choice: Choice | str, world: World) -> str:
-    """The message for a choice that is not there.
+    """Return the error message for a `choice` that is not enabled in `world`.
 
-    Raises `ProtocolError` where it would be, had its handler no look at a clock.
+    Raises `ProtocolError` if the choice is disabled only because its handler reads a clock.
     """
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is not None and wanted.kind.is_timed:
@@ -149,16 +149,16 @@ def not_enabled(choice: Choice | str, world: World) -> str:
 
 
 def _moves_wanted(tables: Tables, slot: int, cell: int, wanted: Choice) -> Sequence[Move]:
-    """The moves from a cell among which a choice is, if it is enabled."""
+    """Return the moves from `cell` that could match `wanted`."""
     try:
         return tuple(_steps(tables, slot, cell, wanted))
     except NoClock:
-        # Its handler looks more often than the choice says: it cannot have been this step.
+        # The handler reads its clock more often than the choice records, so it does not match.
         return ()
 
 
 def _steps(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator[Move]:
-    """The steps that a choice may be, with a clock that shows the times in its text."""
+    """Yield the moves that could match `wanted`, using the clock readings in its text."""
     state, inbox = tables.cells[slot].values[cell]
     if wanted.kind is Kind.CRASH:
         crashes = tables.crash_effects(slot, state, wanted.what)
@@ -175,7 +175,7 @@ def _steps(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator[Mov
 
 
 def _message(tables: Tables, slot: int, inbox: Inbox, wanted: Choice) -> tuple[int, ...]:
-    """The message that a choice is about, where it may be the next to arrive."""
+    """Return the message that `wanted` names, in a tuple, or () if it cannot arrive next."""
     source = tables.slot_of.get(wanted.source, NOWHERE)
     number = tables.message_named(source, slot, wanted.what, inbox)
     return (number,) if number in tables.network.heads(inbox) else ()
@@ -184,7 +184,7 @@ def _message(tables: Tables, slot: int, inbox: Inbox, wanted: Choice) -> tuple[i
 def _effects(
     tables: Tables, slot: int, state: int, inbox: Inbox, wanted: Choice, uncached: bool = False
 ) -> Iterator[tuple[list[Effect], Inbox, int]]:
-    """What a choice may do, with the inbox that it leaves, and who sent what it delivers."""
+    """Yield the possible effects of `wanted`, with the remaining inbox and the sender's slot."""
     process, value = tables.processes[slot], tables.states[slot].values[state]
     if wanted.kind is Kind.DELIVER and tables.receives(slot, state):
         for number in _message(tables, slot, inbox, wanted):
@@ -216,7 +216,7 @@ def _effects(
 
 
 def _bare(choice: Choice) -> Choice:
-    """The choice without what its handler draws and reads, and without its time."""
+    """Return `choice` without its handler's picks and readings, and without its time."""
     return replace(choice, choosing="", reading="", at=None)
 
 
@@ -226,9 +226,9 @@ def event_of(
     choice: Choice,
     envelope: Envelope | None = None,
 ) -> Event:
-    """What a choice does to its process, in a state in which it is enabled.
+    """Return the event that `choice` applies to `process`. It must be enabled in `state`.
 
-    A delivery is that of the message in `envelope`.
+    For a delivery, pass the message as `envelope`.
     """
     readings = readings_of(choice)
     if envelope is not None:
@@ -245,6 +245,6 @@ def event_of(
 
 
 def readings_of(choice: Choice) -> tuple[int | str, ...]:
-    """What the handler of a choice has read from its clock and its disk."""
+    """Return the values that the handler of `choice` read from its clock and its disk."""
     shown = choice.reading.split(", ") if choice.reading else ()
     return tuple(each if each == FULL else int(each) for each in shown)

@@ -14,7 +14,7 @@ from happysim.worlds.past import Past
 from happysim.worlds.rows import Numbering
 from happysim.worlds.view_class import NodeView, view_class
 
-# What an update has read: the indexes of fields, and these.
+# The reads of an update are field indexes, or one of these.
 _STATUS, _TIMERS = -1, -2
 _Reads = frozenset[int]
 

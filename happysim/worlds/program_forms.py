@@ -1,4 +1,4 @@
-"""Programs are other nodes in time than in a search; and whether one waits in vain."""
+"""Converts programs between their search and simulation forms; finds deadlocks; confirms runs."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from happysim.worlds.world import World
 
 
 def in_form(world: World, form: str = IN_TIME) -> World:
-    """The same first world with its programs in another form; one without programs as it is.
+    """Return the initial state `world` with its programs in `form`, or unchanged without any.
 
-    Raises `ScenarioError` where programs beside nodes have taken steps.
+    Raises `ScenarioError` if `world` mixes programs with nodes and is not an initial state.
     """
     tables = world.tables
     if tables.in_form is None:
@@ -35,7 +35,7 @@ def in_form(world: World, form: str = IN_TIME) -> World:
 
 
 def stuck_in(world: World) -> str | None:
-    """What is wrong where a program waits and nothing can happen, not even the end of a fault."""
+    """Describe the deadlock if a program is blocked and no step, restart or heal is enabled."""
     nodes = world.own_nodes() if world.tables.has_programs else ()
     wrong: Raised | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
     return wrong.reason if wrong is not None and world.is_terminal else None

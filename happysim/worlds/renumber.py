@@ -1,4 +1,4 @@
-"""One set of tables for several first worlds: the same world in other numbers."""
+"""Translates a world into other tables, so that several initial states can share one set."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from happysim.worlds.world import World
 
 
 def renumber(world: World, tables: Tables, loose: bool = False) -> World:
-    """The same world in the numbers of other tables of the same shape; `loose` ones of its own.
+    """Return `world` in the numbering of `tables`, which must have the same shape.
 
-    Raises `ScenarioError` where the shapes differ.
+    With `loose`, `tables` are the world's own with other fault budgets. Raises `ScenarioError` if
+    the shapes differ.
     """
     own = world.tables
     if not loose and _shape(own) != _shape(tables):
@@ -54,16 +55,16 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
     history = tables.histories.number(world.history)
     made = World(tables, tuple(cells), ledger, history)
     if own.first == world.numbers and not tables.first:
-        # In which everything has just started: so it has here.
+        # It is the initial state of its own tables, so it is the initial state of these too.
         tables.first = made.numbers
     return made
 
 
 def loosened(tables: Tables) -> Tables:
-    """Tables of the same shape, but for an unlimited budget of each fault that befalls one node.
+    """Return tables of the same shape, but with unlimited budgets for the faults of single nodes.
 
-    Disks fail only as the world's own faults say: to remember what may become of each takes memory.
-    Partitions are left out: what they add to a run is that messages are not delivered.
+    Disk faults are enabled only if `tables` declare them, because tracking them takes memory.
+    Partitions are not added, because their only effect is that messages are not delivered.
     """
     free: dict[str, Any] = {
         name: unlimited
@@ -77,7 +78,7 @@ def loosened(tables: Tables) -> Tables:
 
 
 def with_faults(tables: Tables, faults: Faults) -> Tables:
-    """Tables of the same shape, but for the budgets of faults."""
+    """Return new tables of the same shape as `tables`, but with these `faults`."""
     processes = [
         replace(each, faults=faults) if isinstance(each, NodeProcess) else replace(each)
         for each in tables.processes
@@ -106,7 +107,7 @@ def _shape(tables: Tables) -> list[Any]:
         if isinstance(each, ScriptProcess):
             shape.append((each.name, each.script.function, each.script.arguments))
         else:
-            # A crash goes back to what a node was made with, so that is part of the shape then.
+            # A crash restores a node's constructor values, so they are then part of the shape.
             fields = zip(each.made_with, each.kind.happysim_durable, strict=True)
             wipes = tables.faults.wipes
             kept = [m for m, keeps in fields if wipes or (not keeps and tables.faults.crashes)]

@@ -1,4 +1,4 @@
-"""The rows of the tables, which are a few small numbers each; and how values are numbered."""
+"""The rows of the tables, each a few small integers, and `Numbering`, which interns values."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from happysim.model.network import Inbox, Stamp
 from happysim.model.raised import Raised
 from happysim.model.script import Operation
 
-# How a node's being up or down is called among its fields; no field can have this name.
+# The pseudo-field that shows whether a node is up. No real field can have this name.
 STATUS = "(status)"
-# So is whether its disk is full.
+# The pseudo-field that shows whether its disk is full.
 DISK = "(disk)"
-# So are the records of its disk that are damaged, and the older images of it.
+# The pseudo-fields for the damaged records of its disk, and for the disk's older images.
 DAMAGE, SYNCED = "(damage)", "(synced)"
 
-# What a move costs: the index of a budget in Faults.budgets, plus one.
+# The cost of a move is the index of a budget in `Faults.budgets`, plus one.
 FREE, DROP, DUPLICATE, CRASH, RESTART, PARTITION, HEAL = range(7)
 # `partial_sends` is only paid together with others. Checkpoints hold these numbers: keep them.
 COSTS = {name: at for at, name in enumerate(BUDGETS, 1) if name != "partial_sends"}
-# The crash of a node that lets out that its disk is full: no budget pays for it.
+# The crash of a node whose handler did not catch `DiskFull`. It uses no budget.
 FAIL = len(COSTS) + 1
-# The delivery of a message that is ignored: it costs nothing, and leads on nowhere by itself.
+# The delivery of an ignored message. It uses no budget, and does not prevent quiescence.
 IGNORED = FAIL + 1
 # The first of the costs that combine others. The costs of programs lie below it (`joint.py`).
 _COMBINED = 1 << 24
@@ -32,7 +32,7 @@ NOWHERE = -1
 
 
 def _budgets_by_cost() -> dict[int, tuple[str, ...]]:
-    """List what each cost pays, as in `Choice.budgets`."""
+    """Map each cost to the budgets that it uses, as in `Choice.budgets`."""
     paid: dict[int, tuple[str, ...]] = {
         cost: (DISK_BUDGETS[name], name) if name in DISK_BUDGETS else (name,)
         for name, cost in COSTS.items()
@@ -55,7 +55,7 @@ CRASHES, RESTARTS = (
 
 
 class Envelope(NamedTuple):
-    """A message on its way. `source` and `target` are slots. A causal network adds a `stamp`."""
+    """A message in flight. `source` and `target` are slots. A causal network adds a `stamp`."""
 
     source: int
     target: int
@@ -68,9 +68,10 @@ class Envelope(NamedTuple):
 class Move(NamedTuple):
     """One step that a process can take from one cell.
 
-    `cell` is its own next cell (-1: the handler raised), `sends` the (slot, batch) put into other
-    inboxes, `record` a batch of history records (0: none), `cost` which budget pays (0: none),
-    `source` the slot that a delivery comes from (-1: no delivery). The rest is for people.
+    `cell` is its next cell (-1 if the handler raised). `sends` has a (slot, batch) for each other
+    inbox. `record` is a batch of history records and `cost` the budget used (both 0 if there is
+    none). `source` is the sender's slot for a delivery, otherwise -1. The other fields are for
+    reports.
     """
 
     cell: int
@@ -83,20 +84,21 @@ class Move(NamedTuple):
 
     @property
     def is_ignored(self) -> bool:
-        """True for a delivery that only uses its message up."""
+        """True for a delivery that only consumes its message."""
         return self.cost == IGNORED
 
 
 def is_ignored(move: Move | int) -> bool:
-    """True for the delivery of a message that is ignored, where that is no step of its own."""
+    """Return whether `move` is a delivery that only consumes an ignored message."""
     return isinstance(move, Move) and move.cost == IGNORED
 
 
 class Effect(NamedTuple):
-    """What a local step does, in numbers, whatever waits in the inbox: what a handler call yields.
+    """The numbered result of one handler call, independent of the inbox.
 
-    `state` is the next local state (-1: the handler raised), `own` the messages sent to the process
-    itself, `idle` says that nothing changed and nothing was sent. The rest is as in `Move`.
+    `state` is the next local state (-1 if the handler raised), and `own` has the messages that the
+    process sent to itself. `idle` is set if nothing changed and nothing was sent. The other fields
+    are as in `Move`.
     """
 
     state: int
@@ -117,7 +119,7 @@ class Cell(NamedTuple):
 
 
 class Ledger(NamedTuple):
-    """Faults left, nodes down, and the side of the network that is cut off (empty: none)."""
+    """The fault state: remaining budgets, number of nodes down, and one side of any partition."""
 
     budgets: tuple[float, ...]
     down: int = 0
@@ -125,7 +127,7 @@ class Ledger(NamedTuple):
 
 
 class Numbering:
-    """Values numbered in order of first sight."""
+    """Interns values: gives each distinct value a number, in order of discovery."""
 
     __slots__ = ("_numbers", "values")
 
@@ -136,14 +138,14 @@ class Numbering:
             self.number(value)
 
     def number(self, value: Any) -> int:
-        """The number of a value: the same for equal values."""
-        # One look-up also for a new value: what is numbered here takes long to hash.
+        """Return the number of `value`. Equal values have the same number."""
+        # Use one lookup even for a new value, because these values are slow to hash.
         values, numbers = self.values, self._numbers
         known = numbers.setdefault(value, len(numbers))
         if known == len(values):
             values.append(value)
         elif known > len(values):
-            # Ctrl-C came between the two lines above, when another value was numbered.
+            # Ctrl-C interrupted an earlier call between `setdefault` and `append`.
             values += list(numbers)[len(values) :]
         return known
 

@@ -1,15 +1,15 @@
-"""Interchangeable processes: what exchanging two of them makes of each number of the tables.
+"""Symmetry reduction: the effect of swapping two symmetric processes on each numbered value.
 
-A *swap* exchanges two neighbours of a declared set; any permutation is a row of swaps. The image of
-a world under a swap is the world in which the two have changed places: each holds what the other
-held, and every `Name` of the one reads as that of the other. Images are computed on content once,
-and remembered as numbers.
+A *swap* exchanges two neighbours in a declared set, and any permutation is a sequence of swaps. In
+the *image* of a world under a swap, each of the two processes has the other's state, and every
+`Name` of one is replaced by that of the other. Images are computed once on frozen values, and
+cached by number.
 
-Nothing of this is assumed of the protocol. Whenever a local step is computed, so are its images,
-and each must be what the handler does from the image of the state (`worlds/symmetry_check.py`).
+The protocol is not assumed to be symmetric. Whenever a local step is computed, its images are
+compared with the handler's real steps from the image of the state (`worlds/symmetry_check.py`).
 
-Source: Ip and Dill, *Better verification through symmetry*, 1996: scalarsets. There a type system
-keeps a model symmetric; here it is checked.
+Source: Ip and Dill, *Better verification through symmetry*, 1996 (scalarsets). They enforce
+symmetry with a type system; we check it at run time.
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 
 Names = Mapping[str, str]
 _KEYED = (dict, Counter)
-# How a process is named as seen by another: itself, the one that is looked for.
+# In a signature, the placeholders for the process's own name and for the process `sought`.
 _OWN, _SOUGHT = "own", "sought"
 
 
 def rename(frozen: Any, names: Names) -> Any:
-    """Frozen content with every `Name` replaced as `names` says, in its own order of content."""
+    """Return `frozen` with each `Name` replaced according to `names`, in canonical order."""
     if type(frozen) is not tuple or not frozen:
         return frozen
     kind = frozen[0]
@@ -61,7 +61,7 @@ def rename(frozen: Any, names: Names) -> Any:
 
 
 def rename_state(state: Any, names: Names) -> Any:
-    """The local state of a process with every `Name` replaced."""
+    """Return the local `state` with each `Name` replaced according to `names`."""
     if isinstance(state, ScriptState):
         return state._replace(answers=tuple(rename(each, names) for each in state.answers))
     assert isinstance(state, NodeState)
@@ -75,7 +75,7 @@ def rename_state(state: Any, names: Names) -> Any:
 
 
 def _timers(timers: tuple[str, ...], names: Names) -> tuple[str, ...]:
-    """Timers with the names in their data replaced, in their order."""
+    """Return `timers`, sorted, with the `names` in their data replaced."""
     if not any(type(each) is DataTimer for each in timers):
         return timers
     made = [
@@ -100,13 +100,13 @@ def _rename_operation(operation: Operation | None, names: Names) -> Operation | 
 
 
 def _rename_lane(lane: str, names: Names) -> str:
-    # What a client abandoned has a lane of its own, `c1~1`.
+    # An abandoned call has its own lane, such as `c1~1`.
     client, mark, number = lane.partition("~")
     return names.get(client, client) + mark + number
 
 
 def rename_history(history: History, names: Names) -> History:
-    """A history with its clients, and the names in their calls, replaced."""
+    """Return `history` with `names` replaced, both as clients and inside calls."""
 
     def value(given: Any) -> Any:
         return thaw(rename(freeze(given), names))
@@ -129,11 +129,11 @@ def rename_history(history: History, names: Names) -> History:
 
 
 class Symmetry:
-    """The declared sets of interchangeable processes of one `Tables`, and their swaps.
+    """The declared sets of symmetric processes of one `Tables`, and their swaps.
 
-    `sets` are slots, ascending; `swaps` the pairs of neighbours in each, and what is asked about a
-    swap names it by its place in that list. Every answer is a number of the tables. Raises
-    `ScenarioError` where two processes of a set differ in kind.
+    `sets` holds slots in ascending order, and `swaps` the pairs of neighbours in each set. Methods
+    take a swap as its index in `swaps`, and work on the numbers of the tables. Raises
+    `ScenarioError` if two processes of a set differ in class, function or initial values.
     """
 
     def __init__(self, tables: Tables, names: tuple[tuple[str, ...], ...]) -> None:
@@ -177,12 +177,12 @@ class Symmetry:
     # -- images ----------------------------------------------------------------------------------
 
     def slot(self, swap: int, slot: int) -> int:
-        """Where a process is found after a swap."""
+        """Return the slot that process `slot` has after `swap`."""
         one, other = self.swaps[swap]
         return other if slot == one else one if slot == other else slot
 
     def state(self, swap: int, slot: int, state: int) -> int:
-        """The number, at the image of a slot, of the image of a local state."""
+        """Return the image of the local `state`, in the numbering of the image of `slot`."""
         known = self._known[swap].get(("state", slot, state))
         if known is None:
             tables = self.tables
@@ -192,7 +192,7 @@ class Symmetry:
         return known
 
     def envelope(self, swap: int, number: int) -> int:
-        """The number of the image of a message."""
+        """Return the number of the image of message `number`."""
         known = self._known[swap].get(("envelope", number))
         if known is None:
             names, each = self._names[swap], self.tables.envelopes.values[number]
@@ -206,7 +206,7 @@ class Symmetry:
         return known
 
     def cell(self, swap: int, slot: int, cell: int) -> int:
-        """The number, at the image of a slot, of the image of a cell."""
+        """Return the image of `cell`, in the numbering of the image of `slot`."""
         known = self._known[swap].get(("cell", slot, cell))
         if known is None:
             at = self.tables.cells[slot].values[cell]
@@ -225,14 +225,14 @@ class Symmetry:
         return made
 
     def batch(self, swap: int, number: int) -> tuple[Any, ...]:
-        """The image of a batch of messages, as content; or of a cut of links."""
+        """Return the image of batch `number` (messages or a link cut) as a value, not a number."""
         batch = self.tables.batches.values[number]
         if batch and batch[0] == "cut":
             return ("cut", self.slot(swap, batch[1]))
         return tuple(self.envelope(swap, each) for each in batch)
 
     def records(self, swap: int, number: int) -> tuple[Any, ...]:
-        """The image of a batch of history records, as content."""
+        """Return the image of the batch `number` of history records as a value, not a number."""
         names = self._names[swap]
         return tuple(
             (what, names.get(client, client), rename(frozen, names))
@@ -240,7 +240,7 @@ class Symmetry:
         )
 
     def history(self, swap: int, history: int) -> int:
-        """The number of the image of a history."""
+        """Return the number of the image of `history`."""
         known = self._known[swap].get(("history", history))
         if known is None:
             value = rename_history(self.tables.histories.values[history], self._names[swap])
@@ -248,7 +248,7 @@ class Symmetry:
         return known
 
     def ledger(self, swap: int, ledger: int) -> int:
-        """The number of the image of a ledger. Raises `ScenarioError` for a lopsided partition."""
+        """Return the image of `ledger`. Raises `ScenarioError` if its partition is undeclared."""
         known = self._known[swap].get(("ledger", ledger))
         if known is None:
             value: Ledger = self.tables.fault_budgets.values[ledger]
@@ -258,7 +258,7 @@ class Symmetry:
         return known
 
     def world(self, swap: int, numbers: tuple[int, ...]) -> tuple[int, ...]:
-        """The numbers of the image of a world; one without a history (-1) stays so."""
+        """Return the image of the world `numbers`. A history of -1 (not tracked) stays -1."""
         made = [*numbers]
         for slot, cell in enumerate(numbers[:-2]):
             made[self.slot(swap, slot)] = self.cell(swap, slot, cell)
@@ -269,10 +269,10 @@ class Symmetry:
     # -- signatures ------------------------------------------------------------------------------
 
     def state_signature(self, slot: int, state: int, sought: int) -> int:
-        """How a local state speaks of a process of a declared set; of itself, where it is its own.
+        """Return a number for how `state` refers to the symmetric process `sought`.
 
-        The same number for states, and processes sought, that some permutation turns into one
-        another. The converse need not be true.
+        `sought` may be `slot` itself. If a permutation maps one pair of a state and a process to
+        another, both pairs have the same number. The converse need not be true.
         """
         known = self._seen.get(("state", slot, state, sought))
         if known is None:
@@ -282,7 +282,7 @@ class Symmetry:
         return known
 
     def envelope_signature(self, number: int, sought: int) -> int:
-        """As `state_signature`, of a message and whoever receives it."""
+        """Like `state_signature`, for the message `number` and its receiver."""
         known = self._seen.get(("envelope", number, sought))
         if known is None:
             each: Envelope = self.tables.envelopes.values[number]
@@ -299,7 +299,7 @@ class Symmetry:
         return known
 
     def signature(self, slot: int, cell: int, sought: int) -> int:
-        """As `state_signature`, of a cell: a local state and what waits for the process."""
+        """Like `state_signature`, for a cell: a local state and its inbox."""
         known = self._seen.get(("cell", slot, cell, sought))
         if known is None:
             at: Cell = self.tables.cells[slot].values[cell]
@@ -314,11 +314,11 @@ class Symmetry:
             (self.envelope_signature(number, sought), copies)
             for number, copies in self.tables.network.waiting(inbox)
         ]
-        # Of queues the order within each is left out, which tells fewer apart, and never too many.
+        # Ignore the order within FIFO queues. That makes the signature coarser, which is safe.
         return tuple(sorted(waiting))
 
     def _view(self, slot: int, sought: int) -> Names:
-        """The names as seen by one process that looks for another."""
+        """Map each symmetric name to a placeholder, relative to `slot` and `sought`."""
         names = self.tables.names
         view = {names[other]: f"set {at}" for other, at in self._set_of.items()}
         view[names[sought]] = _SOUGHT
@@ -326,10 +326,10 @@ class Symmetry:
             view[names[slot]] = _OWN
         return view
 
-    # -- what must be invariant ------------------------------------------------------------------
+    # -- symmetry of initial states --------------------------------------------------------------
 
     def check_first(self, numbers: tuple[int, ...]) -> None:
-        """Raise `ScenarioError` unless a world just started is its own image under every swap."""
+        """Raise `ScenarioError` unless every swap leaves the initial state `numbers` unchanged."""
         for swap in range(len(self.swaps)):
             image = self.world(swap, numbers)
             if image != numbers:
@@ -342,7 +342,7 @@ class Symmetry:
                 )
 
     def is_closed(self, worlds: Collection[tuple[int, ...]]) -> bool:
-        """True where every image of one of the worlds is among them."""
+        """Return whether the set `worlds` is closed under all swaps."""
         swaps = range(len(self.swaps))
         return all(self.world(swap, world) in worlds for world in worlds for swap in swaps)
 

@@ -1,8 +1,8 @@
-"""Interchangeable processes do as one would: the check that makes a symmetry reduction sound.
+"""Checks that symmetric processes behave alike, which makes symmetry reduction sound.
 
-What is demanded: the step that the image of a state takes is the image of the step that the state
-takes, for every local state, event and swap. Steps of images are computed by running the handlers,
-and their own images in turn. So whatever a search meets, the steps of its whole orbit are compared.
+For every local state, event and swap, stepping and then swapping must give the same result as
+swapping and then stepping. The steps of images are computed by running the handlers, and are
+checked in turn. So the check covers the whole orbit of every state that a search visits.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from happysim.worlds.symmetry import Symmetry
     from happysim.worlds.tables import Tables
 
-# An effect as content, free of the order in which messages to different processes were sent.
+# An effect as a value that ignores the order of sends to different processes.
 _Content = tuple[Any, ...]
 
 
@@ -30,24 +30,24 @@ class SymmetryCheck:
 
     def __init__(self, tables: Tables, symmetry: Symmetry) -> None:
         self.tables, self.symmetry = tables, symmetry
-        # Steps that were computed and not compared yet. Outside a search that relies on symmetry
-        # they wait: a replay need not run a handler once for each permutation.
+        # Steps that are computed but not yet compared. They stay here until a search relies on
+        # symmetry, so that a replay need not run each handler once per permutation.
         self._waiting: list[tuple[int, int, int | None]] = []
         self._at_once = self._running = False
 
     def note(self, slot: int, state: int, envelope: int | None) -> None:
-        """A step was computed: a delivery, or where `envelope` is None what a process does itself.
+        """Queue a new step: the delivery of `envelope`, or spontaneous steps if that is None.
 
-        Raises what `_compare_all` does, while a search relies on it.
+        Inside `at_once`, this raises the errors of `_compare_all`.
         """
         self._waiting.append((slot, state, envelope))
-        # The step of an image is compared once the one that asked for it is done.
+        # The step of an image is compared after the comparison that computed it has finished.
         if self._at_once and not self._running:
             self._compare_all()
 
     @contextmanager
     def at_once(self) -> Iterator[None]:
-        """While a search relies on it: each step is compared as soon as it is computed."""
+        """Within this block, compare each step as soon as it is computed."""
         before, self._at_once = self._at_once, True
         try:
             self._compare_all()
@@ -56,7 +56,7 @@ class SymmetryCheck:
             self._at_once = before
 
     def _compare_all(self) -> None:
-        """Raise `ScenarioError` for a step that differs; it names the state, the event, and how."""
+        """Compare the queued steps. Raise `ScenarioError` with the details of any asymmetry."""
         self._running = True
         try:
             while self._waiting:
@@ -64,7 +64,7 @@ class SymmetryCheck:
                 try:
                     self._compare(*step)
                 except BaseException:
-                    # Whatever interrupts it, the next search compares it again.
+                    # After any interruption, the next search must compare this step again.
                     self._waiting.append(step)
                     raise
         finally:
@@ -90,7 +90,7 @@ class SymmetryCheck:
         return [*own, *faults]
 
     def _content(self, effect: Effect, swap: int | None = None) -> _Content:
-        """An effect, or its image under a swap, as content."""
+        """Return `effect`, or its image under `swap`, as a comparable value."""
         if effect.raised is not None:
             return (-1, "raises", effect.cost)
         state, own = effect.state, effect.own
@@ -118,7 +118,7 @@ class SymmetryCheck:
         theirs = [self._content(each) for each in after]
         wrong = next((each for each in effects if self._content(each, swap) not in theirs), None)
         if wrong is None:
-            # All that one does the other does too, and more: say it the other way round.
+            # The image has all these steps and more, so report the difference from its side.
             slot, state = self.symmetry.slot(swap, slot), self.symmetry.state(swap, slot, state)
             effects, after = after, effects
             theirs = [self._content(each) for each in after]
@@ -129,7 +129,7 @@ class SymmetryCheck:
         held = ", ".join(f"{field}={text:.60}" for field, text in texts)
         wanted = self._content(wrong, swap)
         to = self.symmetry.slot(swap, slot)
-        # A fault and a step of the protocol have nothing to do with one another.
+        # Compare only with steps of the same cost: a fault is unrelated to an ordinary step.
         alike = [each for each in theirs if each[-1] == wanted[-1]]
         nearest = max(alike, key=lambda each: _alike(each, wanted), default=None)
         before = self.symmetry.state(swap, slot, state)
@@ -146,7 +146,7 @@ class SymmetryCheck:
     def _what_differs(
         self, slot: int, before: int, wanted: _Content, found: _Content | None
     ) -> str:
-        """What the image of a step does, and what is done instead; for an error."""
+        """Describe how the step `found` differs from the image `wanted`, for an error message."""
         tables = self.tables
         node = tables.names[slot]
         if found is None:
@@ -164,7 +164,7 @@ class SymmetryCheck:
         return f"{node} has different steps than expected"
 
     def _first_difference(self, slot: int, wanted: int, found: int) -> str:
-        """The first field that two local states differ in; empty where text shows none."""
+        """Describe the first field whose text differs between two local states, or return ""."""
         name, state_text = self.tables.names[slot], self.tables.state_text
         pairs = zip(state_text(slot, wanted), state_text(slot, found), strict=False)
         for (field, text), (_, instead) in pairs:

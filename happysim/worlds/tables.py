@@ -42,11 +42,10 @@ from happysim.worlds.texts import state_texts
 
 
 class Tables(LocalSteps):
-    """The numbers and remembered transitions of all worlds of one shape.
+    """The numberings and cached transitions of all worlds of one shape.
 
-    A shape is what does not change: the processes, which of them are interchangeable, the kind of
-    network and the fault budgets; and for simulation, which alone looks at it, the topology with
-    its links.
+    A *shape* is the part of a scenario that never changes: the processes, their symmetry, the kind
+    of network, the fault budgets, and the topology with its links, which only a simulation uses.
     """
 
     def __init__(
@@ -60,30 +59,32 @@ class Tables(LocalSteps):
         super().__init__(processes, network, faults)
         self.topology = Network(delivery=network) if topology is None else topology
         slots = range(len(processes))
-        # How many of them a search had met before random runs came between; None where none did.
+        # How many local states of each process the search had visited before random runs added
+        # more. None if there were no random runs.
         self.states_in_order: list[int] | None = None
-        # If a search keeps the states of the only node itself: returns so many of the first.
+        # Set if a search stores the only node's states itself. Returns the first n of them.
         self.first_states: Callable[[int], list[Any]] | None = None
         self.cells = [Numbering() for _ in slots]
         self.fields_by_cell = list(map(FieldsByCell, self.cells, self.states))
         self.fault_budgets = FaultBudgets(processes, faults)
-        # What a kernel asks of them.
+        # Methods of the kernel's `Model` interface.
         self.pay = self.fault_budgets.pay
         self.blocked = self.fault_budgets.blocked
         self.ledger_moves = self.fault_budgets.moves
         self.histories = HistoryTable(self.record_batches)
-        # Whether some scenario has given out worlds with these tables.
+        # Whether a scenario has returned worlds that use these tables.
         self.in_use = False
-        # What handlers could keep outside their fields, as it was when a search of these began.
+        # A snapshot of the state that handlers can reach outside their fields, taken when a search
+        # began.
         self.hidden_state: HiddenState | None = None
-        # The numbers of the world in which everything had just started.
+        # The numbers of the initial state that `World.of` returned.
         self.first: tuple[int, ...] = ()
-        # By whether messages that are ignored are used up.
+        # One cache for each value of `uses_up`.
         self._moves: dict[bool, list[dict[int, tuple[tuple[Move, ...], tuple[Move, ...]]]]] = {
             uses_up: [{} for _ in slots] for uses_up in (True, False)
         }
         self._recorded: dict[tuple[int, int], int] = {}
-        # Of each node that never changes its class, that class.
+        # The class of each node that cannot be upgraded, otherwise None.
         self.fixed_kinds = tuple(
             each.kind if isinstance(each, NodeProcess) and not each.upgrades else None
             for each in self.processes
@@ -104,7 +105,8 @@ class Tables(LocalSteps):
         }
         # See `Scenario`.
         self.kept_apart: dict[str, str] = {}
-        # Those that move together, by slot (`joint.py`), and the first world with them in a form.
+        # The programs that share a state, by slot (`joint.py`), and a function that returns the
+        # initial state with the programs in a given form.
         self.joint: dict[int, Any] = {}
         self.in_form: Callable[[str], Any] | None = None
         self.symmetric = symmetric
@@ -118,13 +120,13 @@ class Tables(LocalSteps):
 
     @property
     def kernel_view(self) -> KernelView:
-        """For a kernel that keeps inboxes itself."""
+        """The local steps, for a kernel that manages inboxes itself."""
         return KernelView(self)
 
     def checking_symmetry(self, symmetric: bool) -> AbstractContextManager[None]:
-        """While a search relies on declared symmetry: each local step is compared with its images.
+        """Return a context that compares each local step with its images, if `symmetric` is set.
 
-        Raises `ScenarioError` where it differs from them.
+        Inside it, an asymmetric step raises `ScenarioError`.
         """
         if self.symmetry_check is None or not symmetric:
             return nullcontext()
@@ -139,7 +141,7 @@ class Tables(LocalSteps):
         return self.states[slot].values[:count]
 
     def slots_of(self, kind: type[Node]) -> tuple[int, ...] | None:
-        """The nodes that run a class, or a subclass; None where a node may change its class."""
+        """Return the slots of the nodes that are a `kind`, or None if any node can be upgraded."""
         known = self._slots_of.get(kind, ())
         if known == ():
             nodes = [(n, p) for n, p in enumerate(self.processes) if isinstance(p, NodeProcess)]
@@ -152,7 +154,7 @@ class Tables(LocalSteps):
     # -- moves of a cell -------------------------------------------------------------------------
 
     def moves(self, slot: int, cell: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
-        """The steps of a process from one cell, in order of content: free ones, and faults."""
+        """Return the free steps and the faults of process `slot` from `cell`, in value order."""
         moves = self._moves[self.uses_up][slot]
         known = moves.get(cell)
         if known is None:
@@ -164,7 +166,7 @@ class Tables(LocalSteps):
         return self.envelopes.with_text(source, slot, text)
 
     def fault_texts(self, slot: int, cell: int, kind: Kind) -> list[str]:
-        """In which ways a process may crash, or restart, as choices show them."""
+        """Return the text of each way in which a process can crash or restart, as `kind` says."""
         process, value = self.processes[slot], self.states[slot].values[self.state(slot, cell)]
         if not isinstance(process, NodeProcess):
             return []
@@ -198,7 +200,7 @@ class Tables(LocalSteps):
         return tuple(free), (*costly, *self.faults_of(slot, state, inbox, faults))
 
     def move(self, slot: int, inbox: Inbox, effect: Effect, source: int = NOWHERE) -> Move:
-        """An effect on one cell. `inbox` is what waits there once the event has happened."""
+        """Apply `effect` to a cell. `inbox` is the inbox without any message just delivered."""
         if effect.raised is not None:
             return Move(-1, (), 0, effect.cost, source, effect.choice, effect.raised)
         if effect.cost and effect.choice.is_crash:
@@ -216,9 +218,9 @@ class Tables(LocalSteps):
         own: list[Effect],
         messages: Iterable[int] | None = None,
     ) -> Iterator[Move]:
-        """Drops and duplicates of what waits in a cell, then what befalls its process.
+        """Yield the drops and duplications of the messages in `inbox`, then the faults `own`.
 
-        Of the messages only those in `messages` are looked at, where it is given.
+        If `messages` is given, only those messages are considered.
         """
         network, cells = self.network, self.cells[slot]
         drops, duplicates = self.budgets[DROP - 1], self.budgets[DUPLICATE - 1]
@@ -240,7 +242,7 @@ class Tables(LocalSteps):
     # -- the rest of a world ---------------------------------------------------------------------
 
     def put(self, slot: int, cell: int, batch: int) -> int:
-        """The cell of a process after a batch of messages was put into its inbox."""
+        """Return the cell that results if the messages of `batch` are added to its inbox."""
         state, inbox = self.cells[slot].values[cell]
         numbers = self.batches.values[batch]
         if numbers and numbers[0] == "cut":
@@ -251,18 +253,18 @@ class Tables(LocalSteps):
         return self.cells[slot].number(Cell(state, inbox))
 
     def can_take(self, ledger: int, move: Move, slot: int) -> bool:
-        """True where no partition holds a move of a process back, and a budget pays for it."""
+        """Return whether no partition blocks `move`, and `ledger` has the budget for it."""
         if self.blocked(ledger, move.source, slot):
             return False
         return not move.cost or self.pay(ledger, move.cost) >= 0
 
     def state(self, slot: int, cell: int) -> int:
-        """The number of the local state of a cell."""
+        """Return the number of the local state in `cell`."""
         found: int = self.cells[slot].values[cell].state
         return found
 
     def record(self, history: int, batch: int) -> int:
-        """The history after a batch of records."""
+        """Return the history after the records of `batch` are appended to `history`."""
         known = self._recorded.get((history, batch))
         if known is None:
             known = self._recorded[history, batch] = self.histories.after(history, batch)
@@ -276,7 +278,7 @@ class Tables(LocalSteps):
         return ()
 
     def state_text(self, slot: int, state: int) -> tuple[tuple[str, str], ...]:
-        """A local state as (field, text) pairs, in order of declaration."""
+        """Return a local state as (field, text) pairs, in order of declaration."""
         known = self._state_texts[slot].get(state)
         if known is None:
             value = self.states[slot].values[state]

@@ -1,4 +1,4 @@
-"""Messages and local states as text: what a trace shows, and what tells two worlds apart."""
+"""Formats messages and local states as text, for traces and for comparing worlds."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from happysim.worlds.rows import DAMAGE, DISK, STATUS, SYNCED
 
 
 def message_text(message: Frozen, operation: Operation | None) -> str:
-    """A message on its way as a trace shows it."""
+    """Return the text of a message in flight, as shown in a trace."""
     if is_response(message):
         number, value = response_parts(message)
         return f"answer {describe(value)} to call {number}"
@@ -28,7 +28,7 @@ def message_text(message: Frozen, operation: Operation | None) -> str:
 def state_texts(
     process: Process, value: Any, without: Collection[str] = ()
 ) -> tuple[tuple[str, str], ...]:
-    """A local state as (field, text) pairs, in order of declaration, `without` some fields."""
+    """Return the local state `value` as (field, text) pairs in declared order, except `without`."""
     if not isinstance(value, NodeState):
         answers = [("answers", describe((list, *value.answers)))]
         return (*answers, ("waiting", str(value.waiting)))
@@ -60,7 +60,7 @@ def _bad_text(bad_records: tuple[BadRecord, ...]) -> str:
 
 
 def _images_text(images: tuple[Image, ...], left: Collection[int]) -> str:
-    """Images of a disk as text: the values `left` of each, by place, and what is damaged."""
+    """Format disk `images`: the values at the indexes `left`, and the damaged records."""
     shown = [
         describe((tuple, *(image.values[at] for at in left)))
         + (f" with {_bad_text(image.bad_records)}" if image.bad_records else "")

@@ -1,4 +1,4 @@
-"""A world of a run in time, made again: it shows a property all that the live world did."""
+"""A replayed state of a simulation. A property can read the same from it as from the live one."""
 
 from __future__ import annotations
 
@@ -27,5 +27,5 @@ class TimedWorld(World):
 
 
 def at_time(world: World, now: int | None) -> World:
-    """The world at that time; as it is, where there is no time."""
+    """Return `world` with the virtual time `now`, or unchanged if `now` is None."""
     return world if now is None else TimedWorld(world, now)

@@ -1,4 +1,4 @@
-"""The events of a history, put in order again from what each call was invoked after."""
+"""Reconstructs a total order of a history's events from the real-time order in `Call.after`."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from happysim.worlds.events import Events, HistoryError
 
 
 def events_of(lanes: tuple[tuple[str, tuple[Any, ...]], ...]) -> Events:
-    """The events of each client's calls. Raises HistoryError if no order of events makes them."""
-    # Returns only ever add to what an invocation comes after, so their count orders invocations.
+    """Return the events of `lanes`. Raises `HistoryError` if no order of events fits them."""
+    # The set of completed calls only grows, so its size orders the invocations.
     ranked = [
         (index + len(call.after) + sum([last for _, last in call.after]), client, index, call)
         for client, calls in lanes
@@ -50,7 +50,7 @@ def events_of(lanes: tuple[tuple[str, tuple[Any, ...]], ...]) -> Events:
 
 
 class _Timing:
-    """The numbers of events so far, by client; a call returns as late as it can."""
+    """The event numbers assigned so far, by client. Each call returns as late as possible."""
 
     def __init__(self, lanes: dict[str, tuple[Any, ...]]) -> None:
         self.lanes = lanes
@@ -59,7 +59,7 @@ class _Timing:
         self.events = self.returns = 0
 
     def return_up_to(self, client: str, last: int) -> None:
-        """Have the calls of a client return, as far as they were invoked and do."""
+        """Number the returns of the invoked, completed calls of `client` up to index `last`."""
         returned = self.returned.get(client, [])
         while len(returned) <= last:
             index = len(returned)
@@ -69,6 +69,6 @@ class _Timing:
             self.returns += 1
 
     def tick(self) -> int:
-        """The number of one more event."""
+        """Return the next event number."""
         self.events += 1
         return self.events - 1

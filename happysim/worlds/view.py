@@ -1,4 +1,4 @@
-"""What a world shows of its nodes and of the messages in flight: to read, never to change."""
+"""Read-only views of a world's nodes and of its messages in flight."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 
 class Message:
-    """A message in flight, to read: `source`, `target`, and `message`, a copy of what was sent.
+    """A read-only message in flight, with `source`, `target` and `message` (a copy of the payload).
 
-    Two are equal where their contents are.
+    Messages are compared by value.
     """
 
     __slots__ = ("_frozen", "source", "target")
@@ -56,7 +56,7 @@ class _StateView(NodeView):
     """A node in one immutable world. Its names are prefixed, so they hide none of the node's."""
 
     __slots__ = ()
-    # The world, the slot, and the contents of the fields. In one: attributes are slow here.
+    # The world, the slot and the frozen fields, in one tuple because attributes are slow here.
     _happysim_at: tuple[World, int, tuple[Frozen, ...]]
 
     @property
@@ -111,7 +111,7 @@ _new, _set = object.__new__, object.__setattr__
 
 
 def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
-    """The views of some nodes: in one world each is one object."""
+    """Return the views of the nodes at `slots`. Each world caches one view per node."""
     views, tables = world._views, world.tables
     if views is None:
         views = world._views = {}
@@ -125,7 +125,7 @@ def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
 def _upgradable_view(world: World, slot: int) -> NodeView:
     """Return a view of the class that the node runs now.
 
-    `isinstance` reads the class without a trace, so the state that decides it is logged here.
+    Reads by `isinstance` are not logged, so the state that decides the class is logged here.
     """
     tables = world.tables
     process = tables.processes[slot]
@@ -192,7 +192,7 @@ def _field(index: int) -> object:
 
 @cache
 def _reader(index: int) -> Callable[[_StateView], Any]:
-    """What reads a field of a view: as `World._read`, without its calls."""
+    """Return the getter of field `index`. It is `World._read`, inlined for speed."""
 
     def read(view: _StateView) -> Any:
         world, slot, fields = view._happysim_at

@@ -1,23 +1,24 @@
 """World: one global state of a protocol, as an immutable value with `choices()` and `step(choice)`.
 
-This file holds the theory that everything else searches, times, shrinks and draws:
+These rules are the semantics that searching, simulation, shrinking and diagrams build on:
 
 1. A step runs one handler on one node, to its end or to a crash inside it (`model/crash_point.py`).
    The handler sees its own fields, its message and its host, and nothing else.
-2. What may happen next is a *choice*: deliver a message, fire a timer that is set, let a client
-   ask, run an action whose guard holds, or, while its budget lasts, a fault. There is nothing else.
-3. Delay is not a choice. Not choosing a message is its delay, never choosing it is its loss.
-4. A delivery that leaves its node as it was, and has no effect, only uses the message up. A search
-   whose properties read neither what is in flight nor worlds at rest leaves such steps out on an
-   unordered or duplicating network: it finds the same without them.
-5. A crash takes the fields that are not durable, and the timers. What was sent to a node that is
-   down waits for it, but on an ordered network a crash breaks the node's links and empties them.
-   A restart runs `on_start` again.
+2. Each possible next step is a *choice*: deliver a message, fire a pending timer, let a client
+   invoke a call, run an action whose guard holds, or inject a fault that has budget left. There are
+   no other steps.
+3. Delay is not a choice. A message is delayed while it is not chosen, and lost if it never is.
+4. A delivery that leaves its node unchanged and has no effect only consumes the message. On an
+   unordered or duplicating network, a search omits such steps if its properties read neither the
+   messages in flight nor quiescent states, because the result is the same without them.
+5. A crash erases the timers and the fields that are not durable. Messages to a node that is down
+   wait for it, but on an ordered network a crash breaks the node's links and empties them. A
+   restart runs `on_start` again.
 6. A partition keeps nodes on its two sides from receiving from each other until it heals.
 7. Nothing is random and nothing takes time: a run is its list of choices, its schedule.
 
-A world is what its nodes hold, what is in flight, the faults left, and the history of its clients.
-Two worlds with the same content are equal, whatever led to them.
+A world consists of the nodes' states, the messages in flight, the remaining fault budgets and the
+clients' history. Worlds are compared by value, regardless of how they were reached.
 """
 
 from __future__ import annotations
@@ -145,7 +146,7 @@ class World(WorldParts, NodesByName):
             tables.symmetry.check_first(world.numbers)
         return world
 
-    # -- what may happen -------------------------------------------------------------------------
+    # -- transitions -----------------------------------------------------------------------------
 
     def choices(self) -> tuple[Choice, ...]:
         """Return the enabled transitions: those of each node in turn, then the faults.
@@ -211,7 +212,7 @@ class World(WorldParts, NodesByName):
                 yield choice, self.take(choice, slot, move)
 
     def enabled(self) -> Iterator[tuple[Choice, int, Move | int]]:
-        """For the engine: each choice, the slot that moves (-1: none), and its move or ledger."""
+        """For the engine: yield each choice, its slot (or -1), and its move or next ledger."""
         self._read_all()
         tables = self.tables
         costly = []
@@ -228,7 +229,7 @@ class World(WorldParts, NodesByName):
             yield choice, -1, ledger
 
     def arriving(self, name: str) -> Iterator[tuple[str, str]]:
-        """For the engine: sender and text of each message in flight to a process, by content."""
+        """For the engine: yield the sender and text of each message in flight to `name`."""
         self._read_all()
         slot = self.tables.slot_of.get(name, -1)
         for envelope, _ in self._waiting(slot) if slot >= 0 else ():
@@ -253,7 +254,7 @@ class World(WorldParts, NodesByName):
         return self._cell(slot).state
 
     def take(self, choice: Choice, slot: int, move: Move | int) -> World:
-        """For the engine: the world after an enabled choice."""
+        """For the engine: return the state after an entry of `enabled`."""
         tables = self.tables
         if not isinstance(move, Move):
             return World(tables, self.cells, move, self.history_number)
@@ -269,7 +270,7 @@ class World(WorldParts, NodesByName):
             history = tables.record(history, move.record)
         return World(tables, tuple(cells), ledger, history)
 
-    # -- what there is ---------------------------------------------------------------------------
+    # -- reading the state -----------------------------------------------------------------------
 
     def __getitem__(self, name: str) -> NodeView:
         """Return a view of the node called `name`. Raises `ScenarioError` if there is none."""
@@ -313,7 +314,7 @@ class World(WorldParts, NodesByName):
         )
 
     def own_nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
-        """For the engine: the same, with the node that runs several programs in their place."""
+        """For the engine: like `nodes`, but return the node that runs programs instead of them."""
         fixed = self.tables.slots_of(kind)
         if fixed is not None:
             return views_of(self, fixed)
@@ -373,7 +374,7 @@ class World(WorldParts, NodesByName):
         return self.tables.fault_budgets.sides(ledger.cut) if ledger.cut else self._of_programs()[1]
 
     def _of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
-        """Programs with nothing beside them keep their own budgets and partition."""
+        """Return the budgets and the partition of a world of only programs, which track both."""
         kind, *others = self.tables.fixed_kinds
         if others or not hasattr(kind, "happysim_faults"):
             return {}, ()
@@ -391,7 +392,7 @@ class World(WorldParts, NodesByName):
             if any(self.tables.moves(slot, cell)[0] for slot, cell in enumerate(self.cells)):
                 return False
         except NoClock:
-            # A world of a run in time, which goes on with a handler that looks at its clock.
+            # A state from a simulation, in which a handler that reads its clock is enabled.
             return False
         return not any(
             getattr(self.tables.states[slot].values[self._cell(slot).state], "waiting", False)
@@ -419,7 +420,7 @@ class World(WorldParts, NodesByName):
                 found[process.name] = process._step(state.answers).asked if state.waiting else None
         return found
 
-    # -- as content ------------------------------------------------------------------------------
+    # -- text and equality -----------------------------------------------------------------------
 
     def lines(self) -> list[str]:
         """Return the state as lines of text, in a fixed order and without the history."""
@@ -451,14 +452,14 @@ class World(WorldParts, NodesByName):
         return hash(self.digest())
 
     def __copy__(self) -> World:
-        """Nothing changes a world, so it is its own copy: what is read of that is noted too."""
+        """Return this world, which is immutable. Reads of the copy are thus logged too."""
         return self
 
     def __deepcopy__(self, memo: object) -> World:
         return self
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """What is pickled is read, all of it."""
+        """Support pickling, which counts as reading the whole world."""
         self._read_all()
         if self.history_number >= 0 or self._log is not None:
             self._read(("history",))
@@ -471,15 +472,15 @@ class World(WorldParts, NodesByName):
         return (*self.cells, self.ledger, self.history_number)
 
     def watched(self, log: Log) -> World:
-        """For the engine: the same world, which notes in `log` what is read of it."""
+        """For the engine: return a copy of this world that records its reads in `log`."""
         return World(self.tables, self.cells, self.ledger, self.history_number, log)
 
 
 def _started(world: World) -> World:
-    """Run every `on_start` that makes no choice; one that does is left as a choice.
+    """Run every deterministic `on_start` in `world`, and leave the others as choices.
 
-    So is one that reads a clock: only where time passes can it run. With `partial_sends`, so is one
-    in which the node may crash.
+    An `on_start` is also left if it reads a clock, because only a simulation can run it, or if
+    `partial_sends` is set and the node can crash inside it.
     """
     for slot in range(len(world.cells)):
         state = world.tables.states[slot].values[world._cell(slot).state]

@@ -16,16 +16,16 @@ from happysim.worlds.tables import Tables
 
 
 class IgnoredNotUsedUp(BaseException):
-    """For the engine: something depends on whether messages that are ignored are used up.
+    """For the engine: a result depends on whether ignored messages are consumed.
 
-    The search that met it leaves such steps out, and starts again with them.
+    The current search omits those steps, so it restarts and includes them.
     """
 
 
 class HistoryNotKept(BaseException):
     """For the engine: a property reads the history in a search that does not keep it.
 
-    Not an Exception, so that no property swallows it: the search starts again and keeps it.
+    It is not an `Exception`, so that no property swallows it. The search restarts with histories.
     """
 
 
@@ -61,11 +61,11 @@ class WorldParts:
         return cell
 
     def read(self, key: tuple[Any, ...]) -> Any:
-        """For the engine: one part of the world by its key, as frozen content.
+        """For the engine: return the frozen value of the part of the world that `key` names.
 
-        Keys: ("field", slot, index), ("status", slot), ("timers", slot), ("inbox", slot),
-        ("past", slot, index), ("ledger",), ("history",), ("quiescent",). A property is remembered
-        by the parts it read.
+        Keys: ("field", slot, index), ("status", slot), ("timers", slot), ("inbox", slot), ("past",
+        slot, index), ("ledger",), ("history",), ("quiescent",). A property's result is cached by
+        the parts that it read.
         """
         what = key[0]
         tables = self.tables
@@ -86,7 +86,7 @@ class WorldParts:
         return state.timers if what == "timers" else state.status
 
     def mark(self, key: Sequence[Any]) -> Hashable:
-        """For the engine: what `read(key)` returns, or a number that stands for it."""
+        """For the engine: return `read(key)`, or a number that identifies that value."""
         what = key[0]
         if what == "field":
             field: Hashable = self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
@@ -117,18 +117,18 @@ class WorldParts:
         return keeper.started(slot, tables.states[slot].values[self._read_state(slot)]).past[0]
 
     def end_watch(self, log: Log) -> None:
-        """For the engine: note in another log what is still read of this world."""
-        # Without its views it is no cycle, and goes at once.
+        """For the engine: record any further reads of this world in `log`."""
+        # Dropping the views breaks a reference cycle, so the world is freed at once.
         self._log, self._views = log, None
 
     def _read_state(self, slot: int) -> int:
-        """The number of a local state; noted as read."""
+        """Return the number of the local state at `slot`, and log it as read."""
         if self._log is not None:
             self._log.append(("state", slot))
         return self._cell(slot).state
 
     def _read_all(self) -> None:
-        """Note that the whole world but its history was read."""
+        """Log a read of the whole world, except its history."""
         if self._log is not None:
             self._log.append(("all",))
 
