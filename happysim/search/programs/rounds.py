@@ -122,16 +122,19 @@ class ProgramRounds:
 
     def _between(self, report: Report, worlds: int, is_last: bool) -> Report:
         """Take the turn after a search of so many `worlds`, and return the `report` to keep."""
+        if self.narrows and not is_last:
+            if worlds >= _SECOND_WORLDS:
+                last = self._search_narrowed(worlds)
+                if self._is_decided:  # Only its counts: what holds in it says nothing.
+                    return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
+            elif any(len(each.kind.happysim_members) > 2 for each in _nodes(self.scenario)):
+                return report  # In a larger cluster, the first narrowed search pays best.
         if has_live_runs(self.tables):
             self._complete_runs(report, worlds, is_last)
         elif worlds >= _SECOND_WORLDS and not is_last:
             self._sample(worlds)
             self.sampler = self.sampler or MixedRuns(self._side_search(), self.seed)
             self._advance(_MIXED_WORK * worlds)
-        if self.narrows and worlds >= _SECOND_WORLDS and not is_last and self._goes_on:
-            last = self._search_narrowed(worlds)
-            if self._is_decided:  # Only its counts: what holds in it says nothing.
-                return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
         return report
 
     def _may_be_shorter(self, report: Report, worlds: int) -> bool:
