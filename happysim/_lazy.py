@@ -13,7 +13,7 @@ from importlib.util import find_spec
 from types import FunctionType, ModuleType
 from typing import Any
 
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 
 class Package(ModuleType):
@@ -75,4 +75,4 @@ class PublicNames(Package):
 
 def _imported(module: str) -> ModuleType:
     """Import `module` outside any sandbox, in case a handler is the first to use it."""
-    return surrounded(None, importlib.import_module, module)
+    return sandboxed(None, importlib.import_module, module)

@@ -46,7 +46,7 @@ def freeze(value: Any, where: str = "value") -> Frozen:
             return made  # type: ignore[no-any-return]
     try:
         return _freeze(value, set())
-    except (_NoContent, RecursionError):
+    except (_Unfreezable, RecursionError):
         raise _explain(value, where) from None
 
 
@@ -73,11 +73,11 @@ def freeze_attributes(
     entered: set[int] = set()
     try:
         return tuple([_freeze(values[name], entered) for name in names])
-    except (_NoContent, RecursionError):
+    except (_Unfreezable, RecursionError):
         return None
 
 
-def have_content(values: dict[str, Any], names: tuple[str, ...]) -> bool:
+def can_freeze(values: dict[str, Any], names: tuple[str, ...]) -> bool:
     """Return whether `freeze_attributes` would succeed for `values` and `names`."""
     if _CODEC is not None and _CODEC.can_freeze_fields(values, names):
         return True
@@ -94,7 +94,7 @@ def thaw_attributes(
         values[name] = thaw(frozen) if type(frozen) is tuple else frozen
 
 
-class _NoContent(Exception):
+class _Unfreezable(Exception):
     """Raised inside `_freeze`; `_explain` then walks again to find the path."""
 
 
@@ -109,7 +109,7 @@ def _enter(value: Any, entered: set[int]) -> None:
     # Two names for one list would become two lists when thawed, so a later write through one name
     # would no longer show through the other.
     if id(value) in entered:
-        raise _NoContent
+        raise _Unfreezable
     entered.add(id(value))
 
 
@@ -158,7 +158,7 @@ def pairs_in_order(flat: list[Frozen]) -> list[Frozen]:
 def _freeze_defaultdict(value: defaultdict[Any, Any], entered: set[int]) -> Frozen:
     factory = value.default_factory
     if factory is not None and not isinstance(factory, type):
-        raise _NoContent
+        raise _Unfreezable
     return (defaultdict, factory, *_freeze_dict(value, entered)[1:])
 
 
@@ -203,11 +203,11 @@ def _dataclass_freezer(kind: type) -> Callable[[Any, set[int]], Frozen]:
         if mutable:
             _enter(value, entered)
         if len(getattr(value, "__dict__", held)) != len(held):
-            raise _NoContent
+            raise _Unfreezable
         try:
             items = values_of(value)
         except AttributeError:
-            raise _NoContent from None
+            raise _Unfreezable from None
         return (
             kind,
             *[item if type(item) in EXACT_ATOMS else _freeze(item, entered) for item in items],
@@ -223,23 +223,23 @@ def _values_of(names: tuple[str, ...]) -> Callable[[Any], Any]:
     return lambda value: [getattr(value, name) for name in names]
 
 
-def _refuse(value: Any, entered: set[int]) -> Frozen:
-    raise _NoContent
+def _reject(value: Any, entered: set[int]) -> Frozen:
+    raise _Unfreezable
 
 
 # The classes that are rejected, each with advice on what to store instead.
 _ADVICE: dict[type, str] = {}
 
 
-def refuse_kind(kind: type, advice: str) -> None:
+def reject_class(kind: type, advice: str) -> None:
     """Make `freeze` reject instances of `kind`, with `advice` in the error message."""
-    _FREEZERS[kind] = _refuse
+    _FREEZERS[kind] = _reject
     _ADVICE[kind] = advice
     if _CODEC is not None:
         _CODEC.forget()
 
 
-def keep_whole(kind: type) -> None:
+def freeze_as_atom(kind: type) -> None:
     """Make `freeze` return instances of `kind` unchanged: immutable, hashable, with a `repr`."""
     _FREEZERS[kind] = _whole
 
@@ -287,7 +287,7 @@ def _make_freezer(kind: type) -> Callable[[Any, set[int]], Frozen]:
     if name := standard_name(kind):
         tag, parts = standard_class(name), FORMS[name].parts
         return lambda value, entered: (tag, *[_freeze(part, entered) for part in parts(value)])
-    return _refuse
+    return _reject
 
 
 def _explain(value: Any, path: str) -> FreezeError:
@@ -304,7 +304,7 @@ def _search(value: Any, path: str, entered: dict[int, str]) -> FreezeError | Non
     if kind in EXACT_ATOMS or kind in (bool, float, Name) or _freezer(kind) is _whole:
         return None
     freezer = _freezer(kind)
-    if freezer is _refuse:
+    if freezer is _reject:
         article = "an" if kind.__name__[:1] in "aeioAEIO" else "a"
         return FreezeError(
             f"{path} holds {article} {kind.__name__}, which cannot be compared by value; "
@@ -471,7 +471,7 @@ def _shape(kind: type) -> str:
         return "named tuple"
     if freezer is _freeze_hooked:
         return "hooked"
-    if freezer in (_refuse, _whole) or kind in _FREEZERS_BUILT_IN or standard_name(kind):
+    if freezer in (_reject, _whole) or kind in _FREEZERS_BUILT_IN or standard_name(kind):
         return "unknown"
     return "dataclass"
 

@@ -20,7 +20,7 @@ from happysim.model.host import Host, picks_text
 from happysim.model.node import Handlers, Node, durable, on
 from happysim.model.script import Operation
 from happysim.model.timer import ANY_TIMER
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 
 def external(
@@ -176,7 +176,7 @@ class External(Node):
         before = before or steps.states.get(state)
         step = _Step(self, host, before)
         try:
-            last = surrounded(None, step.run, line)
+            last = sandboxed(None, step.run, line)
         finally:
             if steps.recorded is not None:
                 steps.recorded[picks_text(host._options, host._picks)] = step.exchanges

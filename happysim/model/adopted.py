@@ -20,11 +20,11 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
-from happysim.model.adopted_outside import CHANCE_ASSUMED, AdoptedSurroundings, Outside
+from happysim.model.adopted_outside import CHANCE_ASSUMED, AdoptedSandbox, Outside
 from happysim.model.latency import NS_PER_S
 from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.early_bindings import rebind_from
-from happysim.sandbox.intercept import surrounded, watch
+from happysim.sandbox.intercept import sandboxed, watch
 
 _T = TypeVar("_T")
 _ABSENT: Any = object()
@@ -42,9 +42,9 @@ class _Call(NamedTuple):
     def repeat(self, *target: Any) -> Any:
         assert self.given is not None
         function, arguments, keywords = self.given.copy()
-        surroundings = AdoptedSurroundings(self.outside, repeated=self.drawn)
+        surroundings = AdoptedSandbox(self.outside, repeated=self.drawn)
         with suppress(*[Exception] * self.has_raised):
-            return surrounded(surroundings, partial(function, *target, *arguments, **keywords))
+            return sandboxed(surroundings, partial(function, *target, *arguments, **keywords))
 
 
 class _Held:
@@ -82,9 +82,9 @@ class _Held:
         with suppress(FreezeError):  # `now` reports this if the call has to be replayed.
             given = Snapshot.of((function, arguments, keywords), leaves=(Snapshot,))
         given = None if given is None or given.uncopied else given
-        around, has_raised = AdoptedSurroundings(self.outside, "" if target else given), True
+        around, has_raised = AdoptedSandbox(self.outside, "" if target else given), True
         try:
-            result = surrounded(around, partial(function, *target, *arguments, **keywords))
+            result = sandboxed(around, partial(function, *target, *arguments, **keywords))
             has_raised = False
         finally:
             self.calls.append(_Call(given, self.outside, tuple(around.drawn), has_raised))

@@ -14,7 +14,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import unexplored
-from happysim.sandbox.intercept import Reach, Surroundings, here
+from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
 from happysim.sandbox.refusal import is_free
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
@@ -32,7 +32,7 @@ class Outside(NamedTuple):
     seeded: Snapshot | None = None
 
 
-class AdoptedSurroundings(VirtualSystem, Surroundings):
+class AdoptedSandbox(VirtualSystem, Sandbox):
     """Emulates clocks and randomness for one call, and leaves the rest to the handler's sandbox.
 
     `drawn` records the outcomes of its draws. To replay a call, pass them as `repeated`. `seed`
@@ -69,11 +69,13 @@ class AdoptedSurroundings(VirtualSystem, Surroundings):
             frame = frame.f_back
         return None
 
-    def permit(self, reach: Reach) -> None:
+    def permit(self, reach: InterceptedCall) -> None:
         if self._outer is not None:
             self._outer.permit(reach)
 
-    def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def answer(
+        self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
+    ) -> Any:
         # The caller is two frames up, above the interceptor.
         caller = sys._getframe(2)
         if is_free(caller):

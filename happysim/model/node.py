@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, dataclass_transform, get_origin, overload
 
-from happysim.content.freeze import freeze, refuse_kind, thaw
+from happysim.content.freeze import freeze, reject_class, thaw
 from happysim.errors import ProtocolError
 from happysim.model.actions import Action, declare
 from happysim.model.external_control import ExternalControl
@@ -323,7 +323,7 @@ class Node:
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
-        refuse_kind(cls, "a node cannot hold another node; store that node's name instead")
+        reject_class(cls, "a node cannot hold another node; store that node's name instead")
         for taken in sorted(_TAKEN.keys() & inspect.get_annotations(cls).keys()):
             raise ProtocolError(f"{cls.__name__}.{taken}: {_TAKEN[taken]}")
         _own_defaults(cls)

@@ -121,11 +121,11 @@ def disjoint(one: Quorums, other: Quorums) -> tuple[tuple[str, ...], tuple[str, 
     `happysim.smt.quorums.intersect`.
     """
     nodes = tuple(dict.fromkeys((*one.nodes, *other.nodes)))
-    if _counts(one) and _counts(other) and set(one.nodes) == set(other.nodes):
+    if _is_threshold(one) and _is_threshold(other) and set(one.nodes) == set(other.nodes):
         meets = one.needed + other.needed > len(nodes)
         sides = None if meets else (nodes[: one.needed], nodes[one.needed :])
     else:
-        sides = next(_dealt(one, other, nodes, ((), ())), None)
+        sides = next(_splits(one, other, nodes, ((), ())), None)
     return None if sides is None else (least(one, sides[0]), least(other, sides[1]))
 
 
@@ -139,7 +139,7 @@ def least(system: Quorums, quorum: Sequence[str]) -> tuple[str, ...]:
     return left
 
 
-def _counts(system: Quorums) -> bool:
+def _is_threshold(system: Quorums) -> bool:
     """Return whether `system` is a plain threshold over nodes with one vote each."""
     names = [part for part, vote in system.parts if isinstance(part, str) and vote == 1]
     return len(names) == len(system.parts) == len(set(names))
@@ -148,7 +148,7 @@ def _counts(system: Quorums) -> bool:
 Sides = tuple[tuple[str, ...], tuple[str, ...]]
 
 
-def _dealt(one: Quorums, other: Quorums, nodes: Sequence[str], sides: Sides) -> Iterator[Sides]:
+def _splits(one: Quorums, other: Quorums, nodes: Sequence[str], sides: Sides) -> Iterator[Sides]:
     """Yield the ways to add `nodes` to `sides` so that each side has a quorum of its system.
 
     Quorums are monotone, so a side that has none even with all remaining nodes is pruned.
@@ -159,5 +159,5 @@ def _dealt(one: Quorums, other: Quorums, nodes: Sequence[str], sides: Sides) -> 
     if not nodes:
         yield sides
         return
-    yield from _dealt(one, other, nodes[1:], ((*here, nodes[0]), there))
-    yield from _dealt(one, other, nodes[1:], (here, (*there, nodes[0])))
+    yield from _splits(one, other, nodes[1:], ((*here, nodes[0]), there))
+    yield from _splits(one, other, nodes[1:], (here, (*there, nodes[0])))

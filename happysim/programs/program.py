@@ -26,8 +26,8 @@ from happysim.programs.shims.file_calls import lead_files
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.cpython import dict_of
-from happysim.sandbox.early_bindings import gated
-from happysim.sandbox.intercept import here, surrounded, watch
+from happysim.sandbox.early_bindings import intercepted
+from happysim.sandbox.intercept import here, sandboxed, watch
 from happysim.sandbox.ownership import Owner, Ownership
 
 __all__ = ["Program", "program", "recorded"]
@@ -163,7 +163,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         name,
         target,
         main,
-        (target, *_shutdown(shutdown_after, where)) if is_app else tuple(map(gated, arguments)),
+        (target, *_shutdown(shutdown_after, where))
+        if is_app
+        else tuple(map(intercepted, arguments)),
         is_app,
         (least, most),
         longer,
@@ -179,7 +181,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         cancellable=tuple(cancellable),
         droppable=tuple(droppable),
         reorders_timers=reorder_timers,
-        real_clocks=surrounded(None, _real_clocks) if real_clocks else None,
+        real_clocks=sandboxed(None, _real_clocks) if real_clocks else None,
     )
     return made
 

@@ -13,14 +13,14 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 _OF_PROGRAMS = ("happysim.programs.states.instance", "happysim.programs.states.transition_cache")
 
 
-class Running(NamedTuple):
+class CurrentHandler(NamedTuple):
     """One call of user code. `frame` identifies that call for as long as it is held."""
 
     frame: FrameType
     text: str
 
 
-def running_in(frame: FrameType | None, home: FrameType | None) -> Running | None:
+def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandler | None:
     """Return the call of a handler, property or program that `frame` is part of, with its line.
 
     Frames from `home` outwards belong to the caller of the search, and are ignored.
@@ -29,14 +29,14 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> Running | Non
     stack = [each for each, _ in traceback.walk_stack(frame)] if frame else []
     for at, each in reversed(list(enumerate(stack))):
         if each.f_globals.get("__name__") in _OF_PROGRAMS:
-            own = [inside for inside in stack[:at] if _is_theirs(inside.f_code.co_filename)]
-            return Running(each, f"a program ({_place(own[0])})") if own else None
+            own = [inside for inside in stack[:at] if _is_user_code(inside.f_code.co_filename)]
+            return CurrentHandler(each, f"a program ({_place(own[0])})") if own else None
     inner: FrameType | None = None
     call: tuple[FrameType, str] | None = None
     while frame is not None and frame is not home:
         code = frame.f_code
         # Holding a frame of the solver would keep its terms alive, and change its results.
-        if _is_theirs(code.co_filename) and not _is_of_solver(frame):
+        if _is_user_code(code.co_filename) and not _is_of_solver(frame):
             inner = inner or frame
             call = frame, _name_of(frame)
         elif code.co_qualname == "Property.ask":
@@ -46,10 +46,10 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> Running | Non
     if call is None:
         return None
     where = "" if inner is None else f" ({_place(inner)})"
-    return Running(call[0], call[1] + where)
+    return CurrentHandler(call[0], call[1] + where)
 
 
-def _is_theirs(file: str) -> bool:
+def _is_user_code(file: str) -> bool:
     return owner_of_file(file) not in (Owner.ENGINE, Owner.PYTHON)
 
 

@@ -15,7 +15,7 @@ from functools import partial, wraps
 from types import FrameType, SimpleNamespace
 from typing import Any
 
-from happysim.sandbox.intercept import WHEN_DEBUGGED, here, surrounded, watch
+from happysim.sandbox.intercept import WHEN_DEBUGGED, here, sandboxed, watch
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 
@@ -75,7 +75,7 @@ def patch_pytest() -> None:
     def init_pdb(method: str, *args: Any, **named: Any) -> Any:
         if method == "set_trace" and PROMPT.may_stop is not None and not PROMPT.may_stop():
             return SimpleNamespace(set_trace=lambda frame: None)
-        return surrounded(None, partial(real, method, *args, **named))
+        return sandboxed(None, partial(real, method, *args, **named))
 
     vars(init_pdb)["happysim_wraps"] = real
     debugger._init_pdb = staticmethod(init_pdb)
@@ -94,7 +94,7 @@ def _interact(debugger: Any, prompt: Callable[[], None]) -> None:
     has_quit = isinstance(getattr(sandbox, "refused", None), DebuggerQuit)
     if not has_quit and PROMPT.may_stop is not None and not PROMPT.may_stop():
         debugger.set_continue()
-    elif has_quit or _is_worker() or surrounded(None, _quits, debugger, prompt):
+    elif has_quit or _is_worker() or sandboxed(None, _quits, debugger, prompt):
         debugger.set_quit()
         error = DebuggerQuit()
         if hasattr(sandbox, "refused"):

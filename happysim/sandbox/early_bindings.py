@@ -73,12 +73,12 @@ def _rebind_in_function(function: FunctionType) -> Iterator[Any]:
     # Also for a library's decorator, whose closure holds the user's function.
     for cell in function.__closure__ or ():
         for held in gc.get_referents(cell):
-            cell.cell_contents = gated(held)
+            cell.cell_contents = intercepted(held)
             yield held
     yield from vars(function).values()
     if is_exempt(function.__globals__.get("__name__")):
         return
-    gate_defaults(function)
+    intercept_defaults(function)
     yield from (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
     names = sorted(names_in(function.__code__))
     spaces = [function.__globals__]
@@ -101,28 +101,28 @@ def _rebind_items(container: Any) -> list[Any]:
 
 
 def _replacements(pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
-    return [(key, made) for key, held in pairs if (made := gated(held)) is not held]
+    return [(key, made) for key, held in pairs if (made := intercepted(held)) is not held]
 
 
-def gate_defaults(function: FunctionType) -> None:
+def intercept_defaults(function: FunctionType) -> None:
     """Replace the early bindings among the default arguments of `function`."""
     if function.__defaults__:
-        function.__defaults__ = tuple(map(gated, function.__defaults__))
+        function.__defaults__ = tuple(map(intercepted, function.__defaults__))
     if named := function.__kwdefaults__:
-        named.update({name: gated(each) for name, each in named.items()})
+        named.update({name: intercepted(each) for name, each in named.items()})
 
 
-def gated(value: Any) -> Any:
+def intercepted(value: Any) -> Any:
     """Return the interceptor of the function `value`, or `value` itself if it has none."""
     if not callable(value):
         return value
     kind = type(value)
     if id(value) in REPLACED:
-        return gated(REPLACED[id(value)])
+        return intercepted(REPLACED[id(value)])
     if kind is BuiltinFunctionType and value.__self__ is datetime and "now" in value.__name__:
         return getattr(datetime, value.__name__)
-    if kind is staticmethod and (gate := gated(value.__func__)) is not value.__func__:
+    if kind is staticmethod and (gate := intercepted(value.__func__)) is not value.__func__:
         return staticmethod(gate)
-    if kind is partial and (gate := gated(value.func)) is not value.func:
+    if kind is partial and (gate := intercepted(value.func)) is not value.func:
         return partial(gate, *value.args, **value.keywords)
     return value

@@ -36,7 +36,7 @@ from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 _PARTS_MAX = 2000
 _DEPTH_MAX = 6
 # How many results of a cached function are compared with fresh ones.
-_ASKED_AGAIN = 8
+_RECHECKED_RESULTS = 8
 _CACHED = type(lru_cache(lambda: None))
 _CONTAINERS = (list, dict, set, deque, bytearray)
 _CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
@@ -61,12 +61,14 @@ class HiddenState:
     def __init__(self, kinds: Collection[type], ownership: Ownership) -> None:
         self.kinds, self._ownership = tuple(kinds), ownership
         self._places = {kind: places_of(kind, ownership) for kind in kinds}
-        self._before = {kind: _marks(places, ownership) for kind, places in self._places.items()}
+        self._before = {
+            kind: _summaries(places, ownership) for kind, places in self._places.items()
+        }
 
     def changed(self) -> str:
         """Describe the first change since this record was made, or return "" if there is none."""
         for kind, before in self._before.items():
-            after = _marks(self._places[kind], self._ownership)
+            after = _summaries(self._places[kind], self._ownership)
             if after != before:
                 places = [*before, *after]
                 place = next(each for each in places if after.get(each) != before.get(each))
@@ -74,12 +76,12 @@ class HiddenState:
         return ""
 
 
-def _marks(places: _Places, ownership: Ownership) -> dict[str, Any]:
+def _summaries(places: _Places, ownership: Ownership) -> dict[str, Any]:
     left = [_PARTS_MAX]
     values = [(place, look()) for place, look in places.items()]
     # Functions, classes and modules are ignored, because a module may be imported lazily.
     return {
-        place: None if type(each) in _CODE else _mark(each, left, ownership)
+        place: None if type(each) in _CODE else _summary(each, left, ownership)
         for place, each in values
     }
 
@@ -102,7 +104,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
         elif type(value) is _CACHED:
             # Caching is allowed, but mutating a cached result is not.
             if _is_followed(value.__module__, ownership):
-                look = partial(_spoilt, value, ownership)
+                look = partial(_mutated_results, value, ownership)
                 found[f"the cache of `{value.__qualname__}`"] = look
             pending.append(value.__wrapped__)
         elif not isinstance(value, (type, FunctionType)):
@@ -111,7 +113,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
                 pending += [type(value), *(_parts(value, ownership) or [])[:_PARTS_MAX]]
         elif value not in seen:
             seen.add(value)
-            if _is_followed(value.__module__, ownership) and not _keeps_nothing(value):
+            if _is_followed(value.__module__, ownership) and not _is_stateless(value):
                 if isinstance(value, type):
                     pending += _in_class(value, found)
                 else:
@@ -119,7 +121,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
     return found
 
 
-def _keeps_nothing(function: type | FunctionType) -> bool:
+def _is_stateless(function: type | FunctionType) -> bool:
     """Return whether `function` is stateless: our own (a test checks that), or a dataclass's."""
     if isinstance(function, type):
         return False
@@ -192,7 +194,7 @@ def _decimal_context() -> list[Any]:
     return [*(getattr(context, name) for name in names), *context.traps.values()]
 
 
-def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
+def _mutated_results(cached: Any, ownership: Ownership) -> list[Any]:
     """Return the arguments for which the `functools.cache` function `cached` has a mutated result.
 
     Only a few mutable results are checked, because each check calls the function again.
@@ -200,7 +202,7 @@ def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
     caches = [each for each in gc.get_referents(cached) if type(each) is dict]
     keys = next((list(each) for each in caches if each is not vars(cached)), [])
     found = []
-    for key in keys[:_ASKED_AGAIN]:
+    for key in keys[:_RECHECKED_RESULTS]:
         given = key if type(key) is tuple else (key,)
         if cached.cache_parameters()["typed"] or any(type(each) is object for each in given):
             continue  # it was called with keywords
@@ -208,7 +210,9 @@ def _spoilt(cached: Any, ownership: Ownership) -> list[Any]:
             kept = cached(*given)
             if isinstance(kept, _CONTAINERS) or _is_followed(type(kept).__module__, ownership):
                 own = cached.__wrapped__(*given)
-                if _mark(kept, [_PARTS_MAX], ownership) != _mark(own, [_PARTS_MAX], ownership):
+                if _summary(kept, [_PARTS_MAX], ownership) != _summary(
+                    own, [_PARTS_MAX], ownership
+                ):
                     found.append(repr(key))
     return found
 
@@ -220,7 +224,7 @@ def _fields(value: Any, kind: type) -> list[Any]:
     return [part for pair in fields.items() if pair[0] not in lazy for part in pair]
 
 
-def _mark(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> Any:
+def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> Any:
     """Return a summary of `value` to compare with a later one, without using its `==`."""
     kind = type(value)
     if kind in ATOMS:
@@ -237,7 +241,7 @@ def _mark(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> 
     parts = _parts(value, ownership)
     if parts is None:
         return kind
-    marks = [_mark(each, left, ownership, depth + 1) for each in parts[: max(left[0], 0)]]
+    marks = [_summary(each, left, ownership, depth + 1) for each in parts[: max(left[0], 0)]]
     return kind, len(parts), marks
 
 

@@ -1,8 +1,8 @@
 """Interception of clocks, randomness, files, the network, processes and threads.
 
-`watch` permanently replaces each function in `GATES` and `METHODS` with an interceptor, in every
-module that holds it. The interceptor consults its thread's `Surroundings`. If there is none, the
-call is real. Inside `surrounded`, that sandbox handles the call: a handler's sandbox rejects it
+`watch` permanently replaces each function in `FUNCTIONS` and `METHODS` with an interceptor, in
+every module that holds it. The interceptor consults its thread's `Sandbox`. If there is none, the
+call is real. Inside `sandboxed`, that sandbox handles the call: a handler's sandbox rejects it
 (`refusal.py`), and others emulate it (`virtual.py`).
 
 Files, sockets and processes can be opened under many names, so an audit hook covers these. It can
@@ -26,36 +26,38 @@ from happysim.sandbox import clock_log
 _T = TypeVar("_T")
 
 
-class Reach(NamedTuple):
+class InterceptedCall(NamedTuple):
     """An intercepted call: its `kind` (one of `KINDS`), and its `name` for messages."""
 
     kind: str
     name: str
 
 
-class Surroundings:
+class Sandbox:
     """The base class of sandboxes, which handle intercepted calls. It lets every call through."""
 
     # Whether clocks are read and logged as they are outside any sandbox.
     logs_clocks = False
 
-    def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def answer(
+        self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
+    ) -> Any:
         """Handle the intercepted call `reach`, and return its result. `real` is the original."""
         self.permit(reach)
         return real(*args, **kwargs)
 
-    def permit(self, reach: Reach) -> None:
+    def permit(self, reach: InterceptedCall) -> None:
         """Raise if the call `reach` is not allowed."""
 
 
 class _Here(threading.local):
-    surroundings: Surroundings | None = None
+    surroundings: Sandbox | None = None
 
 
 here = _Here()
 
 
-def surrounded(surroundings: Surroundings | None, function: Callable[..., _T], *args: Any) -> _T:
+def sandboxed(surroundings: Sandbox | None, function: Callable[..., _T], *args: Any) -> _T:
     """Return `function(*args)`, run in the sandbox `surroundings`, or unsandboxed for None."""
     outer = here.surroundings
     try:
@@ -70,7 +72,7 @@ def surrounded(surroundings: Surroundings | None, function: Callable[..., _T], *
 # "state", the state outside a node's fields, has no call to intercept: `hidden_state.py` finds it.
 KINDS = ("time", "chance", "files", "network", "processes", "threads", "state")
 # Functions by module.
-GATES: dict[str, dict[str, str]] = {
+FUNCTIONS: dict[str, dict[str, str]] = {
     "time": {
         "time": "time time_ns monotonic monotonic_ns perf_counter perf_counter_ns process_time "
         "process_time_ns thread_time thread_time_ns clock_gettime clock_gettime_ns sleep "
@@ -130,7 +132,7 @@ EVENTS: dict[str, str] = {
     for event in events.split()
 }
 # By audit event: a function that is called first, with the sandbox and the event's arguments.
-LISTENERS: dict[str, Callable[[Surroundings, tuple[Any, ...]], None]] = {}
+LISTENERS: dict[str, Callable[[Sandbox, tuple[Any, ...]], None]] = {}
 # Called before Python's sockets send anything or look a name up. They may raise.
 BEFORE_NETWORK: list[Callable[[], None]] = []
 _LOCAL_EVENTS = ("socket.__new__", "socket.bind", "socket.gethostname")
@@ -151,7 +153,7 @@ def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
 
 # Modules that are not searched for early bindings, because that would take longer than a small
 # check. They call the patched functions through their modules, or no handler calls them.
-_APART = sys.stdlib_module_names | {
+_EXEMPT = sys.stdlib_module_names | {
     "happysim",
     "_pytest",
     "pytest",
@@ -165,20 +167,20 @@ _LEND_CLOCKS = ("sched", "timeit")
 
 def is_exempt(module: object) -> bool:
     """Return whether early bindings in the module called `module` are left alone."""
-    return str(module).partition(".")[0] in _APART
+    return str(module).partition(".")[0] in _EXEMPT
 
 
 # -- interceptors --------------------------------------------------------------------------------
 
 
-class _Gate:
+class _Interceptor:
     """Intercepts a module's function. Like a builtin, it does not bind as a method in a class."""
 
     def __init__(self, real: Callable[..., Any], module: str, kind: str) -> None:
         update_wrapper(self, real)
         self.__module__ = module
         self._real = real
-        self._reach = Reach(kind, f"{module}.{real.__name__}")
+        self._reach = InterceptedCall(kind, f"{module}.{real.__name__}")
         self._is_clock = self._reach.name in clock_log.CLOCKS
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
@@ -196,7 +198,7 @@ class _Gate:
         return self._real.__name__
 
 
-def _gate_of_method(method: Any, reach: Reach, is_of_class: bool) -> Any:
+def _method_interceptor(method: Any, reach: InterceptedCall, is_of_class: bool) -> Any:
     checks = BEFORE_NETWORK if reach.kind == "network" else ()
 
     def gate(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
@@ -213,7 +215,7 @@ def _gate_of_method(method: Any, reach: Reach, is_of_class: bool) -> Any:
     return classmethod(gate) if is_of_class else gate
 
 
-def _logged(reach: Reach, value: _T) -> _T:
+def _logged(reach: InterceptedCall, value: _T) -> _T:
     """Log the real clock reading `value`, if the caller of the interceptor is user code."""
     caller = sys._getframe(1).f_back
     if caller is not None and not _is_exempt(str(caller.f_globals.get("__name__"))):
@@ -224,7 +226,7 @@ def _logged(reach: Reach, value: _T) -> _T:
 _is_exempt = lru_cache(maxsize=1024)(is_exempt)
 
 
-def _is_given(reach: Reach, args: tuple[Any, ...]) -> bool:
+def _is_given(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
     number = _GIVEN.get(reach.name)
     return number is not None and len(args) >= number and args[number - 1] is not None
 
@@ -232,7 +234,7 @@ def _is_given(reach: Reach, args: tuple[Any, ...]) -> bool:
 # The interceptor of each patched function, by the `id` of the original, which it keeps alive.
 REPLACED: dict[int, Any] = {}
 # The modules that are not patched yet, because they were not loaded.
-_missing = {*GATES, *METHODS}
+_missing = {*FUNCTIONS, *METHODS}
 _lock = threading.RLock()
 
 
@@ -241,37 +243,37 @@ def watch() -> None:
     if sys.modules.keys().isdisjoint(_missing):
         return
     with _lock:
-        if len(_missing) == len({*GATES, *METHODS}):
-            sys.addaudithook(_hear)
+        if len(_missing) == len({*FUNCTIONS, *METHODS}):
+            sys.addaudithook(_audit_hook)
         found = [sys.modules[name] for name in sorted(_missing & sys.modules.keys())]
         _missing.difference_update(module.__name__ for module in found)
-        _put_gates(found)
+        _patch_modules(found)
 
 
-def _put_gates(modules: list[ModuleType]) -> None:
+def _patch_modules(modules: list[ModuleType]) -> None:
     gates = {}
     for module in modules:
-        for kind, names in GATES.get(module.__name__, {}).items():
+        for kind, names in FUNCTIONS.get(module.__name__, {}).items():
             for name in names.split():
                 real = getattr(module, name, None)
                 if real is not None:
-                    gates[real] = REPLACED[id(real)] = _Gate(real, module.__name__, kind)
+                    gates[real] = REPLACED[id(real)] = _Interceptor(real, module.__name__, kind)
         for owner, methods in METHODS.get(module.__name__, {}).items():
             for kind, names in methods.items():
-                _put_methods(getattr(module, owner), kind, names.split())
+                _patch_methods(getattr(module, owner), kind, names.split())
     kinds = {type(real) for real in gates}
 
-    def gated(value: Any) -> Any:
+    def intercepted(value: Any) -> Any:
         return gates.get(value, value) if type(value) in kinds else value
 
     # Also patch the modules that did `from time import time`.
     for name, each in list(sys.modules.items()) if gates else ():
-        is_searched = name in GATES or name in _LEND_CLOCKS or not is_exempt(name)
+        is_searched = name in FUNCTIONS or name in _LEND_CLOCKS or not is_exempt(name)
         if is_searched and isinstance(each, ModuleType):
             held = [(name, value) for name, value in vars(each).items() if type(value) in kinds]
             vars(each).update({name: gates[value] for name, value in held if value in gates})
             for function in _functions_of(each) if name in _LEND_CLOCKS else ():
-                function.__defaults__ = tuple(map(gated, function.__defaults__ or ())) or None
+                function.__defaults__ = tuple(map(intercepted, function.__defaults__ or ())) or None
 
 
 def _functions_of(module: ModuleType) -> list[FunctionType]:
@@ -279,7 +281,7 @@ def _functions_of(module: ModuleType) -> list[FunctionType]:
     return [each for owner in owners for each in vars(owner).values() if type(each) is FunctionType]
 
 
-def _put_methods(owner: type, kind: str, names: list[str]) -> None:
+def _patch_methods(owner: type, kind: str, names: list[str]) -> None:
     # A class written in C rejects `setattr`, but its namespace is an ordinary dict. The
     # interceptors keep the old methods alive, because the interpreter's caches may still point to
     # them.
@@ -287,7 +289,9 @@ def _put_methods(owner: type, kind: str, names: list[str]) -> None:
     for name in names:
         method = next(vars(base)[name] for base in owner.__mro__ if name in vars(base))
         is_of_class = owner.__module__ == "datetime"
-        gate = _gate_of_method(method, Reach(kind, f"{owner.__name__}.{name}"), is_of_class)
+        gate = _method_interceptor(
+            method, InterceptedCall(kind, f"{owner.__name__}.{name}"), is_of_class
+        )
         if is_of_class:
             namespace[name] = gate
         else:
@@ -296,7 +300,7 @@ def _put_methods(owner: type, kind: str, names: list[str]) -> None:
         (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
 
 
-def _hear(event: str, args: tuple[Any, ...]) -> None:
+def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
     if event in LISTENERS and here.surroundings is not None:
         LISTENERS[event](here.surroundings, args)
     if event == "import":
@@ -312,4 +316,4 @@ def _hear(event: str, args: tuple[Any, ...]) -> None:
             for each in BEFORE_NETWORK:
                 each()
         if here.surroundings is not None and not _is_harmless(event, args):
-            here.surroundings.permit(Reach(EVENTS[event], event))
+            here.surroundings.permit(InterceptedCall(EVENTS[event], event))

@@ -13,13 +13,13 @@ from typing import Any, TypeVar, cast
 from happysim.errors import DeterminismError, HappysimError
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.finalizers import ON_COLLECTION
-from happysim.sandbox.intercept import KINDS, Reach, Surroundings, here
+from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, here
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
 # A property may have side effects, but may not use randomness.
-_JUDGES_MAY = frozenset(KINDS) - {"chance"}
+_ALLOWED_IN_PROPERTIES = frozenset(KINDS) - {"chance"}
 _INSTEAD = {
     "time": "use a timer, host.set_timer(name, seconds)",
     "chance": "use host.choose([...]), so that the search tries every option",
@@ -47,7 +47,7 @@ def surrounds(function: _F) -> _F:
     return function
 
 
-class Refusal(Surroundings):
+class Refusal(Sandbox):
     """A sandbox that rejects every intercepted call whose kind is not in `allows`.
 
     `where` names the sandboxed code in the error. If it is empty, the error names the function and
@@ -65,7 +65,7 @@ class Refusal(Surroundings):
 
         Raises `DeterminismError` if a call was rejected, even if `function` caught that error.
         """
-        # `surrounded`, inlined because this runs at every step.
+        # `sandboxed`, inlined because this runs at every step.
         outer = here.surroundings
         here.surroundings = self
         try:
@@ -76,7 +76,7 @@ class Refusal(Surroundings):
                 refused, self.refused = self.refused, None
                 raise refused
 
-    def permit(self, reach: Reach) -> None:
+    def permit(self, reach: InterceptedCall) -> None:
         if reach.kind in self.allows:
             return
         callers = _callers()
@@ -95,10 +95,12 @@ class Refusal(Surroundings):
 
 def refusal_of_judges() -> Refusal:
     """Return the sandbox for properties and bounds, which rejects only randomness."""
-    return Refusal("it", _JUDGES_MAY, "it may depend only on the states that it is given")
+    return Refusal(
+        "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
+    )
 
 
-def judging(function: Callable[..., _T]) -> Callable[..., _T]:
+def without_randomness(function: Callable[..., _T]) -> Callable[..., _T]:
     """Wrap a property or bound so that it raises `DeterminismError` if it uses randomness."""
     return partial(refusal_of_judges().run, function)
 
@@ -112,17 +114,17 @@ def _callers() -> list[FrameType] | None:
             return None
         if owner_of_file(frame.f_code.co_filename) is not Owner.ENGINE:
             found.append(frame)
-        elif not found and not _answers(frame):
+        elif not found and not _is_sandbox_frame(frame):
             return None
         frame = frame.f_back
     return found
 
 
-def _answers(frame: FrameType) -> bool:
+def _is_sandbox_frame(frame: FrameType) -> bool:
     """Return whether `frame` belongs to a sandbox or an interceptor."""
     module = frame.f_globals.get("__name__")
-    gates = Surroundings.__module__, "happysim.programs.shims.stand_in"
-    return module in gates or isinstance(frame.f_locals.get("self"), Surroundings)
+    gates = Sandbox.__module__, "happysim.programs.shims.stand_in"
+    return module in gates or isinstance(frame.f_locals.get("self"), Sandbox)
 
 
 def _lines(callers: list[FrameType]) -> str:

@@ -147,7 +147,7 @@ def is_supported() -> bool:
     return ctypes.sizeof(ctypes.c_void_p) == _WORD and probe(object(), object())
 
 
-def remembering(values: Generator[Any, None, None]) -> Generator[Any, None, None]:
+def keeping_on_stack(values: Generator[Any, None, None]) -> Generator[Any, None, None]:
     """Yield `values` and keep them on the stack, so that a half-built `list` of them is visible."""
     seen = []
     with closing(values):
@@ -176,7 +176,11 @@ def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
         if 0 <= _top(frame) <= site.alive:
             return True
         callee = _callee(frame, site)
-        if inner.f_code is remembering.__code__ and type(callee) is type and callee in _COLLECTIONS:
+        if (
+            inner.f_code is keeping_on_stack.__code__
+            and type(callee) is type
+            and callee in _COLLECTIONS
+        ):
             (argument,) = _slots(frame, site.alive + 2, site.alive + 3)
             return type(argument) is types.GeneratorType and argument.gi_frame is inner
         return _is_stateless(callee, frame, inner)

@@ -16,7 +16,7 @@ from functools import cached_property
 from types import FrameType
 from typing import Any
 
-from happysim.sandbox.intercept import GATES, Reach
+from happysim.sandbox.intercept import FUNCTIONS, InterceptedCall
 
 _NS_PER_S = 1_000_000_000
 # The wall clock starts at 2024-01-01 00:00 UTC, and UTC is the local time zone.
@@ -86,7 +86,12 @@ class VirtualSystem(ABC):
         return _ChosenRandom(self.below)
 
     def emulate(
-        self, reach: Reach, real: Callable[..., Any], caller: FrameType, args: Any, kwargs: Any
+        self,
+        reach: InterceptedCall,
+        real: Callable[..., Any],
+        caller: FrameType,
+        args: Any,
+        kwargs: Any,
     ) -> Any:
         """Return the result of the intercepted call `reach`, or NotImplemented if there is none."""
         if reach.name == "Random.seed":
@@ -237,7 +242,7 @@ _CALLS: dict[str, _Call] = {
     "time.sleep": lambda system, caller, seconds: None if system.sleep(seconds) else NotImplemented,
     "datetime.now": _now,
     "datetime.utcnow": _utc_now,
-    **{f"random.{name}": _draw(name) for name in GATES["random"]["chance"].split()},
+    **{f"random.{name}": _draw(name) for name in FUNCTIONS["random"]["chance"].split()},
     "random.seed": lambda system, caller, *given, **named: system.seed(*given, **named),
     "random.setstate": _set_state,
     "os.urandom": _entropy,

@@ -29,15 +29,15 @@ from types import FrameType, TracebackType
 from typing import Any, NoReturn
 
 from happysim.kernel.memory import used_mib
-from happysim.sandbox.current_handler import Running, running_in
+from happysim.sandbox.current_handler import CurrentHandler, running_in
 from happysim.sandbox.debugger import PROMPT
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # In seconds: the polling interval, and the duration after which a call counts as hanging.
-_EVERY = 0.2
-_LONG = 0.5
+_POLL_SECONDS = 0.2
+_HANG_SECONDS = 0.5
 # Seconds until the first warning about a long call.
-_NAMED_AFTER = 10.0
+_WARNING_SECONDS = 10.0
 _LOG = logging.getLogger("happysim")
 _HERE = threading.local()
 
@@ -46,32 +46,32 @@ class OutOfBudget(KeyboardInterrupt):
     """Ends a search as Ctrl-C does, so that it is not treated as an error of the user's code."""
 
 
-class _Quiet:
+class _UnraisableFilter:
     """Hides each `OutOfBudget` that Python swallows, while any watchdog is active."""
 
     def __init__(self) -> None:
         self._lock, self._watches = threading.Lock(), 0
-        self._told: Callable[[Any], object] = sys.unraisablehook
-        self._hook = self._hear
+        self._outer_hook: Callable[[Any], object] = sys.unraisablehook
+        self._hook = self._filter
 
-    def _hear(self, unraisable: Any) -> None:
+    def _filter(self, unraisable: Any) -> None:
         if not issubclass(unraisable.exc_type, OutOfBudget):
-            self._told(unraisable)
+            self._outer_hook(unraisable)
 
     def begin(self) -> None:
         with self._lock:
             self._watches += 1
             if self._watches == 1:
-                self._told, sys.unraisablehook = sys.unraisablehook, self._hook
+                self._outer_hook, sys.unraisablehook = sys.unraisablehook, self._hook
 
     def end(self) -> None:
         with self._lock:
             self._watches -= 1
             if not self._watches and sys.unraisablehook is self._hook:
-                sys.unraisablehook = self._told
+                sys.unraisablehook = self._outer_hook
 
 
-_QUIET = _Quiet()
+_UNRAISABLE_FILTER = _UnraisableFilter()
 
 
 class Watch:
@@ -89,9 +89,9 @@ class Watch:
         self.during = ""
         # When a budget ran out, the grace period in seconds before any code is interrupted, and a
         # function that describes the progress.
-        self._over_since, self._patience = math.inf, math.inf
+        self._over_since, self._grace_seconds = math.inf, math.inf
         self._place: Callable[[], str] = str
-        self._call: Running | None = None
+        self._call: CurrentHandler | None = None
         self._since = self._named_at = 0.0
         self._home: FrameType | None = None
         self._timer: _SystemTimer | _ThreadTimer | None = None
@@ -105,7 +105,7 @@ class Watch:
         if getattr(_HERE, "watch", None) is None:
             _HERE.watch = self
             self._home = sys._getframe(1)
-            _QUIET.begin()
+            _UNRAISABLE_FILTER.begin()
             self._timer = _SystemTimer(self) if _SystemTimer.is_free() else _ThreadTimer(self)
         return self
 
@@ -118,16 +118,16 @@ class Watch:
         if self._timer is not None:
             _HERE.watch = None
             self._timer.stop()
-            _QUIET.end()
+            _UNRAISABLE_FILTER.end()
         self._timer = self._call = self._home = None
 
-    def look(self, frame: FrameType | None) -> bool:
+    def poll(self, frame: FrameType | None) -> bool:
         """Poll the budgets, and return whether the code running in `frame` must be interrupted."""
         if PROMPT.is_open:
             return False
         now, call = time.perf_counter(), running_in(frame, self._home)
         if call is None or self._call is None or call.frame is not self._call.frame:
-            self._since, self._named_at = now, _NAMED_AFTER
+            self._since, self._named_at = now, _WARNING_SECONDS
         self._call = call
         lasted = now - self._since
         over = self._over(now)
@@ -140,11 +140,11 @@ class Watch:
                 )
             return False
         self._over_since = min(now, self._over_since)
-        goes_on = call is not None and lasted >= _LONG
-        if not goes_on and now - self._over_since < self._patience:
+        goes_on = call is not None and lasted >= _HANG_SECONDS
+        if not goes_on and now - self._over_since < self._grace_seconds:
             return False
         self.ended, self.during = over, self._place()
-        if call is not None and lasted >= _EVERY / 2:
+        if call is not None and lasted >= _POLL_SECONDS / 2:
             self.during = f"{call.text} had run for {lasted:.1f} s"
         return True
 
@@ -166,18 +166,18 @@ def ended_by_the_watch(patience: float = 0.0, place: Callable[[], str] = str) ->
     if watch is None:
         yield
         return
-    before = watch._patience, watch._place
-    watch._patience, watch._place = patience, place
+    before = watch._grace_seconds, watch._place
+    watch._grace_seconds, watch._place = patience, place
     try:
         yield
     finally:
-        watch._patience, watch._place = before
+        watch._grace_seconds, watch._place = before
 
 
 def end_if_late() -> None:
     """End a search whose time is up, at a point where no user code can swallow the exception."""
     watch: Watch | None = getattr(_HERE, "watch", None)
-    if watch is None or watch.deadline is None or watch._patience == math.inf:
+    if watch is None or watch.deadline is None or watch._grace_seconds == math.inf:
         return
     if time.perf_counter() >= watch.deadline:
         end_with("seconds", watch._place())
@@ -207,7 +207,7 @@ def without_thread() -> Iterator[None]:
 
 
 @contextmanager
-def suspended_watch() -> Iterator[None]:
+def suspended_watchdog() -> Iterator[None]:
     """Turn off this thread's watchdog, for work with its own budget in the middle of a search."""
     watch: Watch | None = getattr(_HERE, "watch", None)
     if watch is None or watch._timer is None:
@@ -234,8 +234,8 @@ class _SystemTimer:
 
     def __init__(self, watch: Watch) -> None:
         self.watch = watch
-        signal.signal(signal.SIGALRM, self._ring)
-        signal.setitimer(signal.ITIMER_REAL, _EVERY, _EVERY)
+        signal.signal(signal.SIGALRM, self._on_alarm)
+        signal.setitimer(signal.ITIMER_REAL, _POLL_SECONDS, _POLL_SECONDS)
 
     @staticmethod
     def is_free() -> bool:
@@ -247,18 +247,18 @@ class _SystemTimer:
         is_unused = signal.getsignal(signal.SIGALRM) == signal.SIG_DFL
         return is_unused and signal.getitimer(signal.ITIMER_REAL)[0] == 0
 
-    _is_looking = False
+    _is_polling = False
 
-    def _ring(self, number: int, frame: FrameType | None) -> None:
-        if self._is_looking:  # A slow poll must not be interrupted by the next one.
+    def _on_alarm(self, number: int, frame: FrameType | None) -> None:
+        if self._is_polling:  # A slow poll must not be interrupted by the next one.
             return
-        self._is_looking = True
+        self._is_polling = True
         try:
             # Leave the interrupted code's sandbox, so that the poll reads the real clock.
-            if surrounded(None, self.watch.look, frame):
+            if sandboxed(None, self.watch.poll, frame):
                 raise OutOfBudget
         finally:
-            self._is_looking = False
+            self._is_polling = False
 
     def stop(self) -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
@@ -278,9 +278,9 @@ class _ThreadTimer:
         self.thread.start()
 
     def _run(self) -> None:
-        while not self.is_over.wait(_EVERY):
+        while not self.is_over.wait(_POLL_SECONDS):
             with self.lock:
-                if not self.is_over.is_set() and self.watch.look(sys._current_frames()[self.of]):
+                if not self.is_over.is_set() and self.watch.poll(sys._current_frames()[self.of]):
                     self.has_raised = True
                     _raise_in(self.of)
 

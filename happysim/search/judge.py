@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
-from happysim.sandbox.refusal import judging
+from happysim.sandbox.refusal import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.cut_off import is_checked
 from happysim.search.judgements import Journaled, tuples
-from happysim.spec.invariance import Invariant
+from happysim.spec.invariance import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import OF_STATES, Remembered
+from happysim.spec.remember import OF_STATES, MemoizedProperty
 from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.rows import Move, Numbering
 from happysim.worlds.tables import Tables
@@ -27,7 +27,7 @@ from happysim.worlds.world_parts import IgnoredNotUsedUp
 
 # Parts that say what is in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})
-Asked = Remembered | Invariant
+Asked = MemoizedProperty | SymmetricProperty
 OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
 
 
@@ -63,7 +63,7 @@ class PropertyJudge:
         self._symmetry = tables.symmetry if symmetric else None
         # For checkpoints: properties that keep what they are asked.
         self.journaled: list[Journaled] = []
-        self._kind = Journaled if journaled else Remembered
+        self._kind = Journaled if journaled else MemoizedProperty
         self.properties = list(properties)
         self.findings: dict[Property, Finding] = {}
         # The first violation of each property in a state outside `within`, or on a step to one.
@@ -95,7 +95,7 @@ class PropertyJudge:
         self.quiescent_worlds = 0
         # Where nothing is left to happen, and a client awaits an answer.
         self.waiting_worlds = 0
-        # What the last answer depended on, in the words of `Remembered`; and each part's number.
+        # The parts that the last result read, as in `Evaluation`; and each part's number.
         self._read: list[tuple[tuple[Any, ...], ...]] = []
         self._parts = Numbering()
         self._parts_of: dict[tuple[Any, ...], tuple[int, ...] | None] = {}
@@ -111,10 +111,12 @@ class PropertyJudge:
             (each, self._remember(self._kind.of(each))) for each in properties if each.sort in sorts
         ]
 
-    def _remember(self, remembered: Remembered) -> Asked:
+    def _remember(self, remembered: MemoizedProperty) -> Asked:
         if isinstance(remembered, Journaled):
             self.journaled.append(remembered)
-        return remembered if self._symmetry is None else Invariant(remembered, self._symmetry)
+        return (
+            remembered if self._symmetry is None else SymmetricProperty(remembered, self._symmetry)
+        )
 
     def reopen(self, findings: Mapping[Property, Finding]) -> None:
         """Judge worlds anew, as if nothing but these had been found."""
@@ -144,25 +146,25 @@ class PropertyJudge:
 
     @property
     def last_reads(self) -> Sequence[tuple[tuple[Any, ...], ...]]:
-        """The `Judgement.reads` of each property that held in the last call."""
+        """The `Evaluation.reads` of each property that held in the last call."""
         return self._read
 
-    def ask_again(self) -> None:
+    def check_stateless(self) -> None:
         """Raise `PropertyError` where a property does not say again what it said."""
         for each in self._remembered:
-            each.ask_again()
+            each.check_stateless()
 
-    def open_checks(self) -> list[list[Remembered]]:
+    def open_checks(self) -> list[list[MemoizedProperty]]:
         """Return what is still evaluated, as `FieldModel.checks` lists it. Not with symmetry."""
 
-        def parts(asked: Iterable[tuple[Property, Any]]) -> list[Remembered]:
+        def parts(asked: Iterable[tuple[Property, Any]]) -> list[MemoizedProperty]:
             return [part for _, each in asked for part in getattr(each, "parts", [each])]
 
-        def cut_off(asked: list[tuple[Property, Asked]]) -> list[Remembered]:
+        def cut_off(asked: list[tuple[Property, Asked]]) -> list[MemoizedProperty]:
             left = (each for each in asked if self.checks_cut_off and each[0] not in self.cut_off)
             return parts(each for each in left if is_checked(each[0]))
 
-        bound = [self._within] if isinstance(self._within, Remembered) else []
+        bound = [self._within] if isinstance(self._within, MemoizedProperty) else []
         worlds, steps = self._of_worlds, self._of_steps
         return [bound, parts(worlds), cut_off(worlds), parts(steps), cut_off(steps)]
 
@@ -420,7 +422,7 @@ def is_decided(properties: Sequence[Property], found: Collection[Property], tabl
 def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
     """A bound as a judgement: None for a world inside. Raises `PropertyError` as properties do."""
     redirect_type_calls([within])
-    is_inside = judging(within)
+    is_inside = without_randomness(within)
 
     def judge(world: World) -> str | None:
         try:

@@ -79,7 +79,7 @@ class JudgedSearch:
         """
         check_outside(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
-            self.judge.ask_again()
+            self.judge.check_stateless()
         return Report(
             self.scenario,
             verdicts,

@@ -13,13 +13,13 @@ from typing import Any
 
 from happysim.errors import CheckpointError
 from happysim.kernel.contract import Numbers
-from happysim.spec.remember import Judgement, Remembered
+from happysim.spec.remember import Evaluation, MemoizedProperty
 from happysim.worlds.rows import Cell, Numbering
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 
 
-class Journaled(Remembered):
+class Journaled(MemoizedProperty):
     """Keeps each question, in order: the number of the judgement, and the world or the two."""
 
     def __init__(self, *of: Any) -> None:
@@ -27,7 +27,7 @@ class Journaled(Remembered):
         self.judgements = Numbering()
         self.asked: list[tuple[int, tuple[Numbers, ...]]] = []
 
-    def _evaluate(self, worlds: tuple[World, ...]) -> Judgement:
+    def _evaluate(self, worlds: tuple[World, ...]) -> Evaluation:
         made = super()._evaluate(worlds)
         number = self.judgements.number(made)
         self.asked.append((number, tuple([world.numbers for world in worlds])))
@@ -61,7 +61,7 @@ def restore(
         return (*[known[at] for known, at in zip(cells, local, strict=True)], ledger, history)
 
     for prop, saved in zip(properties, data["properties"], strict=True):
-        judgements = [Judgement(*tuples(each)) for each in saved["judgements"]]
+        judgements = [Evaluation(*tuples(each)) for each in saved["judgements"]]
         asked = [(int(said), tuple(map(numbers_now, worlds))) for said, worlds in saved["asked"]]
         if ask_again:
             for said, worlds in asked:
@@ -73,7 +73,7 @@ def restore(
 
 
 def _ask_again(
-    tables: Tables, prop: Journaled, worlds: tuple[Numbers, ...], before: Judgement
+    tables: Tables, prop: Journaled, worlds: tuple[Numbers, ...], before: Evaluation
 ) -> None:
     now = prop(*[World(tables, world[:-2], world[-2], world[-1]) for world in worlds])
     if now.wrong != before.wrong or not set(now.reads) <= set(before.reads):

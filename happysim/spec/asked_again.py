@@ -30,12 +30,12 @@ class AskedAgain:
         self._count = 0
         self._kept: list[tuple[Sequence[World], bool]] = []
 
-    def note(self, worlds: Sequence[World], is_well: bool) -> None:
+    def note(self, worlds: Sequence[World], passed: bool) -> None:
         """Record calls 1, 2, 4, 8 and so on, and each time repeat the ones recorded before."""
         self._count += 1
         if self._count & (self._count - 1) == 0:
             self.ask()
-            self._kept.append((worlds, is_well))
+            self._kept.append((worlds, passed))
 
     def ask_at_end(self) -> None:
         """Repeat all recorded calls, the first several times, to catch a call counter."""
@@ -43,17 +43,17 @@ class AskedAgain:
 
     def ask(self, *more: tuple[Sequence[World], bool]) -> None:
         """Repeat the recorded calls and `more`. Raises `PropertyError` if a result differs."""
-        for worlds, was_well in (*self._kept, *more):
+        for worlds, had_passed in (*self._kept, *more):
             watched = [world.watched([]) for world in worlds]
-            is_well = self.judge(*watched) is None
+            passed = self.judge(*watched) is None
             for world in watched:
                 world.end_watch(self.ended)
-            if is_well != was_well:
-                raise self.contradiction(was_well)
+            if passed != had_passed:
+                raise self.contradiction(had_passed)
 
-    def contradiction(self, was_well: bool) -> PropertyError:
+    def contradiction(self, had_passed: bool) -> PropertyError:
         """Return the error for a result that differs from the earlier one in the same state."""
-        said = [("failed", "passed")[each] for each in (was_well, not was_well)]
+        said = [("failed", "passed")[each] for each in (had_passed, not had_passed)]
         return PropertyError(
             f"property {self.name} {said[0]} and later {said[1]} in the same state; {STATELESS}"
         )

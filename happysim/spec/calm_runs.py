@@ -18,7 +18,7 @@ _Numbers = tuple[int, ...]
 _REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
 
 
-class CalmRuns:
+class RecoverySearch:
     """Searches for fault-free runs to `goal`, visiting at most `worlds_max` states each time."""
 
     def __init__(self, goal: Property, worlds_max: int) -> None:
@@ -27,7 +27,7 @@ class CalmRuns:
         self._known: WeakKeyDictionary[Tables, dict[_Numbers, bool | str]] = WeakKeyDictionary()
 
     def __reduce__(self) -> tuple[object, ...]:
-        return CalmRuns, (self.goal, self.worlds_max)
+        return RecoverySearch, (self.goal, self.worlds_max)
 
     def judge(self, world: World) -> bool | str:
         """Return True if a fault-free run from `world` reaches the goal, and else a message."""
@@ -82,7 +82,7 @@ def _worlds_from(first: World, before: dict[_Numbers, _Numbers | None]) -> Itera
         done.add(number)
         yield world
         for choice, slot, move in world.enabled():
-            if _is_calm(choice, move):
+            if _is_fault_free(choice, move):
                 after = world.take(choice, slot, move)
                 if after.numbers not in before:
                     more = timers + (choice.kind in (Kind.FIRE, Kind.ACT))
@@ -92,7 +92,7 @@ def _worlds_from(first: World, before: dict[_Numbers, _Numbers | None]) -> Itera
                     heappush(likeliest, entry)
 
 
-def _is_calm(choice: Choice, move: Move | int) -> bool:
+def _is_fault_free(choice: Choice, move: Move | int) -> bool:
     if isinstance(move, Move) and move.raised is not None:
         return False
     # A node that has failed has to crash before it can restart.

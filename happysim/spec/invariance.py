@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.spec.property import PropertyError
-from happysim.spec.remember import Judgement, Remembered, are_local
+from happysim.spec.remember import Evaluation, MemoizedProperty, are_local
 from happysim.worlds.symmetry import Symmetry
 from happysim.worlds.world import World
 
@@ -19,14 +19,14 @@ Part = tuple[Any, ...]
 Content = tuple[Any, ...]
 
 
-class Invariant:
+class SymmetricProperty:
     """Wraps a memoized property, and evaluates it on the whole orbit of each state.
 
     Raises `PropertyError` if two states of one orbit give different results.
     """
 
-    def __init__(self, remembered: Remembered, symmetry: Symmetry) -> None:
-        self.remembered, self.symmetry = remembered, symmetry
+    def __init__(self, memoized: MemoizedProperty, symmetry: Symmetry) -> None:
+        self.memoized, self.symmetry = memoized, symmetry
         # The parts read so far, and the same parts of all symmetric nodes.
         self.parts: dict[Part, None] = {}
         self.local = True
@@ -35,41 +35,41 @@ class Invariant:
     @property
     def evaluations(self) -> int:
         """How often the property had to be called."""
-        return self.remembered.evaluations
+        return self.memoized.evaluations
 
-    def ask_again(self) -> None:
+    def check_stateless(self) -> None:
         """Repeat some earlier calls. Raises `PropertyError` if a result differs."""
-        self.remembered.ask_again()
+        self.memoized.check_stateless()
 
-    def __call__(self, *worlds: World) -> Judgement:
-        judged = self.remembered(*worlds)
-        self._note(judged)
+    def __call__(self, *worlds: World) -> Evaluation:
+        result = self.memoized(*worlds)
+        self._note(result)
         while self._content(worlds) not in self._checked:
-            self._check(worlds, judged)
-        return Judgement(judged.wrong, self.local, tuple(self.parts))
+            self._check(worlds, result)
+        return Evaluation(result.wrong, self.local, tuple(self.parts))
 
-    def _check(self, worlds: tuple[World, ...], judged: Judgement) -> None:
+    def _check(self, worlds: tuple[World, ...], result: Evaluation) -> None:
         """Evaluate the orbit of `worlds`. Return early if the property reads a new part."""
-        met, waiting = {self._content(worlds)}, [worlds]
+        visited, waiting = {self._content(worlds)}, [worlds]
         while waiting:
             here = waiting.pop()
             for swap in range(len(self.symmetry.swaps)):
                 image = tuple(self._image(swap, world) for world in here)
                 content = self._content(image)
-                if content in met:
+                if content in visited:
                     continue
-                found = self.remembered(*image)
-                if (found.wrong is None) != (judged.wrong is None):
-                    raise PropertyError(self._complaint(worlds, image, judged, found))
+                found = self.memoized(*image)
+                if (found.wrong is None) != (result.wrong is None):
+                    raise PropertyError(self._error_text(worlds, image, result, found))
                 if self._note(found):
                     return
-                met.add(content)
+                visited.add(content)
                 waiting.append(image)
-        self._checked |= met
+        self._checked |= visited
 
-    def _note(self, judged: Judgement) -> bool:
-        """Add the parts that `judged` read, and return whether any of them is new."""
-        new = [read for read in judged.reads if read not in self.parts]
+    def _note(self, result: Evaluation) -> bool:
+        """Add the parts that `result` read, and return whether any of them is new."""
+        new = [read for read in result.reads if read not in self.parts]
         for which, what, *of in new:
             slots = of[:1]
             for each in self.symmetry.sets:
@@ -90,18 +90,18 @@ class Invariant:
         *cells, ledger, history = self.symmetry.world(swap, world.numbers)
         return World(world.tables, tuple(cells), ledger, history)
 
-    def _complaint(
+    def _error_text(
         self,
         worlds: tuple[World, ...],
         image: tuple[World, ...],
-        judged: Judgement,
-        found: Judgement,
+        result: Evaluation,
+        found: Evaluation,
     ) -> str:
         """Return the error message for two states of one orbit with different results."""
-        said, instead = (each.wrong is None for each in (judged, found))
+        said, instead = (each.wrong is None for each in (result, found))
         shown = "\n    and\n    ".join("\n    ".join(each[-1].lines()) for each in (worlds, image))
         return (
-            f"property {self.remembered.name} is not symmetric ({self.symmetry}): it "
+            f"property {self.memoized.name} is not symmetric ({self.symmetry}): it "
             f"{_accepts(said)} the first of these states and {_accepts(instead)} the second, "
             "which differs only by a permutation of the nodes. Treat all of them alike, or "
             f"remove symmetric=... from World.of.\n    {shown}"

@@ -51,19 +51,19 @@ class LeakCheck:
         programs = self._start.tables.programs
         assert programs is not None
         # Reads come from a cache, except while they are logged.
-        was_satisfied = has_steps or self._judge(self._start) is None
+        was_satisfied = has_steps or self._check(self._start) is None
         with programs.reading():
-            return was_satisfied and self._judge(self._start) is not None
+            return was_satisfied and self._check(self._start) is not None
 
     def _read(self) -> dict[tuple[str, ...], str]:
         programs, sort = self._start.tables.programs, self._prop.sort
         if programs is None or sort not in _READERS:
             return {}
         with programs.reading() as read:
-            self._judge(*self._step[sort is not Sort.STEP_ALWAYS :])
+            self._check(*self._step[sort is not Sort.STEP_ALWAYS :])
         return {(*at, key): text for at, values in read.items() for key, text in values.items()}
 
-    def _judge(self, *worlds: World) -> str | None:
+    def _check(self, *worlds: World) -> str | None:
         with suppress(PropertyError):  # It may raise in a state for which it was not written.
             return self._prop.judge(*worlds)
         return None

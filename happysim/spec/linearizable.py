@@ -7,7 +7,7 @@ from typing import Any
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.frontier import Frontiers
-from happysim.spec.linearizability.timeouts import LastMoments
+from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.spec.objects import SequentialObject, StateMachine, as_object
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
@@ -43,7 +43,7 @@ def linearizable(
     def fits(world: World) -> bool | str:
         history = world.history
         try:
-            if (late_effects or not LastMoments(history)) and frontiers.fit(history):
+            if (late_effects or not Deadlines(history)) and frontiers.fit(history):
                 return True
         except Exception:
             # `linearize` unwraps requests, and takes the model's exceptions as rejections.

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any
 
-from happysim.spec.calm_runs import CalmRuns
+from happysim.spec.calm_runs import RecoverySearch
 from happysim.spec.fairness import Fair, Liveness, View
 from happysim.spec.property import Answer, Property, PropertyError, always, eventually
 from happysim.spec.scenario import ScenarioLike
@@ -127,7 +127,7 @@ def recovers(
     stated = always(scenario, **arguments)
 
     def recovering(function: Callable[[World], Answer]) -> Property:
-        runs = CalmRuns(stated(function), calm_worlds)
+        runs = RecoverySearch(stated(function), calm_worlds)
 
         @wraps(function)
         def gets_there(world: World) -> bool | str:

@@ -22,7 +22,7 @@ _WIDE = frozenset({"inbox", "ledger", "all"})
 OF_STATES = frozenset({"state", "field", "status", "timers", "past"})
 
 
-class Judgement(NamedTuple):
+class Evaluation(NamedTuple):
     """A property's result (`wrong` is None for a pass), and the parts that it read.
 
     `local` is true if it read only local states and the history. A read is the index of the world
@@ -56,7 +56,7 @@ class _Read(NamedTuple):
 
 
 # An inner node: a read, and for each value found a child, which is an inner node or a result.
-_Branching = tuple[_Read, dict[Any, Any]]
+_InnerNode = tuple[_Read, dict[Any, Any]]
 
 
 def _reads(keys: _Keys) -> list[_Read]:
@@ -75,7 +75,9 @@ def _content(read: _Read, worlds: tuple[World, ...]) -> Any:
     return worlds[0].tables.fields_by_cell[place][worlds[0].cells[place]][part]
 
 
-def _descend(at: Any, worlds: tuple[World, ...]) -> tuple[Judgement | None, _Branching | None, Any]:
+def _descend(
+    at: Any, worlds: tuple[World, ...]
+) -> tuple[Evaluation | None, _InnerNode | None, Any]:
     """Walk down from `at`. Return the result or None, the last inner node, and the value read."""
     last, content = None, None
     fields, cells = worlds[0].tables.fields_by_cell, worlds[0].cells
@@ -100,38 +102,38 @@ class _Log:
         self.reads.append((self.which, *key))
 
 
-class Remembered:
+class MemoizedProperty:
     """A function of one or two worlds, run once for each combination of what it reads."""
 
     def __init__(self, name: str, judge: Callable[..., str | None]) -> None:
         self.name, self.judge = name, judge
-        self.root: _Branching | Judgement | None = None
+        self.root: _InnerNode | Evaluation | None = None
         # One shared passing result for each raw sequence of reads.
-        self._well: dict[tuple[tuple[Any, ...], ...], Judgement] = {}
+        self._passes: dict[tuple[tuple[Any, ...], ...], Evaluation] = {}
         self._reads: dict[_Keys, list[_Read]] = {}
         self.evaluations = 0
         self.again = AskedAgain(name, judge)
 
     @classmethod
-    def of(cls, judged: Property) -> Remembered:
+    def of(cls, judged: Property) -> MemoizedProperty:
         parts = getattr(judged.function, "happysim_parts", ())
         # `functools.wraps` copies the parts to a wrapper, which may return something else.
-        if parts and cls is Remembered and not hasattr(judged.function, "__wrapped__"):
+        if parts and cls is MemoizedProperty and not hasattr(judged.function, "__wrapped__"):
             return _Together(judged, parts)
         return cls(judged.name, judged.judge)
 
-    def ask_again(self) -> None:
+    def check_stateless(self) -> None:
         """Repeat some earlier calls. Raises `PropertyError` if a result differs."""
         self.again.ask_at_end()
 
-    def __call__(self, *worlds: World) -> Judgement:
+    def __call__(self, *worlds: World) -> Evaluation:
         at, last, content = _find(self.root, worlds)
         if at is None:
             at = self._evaluate(worlds)
             self._insert(worlds, at, last, content)
         return at
 
-    def _evaluate(self, worlds: tuple[World, ...]) -> Judgement:
+    def _evaluate(self, worlds: tuple[World, ...]) -> Evaluation:
         self.evaluations += 1
         log: list[tuple[Any, ...]] = []
         if len(worlds) == 1:
@@ -143,16 +145,16 @@ class Remembered:
         for world in watched:
             world.end_watch(self.again.ended)
         self.again.note(worlds, wrong is None)
-        made = self._well.get(reads) if wrong is None else None
+        made = self._passes.get(reads) if wrong is None else None
         if made is None:
             keys = tuple(dict.fromkeys([(0, *key) for key in log] if len(worlds) == 1 else log))
-            made = Judgement(wrong, are_local(keys), keys)
+            made = Evaluation(wrong, are_local(keys), keys)
             if wrong is None:
-                self._well[reads] = made
+                self._passes[reads] = made
         return made
 
     def _insert(
-        self, worlds: tuple[World, ...], made: Judgement, last: _Branching | None, content: Any
+        self, worlds: tuple[World, ...], made: Evaluation, last: _InnerNode | None, content: Any
     ) -> None:
         """Insert the result `made` below the inner node `last`, or at the root if that is None."""
         keys = made.reads
@@ -164,7 +166,7 @@ class Remembered:
                     f"{STATELESS}"
                 )
             keys = (*before, *[key for key in keys if key not in before])
-        below: _Branching | Judgement = made
+        below: _InnerNode | Evaluation = made
         if depth < len(keys):
             reads = self._reads.get(keys) or self._reads.setdefault(keys, _reads(keys))
             for read in reversed(reads[depth:]):
@@ -175,18 +177,18 @@ class Remembered:
             self.root = below
 
 
-class _Together(Remembered):
+class _Together(MemoizedProperty):
     """Memoizes each part of `together`, so that only the parts whose inputs changed are run."""
 
     def __init__(self, whole: Property, parts: Iterable[Property]) -> None:
         super().__init__(whole.name, whole.judge)
-        self.parts = [Remembered.of(each) for each in parts]
+        self.parts = [MemoizedProperty.of(each) for each in parts]
 
-    def ask_again(self) -> None:
+    def check_stateless(self) -> None:
         for part in self.parts:
-            part.ask_again()
+            part.check_stateless()
 
-    def _evaluate(self, worlds: tuple[World, ...]) -> Judgement:
+    def _evaluate(self, worlds: tuple[World, ...]) -> Evaluation:
         self.evaluations += 1
         log: list[tuple[Any, ...]] = []
         wrong, local = None, True
@@ -198,8 +200,8 @@ class _Together(Remembered):
                 if wrong not in (worlds[0].tables.errors or ()):
                     wrong = f"{part.name}: {wrong}" if wrong else part.name
                 break
-        made = Judgement(wrong, local, tuple(dict.fromkeys(log)))
-        return made if wrong is not None else self._well.setdefault(made.reads, made)
+        made = Evaluation(wrong, local, tuple(dict.fromkeys(log)))
+        return made if wrong is not None else self._passes.setdefault(made.reads, made)
 
 
 def _covers(keys: tuple[tuple[Any, ...], ...], before: tuple[tuple[Any, ...], ...]) -> bool:

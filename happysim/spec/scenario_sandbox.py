@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
-from happysim.sandbox.intercept import LISTENERS, Reach, Surroundings, surrounded
+from happysim.sandbox.intercept import LISTENERS, InterceptedCall, Sandbox, sandboxed
 
 # The packages of the drivers that `redis_server` and `postgres_server` support.
 DRIVERS = frozenset(
@@ -15,7 +15,7 @@ DRIVERS = frozenset(
 )
 
 
-class ScenarioSandbox(Surroundings):
+class ScenarioSandbox(Sandbox):
     """Records the `kinds` of calls that the scenario `function` makes to the outside."""
 
     logs_clocks = True
@@ -30,7 +30,7 @@ class ScenarioSandbox(Surroundings):
         with self._stack:
             if not DRIVERS.isdisjoint(sys.modules):
                 self.guard_drivers()
-            return surrounded(self, lambda: self._function(**arguments))
+            return sandboxed(self, lambda: self._function(**arguments))
 
     def guard_drivers(self) -> None:
         """Keep the drivers from real servers until the function returns."""
@@ -40,18 +40,20 @@ class ScenarioSandbox(Surroundings):
         if self._guard is None:
             self._guard = self._stack.enter_context(guarding(self._function))
 
-    def permit(self, reach: Reach) -> None:
+    def permit(self, reach: InterceptedCall) -> None:
         self.kinds.add(reach.kind)
 
-    def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def answer(
+        self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
+    ) -> Any:
         if reach.name == "Thread.start" and self._guard is not None:
             self._guard.adopt(real.__self__)  # type: ignore[attr-defined]
         return super().answer(reach, real, *args, **kwargs)
 
 
-def _on_import(surroundings: Surroundings, args: tuple[Any, ...]) -> None:
+def _on_import(surroundings: Sandbox, args: tuple[Any, ...]) -> None:
     if type(surroundings) is ScenarioSandbox and args[0].partition(".")[0] in DRIVERS:
-        surrounded(None, surroundings.guard_drivers)
+        sandboxed(None, surroundings.guard_drivers)
 
 
 LISTENERS["import"] = _on_import

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze, freeze_attributes, have_content
+from happysim.content.freeze import Frozen, can_freeze, freeze, freeze_attributes
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
 
@@ -32,7 +32,7 @@ def check_fields(node: Node, name: str, where: str) -> None:
     """Raise the error that `freeze_fields` would raise for `node`, if any."""
     values, kind = vars(node), type(node)
     _check_names(kind, values, name, where)
-    if not have_content(values, kind.happysim_fields):
+    if not can_freeze(values, kind.happysim_fields):
         freeze_fields(node, name, where)
 
 

@@ -36,7 +36,7 @@ def _no_content(*_: object) -> NoReturn:
     raise FreezeError("a node cannot hold another node")
 
 
-# These make `freeze` reject the instances of a class. `refuse_kind` would do that too, but it keeps
+# These make `freeze` reject the instances of a class. `reject_class` would too, but it keeps
 # the class alive forever, and with it all values of a search.
 NO_CONTENT = {"__freeze__": _no_content, "__thaw__": _no_content}
 

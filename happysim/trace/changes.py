@@ -109,7 +109,7 @@ def _is_script(world: World, slot: int) -> bool:
     return isinstance(world.tables.processes[slot], ScriptProcess)
 
 
-def set_anew(world: World, choice: Choice) -> tuple[str, ...]:
+def reset_timers(world: World, choice: Choice) -> tuple[str, ...]:
     """Return the pending timers that the delivery `choice` resets in `world`."""
     tables = world.tables
     slot = tables.slot_of.get(choice.node, -1)
@@ -149,7 +149,7 @@ def times_of_sending(run: Run) -> list[int | None]:
     return [None if number is None else times[number] for number in sent_at(run)]
 
 
-def never_came(run: Run) -> tuple[tuple[Choice, int], ...]:
+def undelivered(run: Run) -> tuple[tuple[Choice, int], ...]:
     """Return the delivery of each message still in flight after `run`, with its sending step.
 
     In a simulated run, this includes messages that were lost.

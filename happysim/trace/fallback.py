@@ -63,7 +63,7 @@ def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
     return ScenarioSearch(None, report.worlds, runs, not verdict.unknown, bounds)
 
 
-def search_in_time(prop: Property, course: Course | None, steps_per_run: int) -> ScenarioSearch:
+def search_simulated(prop: Property, course: Course | None, steps_per_run: int) -> ScenarioSearch:
     """Make the scenario's simulated runs. If it declares none, make some without faults."""
     declared = prop.scenario.bounds
     runs = max(_RUNS_MIN, min(_RUNS_MAX, SIMULATED_STEPS_MAX // max(steps_per_run, 1)))

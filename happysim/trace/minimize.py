@@ -24,7 +24,7 @@ from happysim.smt.realise import Realised, realise_schedule
 from happysim.smt.timing import Timing
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Course, Holds
-from happysim.trace.timed.guided import again_like, trips_of
+from happysim.trace.timed.guided import replay_like, trips_of
 from happysim.trace.timed.shrink import shrink_in_time
 from happysim.worlds.world import World
 
@@ -98,7 +98,7 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
         return broken
     run = follow(world, found.schedule, prop)
     end = Course(max(choice.at or 0 for choice in run.schedule))
-    made = again_like(broken, world, Guide(run.schedule, trips_of(run)), end)
+    made = replay_like(broken, world, Guide(run.schedule, trips_of(run)), end)
     if made.wrong is None or len(made.schedule) >= len(schedule):
         return broken
     course = Course(broken.course.until, plans=broken.course.plans) if broken.course else end

@@ -15,7 +15,7 @@ from happysim.trace.divergence.nearby import NearbySearch
 from happysim.trace.divergence.stale_names import missing_process
 from happysim.trace.fallback import (
     ScenarioSearch,
-    search_in_time,
+    search_simulated,
     search_worlds,
     search_worlds_if_possible,
 )
@@ -78,10 +78,10 @@ class Searches:
         is_error = self.run.wrong in (prop.scenario.errors or {})
         if prop.sort is not Sort.REACHABLE and not is_error:
             if trace.is_in_time:
-                return self._in_time()
+                return self._timed()
             if trace.loose and is_simulated:
                 return self._simulated_without_times()
-        return self._without_time() if self.run.wrong is None else Searched()
+        return self._untimed() if self.run.wrong is None else Searched()
 
     @property
     def _is_left_as_it_is(self) -> bool:
@@ -102,7 +102,7 @@ class Searches:
         search = NearbySearch(self.trace, self.prop, world, any_failure)
         return search, along + budget // 10, along + budget
 
-    def _without_time(self) -> Searched:
+    def _untimed(self) -> Searched:
         if self._is_left_as_it_is:
             return Searched()
         nearby, first_budget, budget = self._nearby()
@@ -120,12 +120,12 @@ class Searches:
     def _simulated_without_times(self) -> Searched:
         """Decide on an older trace of a simulation, which kept only its choices."""
         if not self._has_fixed_runs:
-            return self._without_time() if self.run.wrong is None else Searched()
+            return self._untimed() if self.run.wrong is None else Searched()
         if self._is_left_as_it_is:
             return Searched()
         return self._by_scenario(Searched(), len(self.trace.steps))
 
-    def _in_time(self) -> Searched:
+    def _timed(self) -> Searched:
         trace, world = self.trace, self.run.worlds[0]
         any_failure = self.effort is not Effort.MATCH
         timed = TimedSearch(trace, self.prop, self.run, exact=self.exact, any_failure=any_failure)
@@ -162,7 +162,7 @@ class Searches:
 
     def _scenario_of_simulation(self, steps_per_run: int) -> ScenarioSearch:
         prop = self.prop
-        timed = self._shared(partial(search_in_time, prop, self.trace.course, steps_per_run))
+        timed = self._shared(partial(search_simulated, prop, self.trace.course, steps_per_run))
         if timed.found is not None or capabilities(prop.scenario.bounds.by).is_timed:
             return timed
         # An untimed search cannot see a timing fix, and checks liveness on different runs.
@@ -175,7 +175,7 @@ class Searches:
     def _shared(self, search: partial[ScenarioSearch]) -> ScenarioSearch:
         trace, bounds = self.trace, self.prop.scenario.bounds
         key: tuple[object, ...] = (trace.prop, trace.scenario, repr(trace.arguments), search.func)
-        if search.func is search_in_time and (
+        if search.func is search_simulated and (
             bounds.seconds is not None or not capabilities(bounds.by).is_timed
         ):
             key += search.args[1:]  # The trace says how many runs there are, and how long.

@@ -13,7 +13,7 @@ from typing import Any, Generic, TypeVar
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import Node
-from happysim.sandbox.refusal import judging
+from happysim.sandbox.refusal import without_randomness
 from happysim.worlds.nodes_by_name import NodesByName
 
 _T = TypeVar("_T")
@@ -59,7 +59,7 @@ class Past(Generic[_T]):
             )
         self.name = name or getattr(update, "__qualname__", "update")
         self.initial, self._update, self._of = freeze(initial, self.name), update, of
-        self._guarded = judging(update)
+        self._guarded = without_randomness(update)
 
     def __repr__(self) -> str:
         return f"<Past {self.name}>"

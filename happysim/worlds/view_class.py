@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from happysim.content.freeze import refuse_kind
+from happysim.content.freeze import reject_class
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
 from happysim.sandbox.type_calls import View, redirect_type_calls
@@ -135,7 +135,7 @@ def view_class(
     new: Any = ABCMeta.__new__ if isinstance(kind, ABCMeta) else type.__new__
     made = new(metaclass, kind.__name__, bases, namespace)
     if "__freeze__" not in fields:
-        refuse_kind(made, "a node cannot hold another node; store that node's name instead")
+        reject_class(made, "a node cannot hold another node; store that node's name instead")
     return made
 
 

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from happysim import FreezeError, Name
 from happysim.content import describe as texts
 from happysim.content import freeze as module
-from happysim.content.freeze import freeze, freeze_attributes, have_content, thaw, thaw_attributes
+from happysim.content.freeze import can_freeze, freeze, freeze_attributes, thaw, thaw_attributes
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from tests.support.shapes import Box, Colour, Hooked, Label, Pair, Slotted
 
@@ -98,7 +98,7 @@ def test_both_freeze_and_thaw_the_fields_of_a_node_alike(pair: tuple[Any, Any]) 
     assert frozen == in_python(freeze_attributes, fields, names)
     known = module._CODEC.freeze_fields(fields, names, ()) is not NotImplemented
     assert module._CODEC.can_freeze_fields(fields, names) == known
-    assert have_content(fields, names) == (frozen is not None)
+    assert can_freeze(fields, names) == (frozen is not None)
     if frozen is not None:
         made: dict[str, Any] = {}
         thaw_attributes(made, names, frozen)
@@ -167,7 +167,7 @@ def test_values_that_python_rejects_are_left_to_python() -> None:
         with pytest.raises(FreezeError):
             freeze(value)
     assert freeze_attributes({"a": shared, "b": shared}, ("a", "b")) is None
-    assert not have_content({"a": shared, "b": shared}, ("a", "b"))
+    assert not can_freeze({"a": shared, "b": shared}, ("a", "b"))
 
 
 def test_common_types_need_no_fallback() -> None:
@@ -194,7 +194,7 @@ def test_common_types_need_no_fallback() -> None:
         freeze,
         lambda value: thaw((type(value), None)),
         lambda value: freeze_attributes({"a": value}, ("a",)),
-        lambda value: have_content({"a": value}, ("a",)),
+        lambda value: can_freeze({"a": value}, ("a",)),
         lambda value: thaw_attributes({}, ("a",), ((type(value), None),)),
     ],
 )

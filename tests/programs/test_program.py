@@ -379,7 +379,7 @@ def test_states_that_are_taken_for_one_have_the_same_future(monkeypatch) -> None
 
 def test_a_search_that_looks_at_its_clock_does_not_look_for_the_program(monkeypatch) -> None:
     """From a first look at a clock on, the time is part of a state."""
-    monkeypatch.setattr(watch, "_EVERY", 0.0005)
+    monkeypatch.setattr(watch, "_POLL_SECONDS", 0.0005)
     assert explore(three_buyers).complete
 
 

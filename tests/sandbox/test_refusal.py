@@ -47,7 +47,7 @@ from happysim import (
     simulated,
     swarm,
 )
-from happysim.sandbox.intercept import Reach, Surroundings, surrounded, watch
+from happysim.sandbox.intercept import InterceptedCall, Sandbox, sandboxed, watch
 from tests.support.nodes import Ping, one_node
 
 RUNNING = ThreadPoolExecutor(1)
@@ -235,15 +235,17 @@ def test_an_unknown_kind_is_rejected_with_the_valid_ones() -> None:
 
 
 def test_another_sandbox_can_emulate_calls() -> None:
-    class Fixed(Surroundings):
-        def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    class Fixed(Sandbox):
+        def answer(
+            self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
+        ) -> Any:
             if reach.name == "datetime.now":
                 return datetime.datetime(1970, 1, 1)
             return 7.0 if reach.kind == "time" else real(*args, **kwargs)
 
     watch()
     asked = lambda: (time.time(), clock(), datetime.datetime.now().year)  # noqa: E731
-    assert surrounded(Fixed(), asked) == (7.0, 7.0, 1970)
+    assert sandboxed(Fixed(), asked) == (7.0, 7.0, 1970)
     assert min(asked()) > 1970
 
 

@@ -41,7 +41,7 @@ ENOUGH_SECONDS = 60.0
 @pytest.fixture(autouse=True)
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     """What spins takes a processor for as long as the watch waits."""
-    monkeypatch.setattr(watch, "_EVERY", 0.01)
+    monkeypatch.setattr(watch, "_POLL_SECONDS", 0.01)
     monkeypatch.setattr(watch, "_LONG", 0.03)
 
 
@@ -188,7 +188,7 @@ def test_a_thread_that_is_not_the_main_one_is_ended_as_well() -> None:
 def test_without_a_limit_what_runs_for_long_is_named_and_goes_on(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(watch, "_NAMED_AFTER", 0.05)
+    monkeypatch.setattr(watch, "_WARNING_SECONDS", 0.05)
     until, logged = time.perf_counter() + ENOUGH_SECONDS, caplog.records
 
     @always(lone, habit="")

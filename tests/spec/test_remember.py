@@ -23,7 +23,7 @@ from happysim import (
     ordered,
     step_always,
 )
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from tests.support.nodes import Ping, chain, ring
 
 
@@ -180,7 +180,7 @@ def test_a_property_that_depends_on_more_than_its_world_is_caught() -> None:
         names = ["count", "limit"] if next(turns) % 2 else ["limit", "count"]
         _ = [getattr(world["n"], name) for name in names]
 
-    remembered = Remembered("fickle", fickle)
+    remembered = MemoizedProperty("fickle", fickle)
     remembered(chain(3))
     with pytest.raises(PropertyError, match="property fickle read different fields"):
         remembered(chain(4).step("act n up"))

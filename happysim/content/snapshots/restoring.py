@@ -17,7 +17,7 @@ from happysim.sandbox.cpython import EXACT_ATOMS, slots_of
 
 def restored(root: Tree) -> Any:
     """Return a new object built from the tree `root`. Its sets iterate in canonical order."""
-    walk = _Restoring()
+    walk = _Restorer()
     made = walk.make(root)
     for container, items in walk.hashed:
         container.clear()
@@ -41,7 +41,7 @@ def error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseExceptio
     return made
 
 
-class _Restoring:
+class _Restorer:
     def __init__(self) -> None:
         self.numbered: dict[int, Any] = {}
         self.count = 0
@@ -154,13 +154,13 @@ _RULES: dict[str, Callable[..., Any]] = {
     tree.ADDRESS: lambda walk, target: id(walk.make(target)),
     tree.TUPLE: lambda walk, kind, *items: tuple.__new__(kind.value, map(walk.make, items)),
     tree.FROZENSET: lambda walk, *elements: StableFrozenSet(map(walk.make, elements)),
-    tree.METHOD: _Restoring.method,
-    tree.WEAK: _Restoring.weak,
-    tree.LIST: _Restoring.of_list,
-    tree.DICT: _Restoring.of_dict,
-    tree.SET: _Restoring.of_set,
-    tree.INSTANCE: _Restoring.instance,
-    tree.REDUCED: _Restoring.reduced,
-    tree.FUNCTION: _Restoring.function,
-    tree.CELL: _Restoring.cell,
+    tree.METHOD: _Restorer.method,
+    tree.WEAK: _Restorer.weak,
+    tree.LIST: _Restorer.of_list,
+    tree.DICT: _Restorer.of_dict,
+    tree.SET: _Restorer.of_set,
+    tree.INSTANCE: _Restorer.instance,
+    tree.REDUCED: _Restorer.reduced,
+    tree.FUNCTION: _Restorer.function,
+    tree.CELL: _Restorer.cell,
 }

@@ -7,14 +7,14 @@ from functools import cached_property
 from typing import Any
 
 from happysim.content.describe import describe, digest
-from happysim.content.freeze import Frozen, element_text, keep_whole
+from happysim.content.freeze import Frozen, element_text, freeze_as_atom
 from happysim.content.snapshots.restoring import restored
-from happysim.content.snapshots.taking import Refused, Taking
+from happysim.content.snapshots.taking import ExternalResource, TreeBuilder
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import OPAQUE, Tree, constants_in
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # A longer text is shown as its beginning and a digest.
 _TEXT_MAX = 240
@@ -50,10 +50,10 @@ class Snapshot:
         `leaves` are immutable classes that compare by value; copies share their instances. Raises
         `FreezeError` if `value` holds an external resource, such as a socket.
         """
-        walk, name = Taking(value if is_own else None, leaves), type(value).__name__
+        walk, name = TreeBuilder(value if is_own else None, leaves), type(value).__name__
         try:
             tree = walk.whole(value)
-        except Refused as refused:
+        except ExternalResource as refused:
             raise FreezeError(
                 f"{name}{refused.path} holds a {refused.kind.__name__}, which cannot be part of "
                 f"a state; {refused.advice}"
@@ -66,7 +66,7 @@ class Snapshot:
     def copy(self) -> Any:
         """Return a new object with this state. Raises `FreezeError` if a class prevents that."""
         try:
-            return surrounded(None, restored, self.tree)
+            return sandboxed(None, restored, self.tree)
         except Exception as error:
             raise FreezeError(
                 f"cannot copy {self!r:.60}: {error!r}; a subclass of a class written in C needs a "
@@ -138,5 +138,5 @@ def _any_element_text(element: Any) -> str:
         return ascii(Snapshot.of(element).tree)
 
 
-keep_whole(Snapshot)
+freeze_as_atom(Snapshot)
 set_ordering(_any_element_text)

@@ -26,14 +26,14 @@ from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError
 from happysim.sandbox.cpython import EXACT_ATOMS, attributes_of, base_in_c, suspended_state
-from happysim.sandbox.early_bindings import gated
+from happysim.sandbox.early_bindings import intercepted
 from happysim.sandbox.intercept import REPLACED
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
 _OUTBOX = "have the object append outgoing messages to a list that the handler drains"
 # Rejected classes and bases, with advice on what to do instead. Named by text to avoid imports.
-_REFUSED = {
+_REJECTED = {
     "_socket.socket": _OUTBOX,
     "select.epoll": _OUTBOX,
     "happysim.model.host.Host": _OUTBOX,
@@ -53,19 +53,23 @@ _SHARED = (
     types.MethodDescriptorType,
     property,
 )
-_SHARED_BY_NAME = {"logging.Logger", "_contextvars.ContextVar", "happysim.sandbox.intercept._Gate"}
+_SHARED_BY_NAME = {
+    "logging.Logger",
+    "_contextvars.ContextVar",
+    "happysim.sandbox.intercept._Interceptor",
+}
 # The state of each constant when it was first seen.
 _FIRST_SEEN: dict[Constant, Tree] = {}
 
 
-class Refused(Exception):
+class ExternalResource(Exception):
     """Raised for an external resource, which a snapshot cannot hold. `path` leads to it."""
 
     def __init__(self, kind: type, advice: str) -> None:
         self.kind, self.advice, self.path = kind, advice, ""
 
 
-class Taking:
+class TreeBuilder:
     """One walk over an object. `uncopied` lists the tag and class of each uncopyable part.
 
     `own` is copied even if it has a global name. Instances of `leaves` are kept as they are.
@@ -91,7 +95,7 @@ class Taking:
         """Return the tree of `value`, or raise if it holds an external resource."""
         found = self.take(value)
         if self._weakly:
-            strongly = Taking(self._own, self._leaves, checks_constants=False)
+            strongly = TreeBuilder(self._own, self._leaves, checks_constants=False)
             strongly._weakly = None
             strongly.take(value)
             # A target that is only weakly reachable would die at once in a copy.
@@ -133,7 +137,7 @@ class Taking:
         self._class(type(value))
         found = None if value is self._own else self._constants.get(address_of(value))
         if found is not None and self._checks_constants:
-            now = Taking(value, self._leaves, checks_constants=False).whole(value)
+            now = TreeBuilder(value, self._leaves, checks_constants=False).whole(value)
             if _FIRST_SEEN.setdefault(found, now) != now:
                 raise DeterminismError(
                     f"an adopted object or a monitor holds the global `{found.name}`, which has "
@@ -193,7 +197,7 @@ class Taking:
         for name, held in attributes_of(value).items():
             try:
                 found += name, self.take(held)
-            except Refused as refused:
+            except ExternalResource as refused:
                 refused.path = f".{name}{refused.path}"
                 raise
         return tuple(found)
@@ -229,7 +233,7 @@ class Taking:
         return tree.CELL, *map(self.take, gc.get_referents(value))
 
     def method(self, value: Any) -> Tree:
-        if (interceptor := gated(value)) is not value:
+        if (interceptor := intercepted(value)) is not value:
             return self.take(interceptor)
         return tree.METHOD, self.take(value.__self__), self.take(value.__func__)
 
@@ -239,7 +243,7 @@ class Taking:
             # Look it up by name, because it may be patched by now: `clock=time.monotonic`.
             return Constant(getattr(owner, value.__name__, value), value.__name__)
         if address_of(value) in REPLACED:  # `random.random`, a method of a hidden generator
-            return self.take(gated(value))
+            return self.take(intercepted(value))
         return tree.METHOD, self.take(owner), value.__name__
 
     def weak(self, value: Any) -> Tree:
@@ -294,23 +298,23 @@ def _reduce(value: Any) -> Any:
         return None
 
 
-_Rule = Callable[[Taking, Any], Tree]
+_Rule = Callable[[TreeBuilder, Any], Tree]
 _RULES: dict[type, _Rule] = {
     bool: lambda _, value: (tree.BOOL, int(value)),
     float: lambda _, value: (tree.FLOAT, value.hex()),
-    tuple: Taking.of_tuple,
-    list: Taking.of_list,
-    dict: Taking.of_dict,
-    set: Taking.of_set,
-    StableSet: Taking.of_set,
-    frozenset: Taking.of_frozenset,
-    StableFrozenSet: Taking.of_frozenset,
-    types.FunctionType: Taking.function,
-    types.CellType: Taking.cell,
-    types.MethodType: Taking.method,
-    types.GeneratorType: Taking.suspended,
-    types.CoroutineType: Taking.suspended,
-    weakref.ref: Taking.weak,
+    tuple: TreeBuilder.of_tuple,
+    list: TreeBuilder.of_list,
+    dict: TreeBuilder.of_dict,
+    set: TreeBuilder.of_set,
+    StableSet: TreeBuilder.of_set,
+    frozenset: TreeBuilder.of_frozenset,
+    StableFrozenSet: TreeBuilder.of_frozenset,
+    types.FunctionType: TreeBuilder.function,
+    types.CellType: TreeBuilder.cell,
+    types.MethodType: TreeBuilder.method,
+    types.GeneratorType: TreeBuilder.suspended,
+    types.CoroutineType: TreeBuilder.suspended,
+    weakref.ref: TreeBuilder.weak,
 }
 
 
@@ -319,17 +323,17 @@ def _rule(kind: type) -> _Rule:
     if kind in _RULES:
         return _RULES[kind]
     names = [f"{base.__module__}.{base.__name__}" for base in kind.__mro__]
-    for name in filter(_REFUSED.__contains__, names):
-        raise Refused(kind, _REFUSED[name])
+    for name in filter(_REJECTED.__contains__, names):
+        raise ExternalResource(kind, _REJECTED[name])
     if issubclass(kind, _FILES):
-        raise Refused(kind, "give it an io.BytesIO, and keep that in a durable field")
+        raise ExternalResource(kind, "give it an io.BytesIO, and keep that in a durable field")
     if issubclass(kind, _SHARED) or _SHARED_BY_NAME.intersection(names):
-        return Taking.shared
+        return TreeBuilder.shared
     if issubclass(kind, types.BuiltinFunctionType | types.MethodWrapperType):
-        return Taking.method_in_c
+        return TreeBuilder.method_in_c
     if issubclass(kind, enum.Enum):
-        return Taking.member
+        return TreeBuilder.member
     base = base_in_c(kind)
     if base is tuple and not kind.__dictoffset__:
-        return Taking.of_tuple
-    return Taking.instance if base is object else Taking.reduced
+        return TreeBuilder.of_tuple
+    return TreeBuilder.instance if base is object else TreeBuilder.reduced

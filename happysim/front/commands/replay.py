@@ -51,7 +51,7 @@ from happysim.trace.minimize import is_timed
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
 from happysim.trace.searches import NEARBY_PROGRAM_STATES, NEARBY_STATES, Effort, SharedResults
-from happysim.trace.timed.strict import ReplayedInTime, replay_trace
+from happysim.trace.timed.strict import StrictReplay, replay_trace
 
 _NO_TIMES = (
     "this trace has no times, so some of its steps may be impossible in a simulation; "
@@ -256,7 +256,7 @@ def _in_time(trace: Trace, timers: dict[str, Range], shared: SharedResults) -> _
     return _Result(prop, run, trace.start, None, summary, [_ONLY_FOLLOWED])
 
 
-def _summary_in_time(replayed: ReplayedInTime) -> str:
+def _summary_in_time(replayed: StrictReplay) -> str:
     name, run = replayed.prop.name, replayed.run
     did = "reached" if replayed.prop.sort is Sort.REACHABLE else "violated"
     if replayed.broken:
@@ -264,7 +264,7 @@ def _summary_in_time(replayed: ReplayedInTime) -> str:
     return f"{name} is not {did} in virtual time, up to {run.seconds} s"
 
 
-def _verdict_in_time(replayed: ReplayedInTime) -> Broken | Holds:
+def _verdict_in_time(replayed: StrictReplay) -> Broken | Holds:
     prop, start, schedule = replayed.prop, replayed.trace.start, replayed.run.schedule
     if prop.sort is Sort.REACHABLE:
         return Holds(prop, schedule=schedule, start=start)

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from happysim.content.plain_text import plain
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.model.program_step import Written
-from happysim.sandbox.refusal import judging
+from happysim.sandbox.refusal import without_randomness
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
 from happysim.worlds.world import World
@@ -100,6 +100,8 @@ def _watched(expression: str, world: World, prop: Property) -> Watched:
         names |= getattr(sys.modules.get(module), "__dict__", {})
     try:
         names |= {each.name: each for each in world.nodes()} | {"world": world}
-        return Watched(expression, judging(lambda: repr(eval(expression, names)))(), None)
+        return Watched(
+            expression, without_randomness(lambda: repr(eval(expression, names)))(), None
+        )
     except (Exception, SystemExit) as error:
         return Watched(expression, None, f"{type(error).__name__}: {error}")

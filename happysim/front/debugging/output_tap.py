@@ -12,7 +12,7 @@ from typing import Any, TextIO
 
 from happysim.model.program_step import Written
 from happysim.sandbox.debugger import PROMPT
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.log_text import formatted
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.refusal import Refusal
@@ -128,7 +128,7 @@ class OutputTap:
             return
         text = formatted(record) if self.is_recording else ""
         if self.passes("log", text):
-            surrounded(None, sys.stderr.write, text)
+            sandboxed(None, sys.stderr.write, text)
         # A log file gets each record once. A program that reads its own log needs all of them.
         if not is_extra and (self.is_recording or getattr(here.surroundings, "listeners", None)):
             with _replaced(self, "_is_logging", True):
@@ -152,11 +152,11 @@ class _Stream:
         # pdb announces a stop before it opens its prompt.
         is_debugger = sys._getframe(1).f_globals.get("__name__") == "pdb"
         if is_debugger or not isinstance(text, str) or self._passes(self._name, text):
-            return surrounded(None, self._real.write, text)
+            return sandboxed(None, self._real.write, text)
         return len(text)
 
     def flush(self) -> None:
-        surrounded(None, self._real.flush)
+        sandboxed(None, self._real.flush)
 
     def writelines(self, lines: Iterable[str]) -> None:
         for line in lines:

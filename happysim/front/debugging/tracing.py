@@ -15,7 +15,7 @@ from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run
 from happysim.spec import assertion_text
@@ -114,7 +114,7 @@ class _Debugger(pdb.Pdb):
 
     def interaction(self, frame: Any, traceback: Any) -> None:
         if self.heading:
-            surrounded(None, self.message, self.heading)
+            sandboxed(None, self.message, self.heading)
         self.has_stopped, self._continues, self.heading = True, False, ""
         super().interaction(frame, traceback)
 

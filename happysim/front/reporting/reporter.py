@@ -14,7 +14,7 @@ from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind
-from happysim.sandbox.watchdog import suspended_watch
+from happysim.sandbox.watchdog import suspended_watchdog
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.minimize import shrink_and_prove
@@ -67,7 +67,7 @@ class Reporter:
         try:
             if not self.is_interrupted:
                 with (
-                    suspended_watch(),  # A search may still be running, with a budget of its own.
+                    suspended_watchdog(),  # A search with its own budget may still be running.
                     self.screen.progress(f"shrinking {verdict.of.name}") as progress,
                     heartbeat(lambda: progress.update(describe)),
                 ):

@@ -14,7 +14,7 @@ from decimal import Decimal
 from operator import itemgetter
 from typing import Any
 
-from happysim.content.freeze import keep_whole
+from happysim.content.freeze import freeze_as_atom
 from happysim.histories.recording import TooLarge
 
 NESTING_MAX = 100  # comparing and printing values is recursive
@@ -66,7 +66,7 @@ class Character(Word):
 
 
 for _kind in (Keyword, Symbol, Character):
-    keep_whole(_kind)
+    freeze_as_atom(_kind)
 
 
 @dataclass(frozen=True)

@@ -61,7 +61,7 @@ from happysim.sandbox.cpython import (
     names_in,
     nested_code,
 )
-from happysim.sandbox.early_bindings import gate_defaults, gated
+from happysim.sandbox.early_bindings import intercept_defaults, intercepted
 from happysim.sandbox.ownership import Owner, Ownership
 
 __all__ = ["Reachable", "is_followed"]
@@ -275,7 +275,7 @@ class Reachable:
             return
         self.places.append(Attributes(name, function))
         if function.__defaults__ or function.__kwdefaults__:
-            gate_defaults(function)
+            intercept_defaults(function)
             defaults = (*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values())
             title = f"defaults of {function.__name__}"
             if not _PLAIN_DEFAULTS.issuperset(map(type, defaults)) or any(map(_is_large, defaults)):
@@ -329,7 +329,7 @@ class Reachable:
 
 def _rebind(place: Place) -> None:
     """Replace the early bindings in `place`, so that every run starts with the interceptors."""
-    held = place.first and tuple(map(gated, place.first))
+    held = place.first and tuple(map(intercepted, place.first))
     if held and not all(map(is_, held, place.first)):
         place.write(held)
         place.first = place.read()

@@ -31,7 +31,7 @@ from happysim.model.note import Note, approximation, assumption
 from happysim.programs.heap.copies import parts_of, rebuilt
 from happysim.programs.heap.places import Entries, Generator, Held, Items, Place
 from happysim.sandbox import clock_log
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.virtual import WALL_START_NS
 
 # All times and durations here are in nanoseconds.
@@ -51,14 +51,14 @@ _TYPES = (int, float, date, tuple, partial)
 
 def _now() -> dict[str, int]:
     readings = time.time_ns, time.monotonic_ns  # noqa: TID251 - to recognize real times
-    return {_WALL: surrounded(None, readings[0]), _MONOTONIC: surrounded(None, readings[1])}
+    return {_WALL: sandboxed(None, readings[0]), _MONOTONIC: sandboxed(None, readings[1])}
 
 
 def _age() -> int:
     """Return an upper bound on the age of this process, or a minute if that is unknown."""
     with suppress(OSError, AttributeError, ValueError, IndexError):
         ticks = int(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[19])
-        uptime = surrounded(None, time.clock_gettime_ns, time.CLOCK_BOOTTIME)
+        uptime = sandboxed(None, time.clock_gettime_ns, time.CLOCK_BOOTTIME)
         if (age := uptime - ticks * _S // os.sysconf("SC_CLK_TCK")) > 0:
             return age
     return 60 * _S

@@ -15,7 +15,7 @@ from happysim.programs.net.addresses import parts_of
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.sockets import Network
 from happysim.programs.packets import Port
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # Threads of these packages serve no socket of a test.
 _TOOLS = ("happysim", "execnet", "pytest_timeout", "_pytest", "concurrent", "debugpy", "pydevd")
@@ -72,7 +72,7 @@ def _other_thread() -> threading.Thread | None:
 def copy_of(network: Network, descriptor: int) -> Endpoint | None:
     """Return this run's copy of the real socket `descriptor`, if it can have one."""
     copies: dict[int, Endpoint] = network.setting("inherited", {})
-    if descriptor not in copies and (facts := surrounded(None, _facts_of, descriptor)):
+    if descriptor not in copies and (facts := sandboxed(None, _facts_of, descriptor)):
         made = Endpoint(network, facts.family, facts.is_datagram)
         if parts_of(facts.address)[1]:
             made.bind(facts.address)
@@ -84,10 +84,10 @@ def copy_of(network: Network, descriptor: int) -> Endpoint | None:
 
 def copy_listener(network: Network, is_datagram: bool, port: Port) -> None:
     """Copy the real socket at `port`, if there is one. Rejects it if others may be serving it."""
-    descriptor = surrounded(None, _bound_to, is_datagram, port)
+    descriptor = sandboxed(None, _bound_to, is_datagram, port)
     if descriptor is None or descriptor in network.setting("inherited", {}):
         return
-    thread = surrounded(None, _other_thread)
+    thread = sandboxed(None, _other_thread)
     if network.loop.start.names[1:] or thread is not None:
         network.loop.refuse(
             f"connects to {port}, on which a real socket of this process is listening",

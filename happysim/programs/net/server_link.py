@@ -25,7 +25,7 @@ from happysim.programs.net import tls
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.packets import End, Packet, Peers
 from happysim.sandbox.cpython import locals_of
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 _SIZE_BYTES = 4
 _WAIT_FOR = asyncio.wait_for.__code__
@@ -166,7 +166,7 @@ def driver_version(package: str) -> str:
     then decide when a client is finalized, and closes its connections.
     """
     try:
-        return surrounded(None, metadata.version, package)
+        return sandboxed(None, metadata.version, package)
     except metadata.PackageNotFoundError:
         return ""
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from happysim.programs.net.addresses import error_of
 from happysim.programs.threads.thread import Wait
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 
 _PYIO: Any = importlib.import_module("_pyio")
 
@@ -84,7 +84,7 @@ def create_socket_file(path: str, was_bound: bool) -> None:
         return
     except OSError:  # The folders of a deployment are seldom there where it is checked.
         return
-    surrounded(None, _show_as_socket, vars(here.surroundings)["folder"], path)
+    sandboxed(None, _show_as_socket, vars(here.surroundings)["folder"], path)
 
 
 def _show_as_socket(disk: Any, path: str) -> None:

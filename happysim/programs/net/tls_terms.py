@@ -5,7 +5,7 @@ from __future__ import annotations
 import ssl
 from typing import Any
 
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # An attribute of a context whose certificate files were missing.
 LACKS_FILES = "_happysim_lacks_files"
@@ -34,7 +34,7 @@ def negotiate(client: Any, hostname: Any, server: Any) -> tuple[Terms, Terms]:
     """Return the terms of the contexts `client` and `server`."""
     if LACKS_FILES in vars(client) or LACKS_FILES in vars(server):
         return Terms(), Terms()
-    return surrounded(None, _shake, client, hostname, server)
+    return sandboxed(None, _shake, client, hostname, server)
 
 
 def _shake(client: Any, hostname: Any, server: Any) -> tuple[Terms, Terms]:

@@ -21,7 +21,7 @@ from happysim.programs.shims.files import first_disk
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Running
 from happysim.programs.states.local_state import stuck
 from happysim.programs.states.replay import raised_in
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 _T = TypeVar("_T")
 
@@ -103,7 +103,7 @@ class RandomRun(Scheduler):
         for packet in loop.network.sent:
             self._send(packet)
         if run.is_done:
-            surrounded(None, run.isolation.check)
+            sandboxed(None, run.isolation.check)
             self.awaited -= not run.start.daemon
             loop.pending.clear()
             for packet in rules.closes_at_exit(open_ends, loop.network.sent):

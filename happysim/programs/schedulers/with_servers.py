@@ -29,7 +29,7 @@ from happysim.programs.servers.states import ServerLocal, ServerStates, input_of
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.transition_cache import States
 from happysim.programs.threads.thread import without_address
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 
 def faults_with_servers(
@@ -178,7 +178,7 @@ class ServedSystem(PausingSystem):
             for move in each.moves[1:]:
                 way += [move] * (move.before.name == way[-1].after.name)
             if way:
-                surrounded(None, each.machine.confirm, way)
+                sandboxed(None, each.machine.confirm, way)
 
     def assumptions(self) -> list[str]:
         found = super().assumptions()

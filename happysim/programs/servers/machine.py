@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 from happysim.programs.engine import Effect, Engine, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.packets import End, Peers
 from happysim.programs.scheduler import UNSCHEDULED, Variant
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 
 class Input(NamedTuple):
@@ -151,8 +151,8 @@ class Machine:
     def initial(self, now: int) -> State:
         """Return the state after the setup, for a world that starts at the time `now`."""
         if now not in self._initial:
-            state = surrounded(None, self._prepare, self, self.empty(now))
-            self._initial[now] = surrounded(None, self._as_initial, state)
+            state = sandboxed(None, self._prepare, self, self.empty(now))
+            self._initial[now] = sandboxed(None, self._as_initial, state)
         return self._initial[now]
 
     def _as_initial(self, state: State) -> State:
@@ -172,7 +172,7 @@ class Machine:
 
     def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
         """See `Engine.greet`."""
-        return surrounded(None, self._greet, handshake, request)
+        return sandboxed(None, self._greet, handshake, request)
 
     def _greet(self, handshake: Handshake, request: bytes) -> bytes | None:
         with _live(self.kind) as live:
@@ -229,7 +229,7 @@ class Machine:
 
     def _move(self, state: State, *how: Any) -> Move:
         if how not in state.moves:
-            state.moves[how] = surrounded(None, self._compute, state, *how)
+            state.moves[how] = sandboxed(None, self._compute, state, *how)
         return state.moves[how]
 
     def _compute(self, state: State, given: Input, now: int, pick: int) -> Move:

@@ -34,7 +34,7 @@ from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.states import late_imports
 from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import BEFORE_NETWORK, here, surrounded, watch
+from happysim.sandbox.intercept import BEFORE_NETWORK, here, sandboxed, watch
 from happysim.sandbox.virtual import WALL_START_NS
 
 _CHUNK_BYTES = 1 << 16
@@ -171,7 +171,7 @@ _REDIRECTED: WeakSet[socket.socket] = WeakSet()
 
 def relay_of(kind: type[Engine]) -> Relay | None:
     """Return the relay for the drivers of `kind`, if they are redirected now."""
-    return surrounded(None, _relay, kind, surrounded(None, os.getpid)) if kind in _ACTIVE else None
+    return sandboxed(None, _relay, kind, sandboxed(None, os.getpid)) if kind in _ACTIVE else None
 
 
 @contextmanager
@@ -239,8 +239,8 @@ def watch_sockets() -> None:
 
 def guard_drivers(kind: type[Engine]) -> None:
     """Keep the drivers of `kind` from real servers in scenarios and properties."""
-    surrounded(None, patch_sockets)
-    surrounded(None, GUARD.guard_entries)
+    sandboxed(None, patch_sockets)
+    sandboxed(None, GUARD.guard_entries)
     misplaced.declare(kind)
 
 

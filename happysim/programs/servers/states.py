@@ -24,7 +24,7 @@ from happysim.programs.states.local_state import Local
 from happysim.programs.states.read_log import LOG, Source
 from happysim.programs.states.replay import Recorded, Step
 from happysim.programs.states.transition_cache import States
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.virtual import WALL_START_NS
 
 
@@ -159,7 +159,7 @@ class ServerView:
     def query(self, *arguments: Any, **options: Any) -> Any:
         """Run one command or statement in this state, and return its result. Nothing changes."""
         machine = self._states.machine
-        result = copy.deepcopy(surrounded(None, machine.query, self._state, arguments, options))
+        result = copy.deepcopy(sandboxed(None, machine.query, self._state, arguments, options))
         if (log := LOG.get()) is not None:
             text = f"query({', '.join(map(repr, arguments))})"
             log.note(Source(self.name, self._local.name, text), result)
@@ -170,7 +170,7 @@ class ServerView:
         machine = self._states.machine
 
         def query(*arguments: Any) -> Any:
-            return surrounded(None, machine.query, self._state, arguments, {})
+            return sandboxed(None, machine.query, self._state, arguments, {})
 
         try:
             return {name: freeze(each) for name, each in data_of(machine.kind.title, query).items()}
@@ -182,4 +182,4 @@ class ServerView:
 
         It may be a coroutine function, and may use any driver. What it writes is discarded.
         """
-        return surrounded(None, self._states.start.main, self._state, function, arguments)
+        return sandboxed(None, self._states.start.main, self._state, function, arguments)

@@ -32,7 +32,7 @@ from happysim.programs.shims.time_and_random import ProgramSurroundings as Aroun
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
 from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import REPLACED, here, surrounded
+from happysim.sandbox.intercept import REPLACED, here, sandboxed
 
 _INSTEAD = (
     "compiled code would reach a real server, so nothing was sent. Use SQLite, a fake, or a driver "
@@ -138,7 +138,7 @@ def _interceptor(name: str, library: str) -> Any:
             return failure
         if name not in _FUNCTIONS or ((loop := _guarded_loop()) is None and not is_cut_off):
             return int(_in_libc(name, count)(*args))
-        if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(args[0]).value):
+        if name in _SENDS and not sandboxed(None, _cut_off, ctypes.c_int(args[0]).value):
             return int(_in_libc(name, count)(*args))
         if not is_cut_off:
             with suppress(ProgramError):  # It cannot pass through C. The step ends with it.
@@ -158,7 +158,7 @@ def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
         package = "psycopg2"
     if not guard.forbids(package):
         return False
-    if name in _SENDS and not surrounded(None, _cut_off, ctypes.c_int(descriptor).value):
+    if name in _SENDS and not sandboxed(None, _cut_off, ctypes.c_int(descriptor).value):
         return False
     guard.reject(package)
     return True
@@ -319,7 +319,7 @@ class _Guard:
         def load(name: str, *args: Any) -> Any:
             loaded = real(name, *args)
             if libpq.RELAYS and ("pg" in name or "pq" in name):
-                surrounded(None, self._scan)
+                sandboxed(None, self._scan)
                 self._set_libpq()
             return loaded
 
@@ -343,7 +343,7 @@ class _Guard:
         finally:
             _importing.around = outer
         if not is_known and around is not None:
-            surrounded(None, self._scan)
+            sandboxed(None, self._scan)
         return loaded
 
     def _scan(self) -> None:

@@ -29,8 +29,8 @@ from happysim.programs.shims.path_calls import PATH_CALLS
 from happysim.programs.shims.sqlite_cursor import Cursor
 from happysim.programs.shims.stand_in import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings
-from happysim.sandbox.early_bindings import gate_defaults
-from happysim.sandbox.intercept import LISTENERS, Surroundings, surrounded
+from happysim.sandbox.early_bindings import intercept_defaults
+from happysim.sandbox.intercept import LISTENERS, Sandbox, sandboxed
 
 _Shim = tuple[Any, str, Callable[..., Any]]
 # Modules of the standard library that keep `open` under another name.
@@ -52,7 +52,7 @@ def lead_files() -> None:
         if module in sys.modules:
             setattr(sys.modules[module], name, builtins.open)
     for method in filter(inspect.isfunction, vars(_closer()).values()):
-        gate_defaults(method)
+        intercept_defaults(method)
     # Since Python 3.13 `pathlib` holds these itself.
     if globber := getattr(importlib.import_module("glob"), "_StringGlobber", None):
         for name in vars(globber).keys() & {"scandir", "lstat"}:
@@ -137,7 +137,7 @@ def _call(
 ) -> Any:
     """Call `emulate` on the disk of the run. `paths` are the parameters that an error names."""
     try:
-        return surrounded(None, lambda: emulate(disk_of(around), *args, **how))
+        return sandboxed(None, lambda: emulate(disk_of(around), *args, **how))
     except IsReal:
         error: Exception | None = None
     except (OSError, NotEmulated) as raised:
@@ -165,11 +165,11 @@ def _inside(folder: str, path: Any) -> Any:
     return os.path.join(folder, os.fsdecode(path)) if is_path else path  # noqa: PTH118
 
 
-def _check_open(around: Surroundings, args: tuple[Any, ...]) -> None:
+def _check_open(around: Sandbox, args: tuple[Any, ...]) -> None:
     """Reject a read that bypasses the shims, if it would not find what the program wrote."""
     if not isinstance(around, ProgramSurroundings) or around.folder is None or is_aside():
         return
-    if surrounded(None, _differs, around.folder, args[0]):
+    if sandboxed(None, _differs, around.folder, args[0]):
         around.loop.refuse(
             "opens a virtual file with io.FileIO() or in an extension module", "use open()"
         )
@@ -192,6 +192,6 @@ def _content(real: str) -> bytes | None:
     return read_file(real) if status is not None and stat.S_ISREG(status.st_mode) else None
 
 
-def _check_mmap(around: Surroundings, args: tuple[Any, ...]) -> None:
+def _check_mmap(around: Sandbox, args: tuple[Any, ...]) -> None:
     if isinstance(around, ProgramSurroundings) and args[0] in DESCRIPTORS:
         around.loop.refuse("maps a file into memory", "read and write the file instead")

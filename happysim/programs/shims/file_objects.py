@@ -19,7 +19,7 @@ from happysim.programs.frames import is_aside
 from happysim.programs.shims.files import DESCRIPTORS, Folder, IsReal, disk_of
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.programs.threads.thread import Wait
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 
 _pyio: Any = importlib.import_module("_pyio")
 
@@ -79,8 +79,8 @@ def _is_virtual(folder: Folder, file: Any) -> bool:
 
 def open_file(around: ProgramSurroundings, real: Any, file: Any, *args: Any, **how: Any) -> Any:
     """Emulate `open`."""
-    folder = surrounded(None, disk_of, around)
-    if not surrounded(None, _is_virtual, folder, file):
+    folder = sandboxed(None, disk_of, around)
+    if not sandboxed(None, _is_virtual, folder, file):
         return real(file, *args, **how)
     made = layer = _pyio.open(file, *args, **how)
     while type(layer) in _CLASSES:
@@ -105,7 +105,7 @@ class _Names(Iterator[str]):
 
 def temporary_folder(around: ProgramSurroundings, real: Any, *args: Any) -> Any:
     """Look for the temporary folder outside the run, because Python caches the result."""
-    return surrounded(None, real, *args)
+    return sandboxed(None, real, *args)
 
 
 def forgetting(forget: Callable[[Any], object]) -> Callable[..., None]:

@@ -15,7 +15,7 @@ from typing import Any
 from happysim.programs.shims import sqlite_copies
 from happysim.programs.shims.file_objects import LIKE_REAL
 from happysim.programs.shims.overlay import read_file, system
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 
 FILE_TYPES = tuple(LIKE_REAL)
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
@@ -92,7 +92,7 @@ class _File:
         descriptor = os.open(self.path, access | os.O_APPEND * ("a" in raw.mode))
         # The declared folder may have been copied before the original was flushed.
         if raw.writable() and (known := os.lseek(descriptor, 0, os.SEEK_END)) < size:
-            os.write(descriptor, surrounded(None, read_file, self.path)[known:])
+            os.write(descriptor, sandboxed(None, read_file, self.path)[known:])
         return descriptor
 
     def open(self, made: Any) -> None:

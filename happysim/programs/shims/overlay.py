@@ -20,7 +20,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Any
 
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # The functions of `os`, without our shims or a program's mocks.
 system: Any = importlib.import_module(os.name)
@@ -126,7 +126,7 @@ def _remove_tree(real: str) -> None:
 def _remove_root(root: str, creator: int) -> None:
     # A forked process has the finalizers of its parent. A cleaner may have come first.
     if system.getpid() == creator and status_of(root) is not None:
-        surrounded(None, _remove_tree, root)
+        sandboxed(None, _remove_tree, root)
 
 
 class Overlay:

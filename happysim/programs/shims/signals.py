@@ -15,7 +15,7 @@ from types import FrameType
 from typing import Any
 
 from happysim.programs.heap.libraries import is_followed
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # Not SIGINT: asyncio passes `KeyboardInterrupt` on, and looks for its own handler.
 _NAMES = "SIGALRM SIGVTALRM SIGPROF SIGXCPU SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
@@ -35,7 +35,7 @@ class _Handler:
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
         try:
-            surrounded(None, self.real, number, frame)
+            sandboxed(None, self.real, number, frame)
         except BaseException as error:
             stack = traceback.walk_stack(frame) if frame else ()
             is_swapping = any(each.f_code.co_qualname in _SWAPPING for each, _ in stack)

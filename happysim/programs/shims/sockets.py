@@ -23,7 +23,7 @@ from happysim.programs.net.socket_api import Socket, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 
 _PUBLIC_BUNDLE_BYTES = 50_000
 
@@ -76,7 +76,7 @@ def _load(
         return
     # No emulated server has a certificate of the public authorities, which are slow to load.
     if len(data.get("cafile", b"")) < _PUBLIC_BUNDLE_BYTES:
-        surrounded(None, _load_copies, partial(real, context), files, data, args[len(files) :], how)
+        sandboxed(None, _load_copies, partial(real, context), files, data, args[len(files) :], how)
 
 
 def _load_copies(load: Any, files: Any, data: dict[str, bytes], more: Any, how: Any) -> None:

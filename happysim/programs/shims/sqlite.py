@@ -23,7 +23,7 @@ from happysim.programs.shims.sqlite_session import (
     refuse,
     threads_here,
 )
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 
 _REAL = sqlite3.Connection
 _OPTIONS = (
@@ -74,7 +74,7 @@ def shimmed(factory: Any, shim: type) -> Any:
 def _located(name: str, is_uri: bool) -> tuple[Database, str]:
     around: Any = here.surroundings
     try:
-        return surrounded(None, lambda: locate(disk_of(around), name, is_uri))
+        return sandboxed(None, lambda: locate(disk_of(around), name, is_uri))
     except NotEmulated as error:
         what = error.args
     return around.loop.refuse(*what)  # type: ignore[no-any-return]
@@ -102,10 +102,10 @@ class Connection(sqlite3.Connection):
         options = self._session.options | {"timeout": 0, "check_same_thread": False}
         kept = dict(vars(self))
         try:
-            surrounded(None, partial(_REAL.__init__, self, real, **options))
+            sandboxed(None, partial(_REAL.__init__, self, real, **options))
         finally:
             vars(self).update(kept)  # A second `__init__` clears them.
-        surrounded(None, database.opened)
+        sandboxed(None, database.opened)
         self._session.databases = [database]
         lead_functions(super())  # type: ignore[arg-type]
 
@@ -171,7 +171,7 @@ class Connection(sqlite3.Connection):
         except IsReal:
             database, real = Database(), name
         run(f"{sql[: found.start(1)]}?{sql[found.end(1) :]}", (real, *rest))
-        surrounded(None, database.opened)
+        sandboxed(None, database.opened)
         if word == "attach" and isinstance(database, FileDatabase):
             self._session.databases.append(database)
         self._session.keeps_history |= word == "attach"
@@ -275,7 +275,7 @@ class Connection(sqlite3.Connection):
         is_stale = any(each.is_stale for each in session.databases)
         if session.user is not None and (is_stale or self.total_changes != session.counters[2]):
             raise Opaque("a SQLite connection that is running a statement")
-        view = None if self._opener else surrounded(None, session.view, self)
+        view = None if self._opener else sandboxed(None, session.view, self)
         settings = session.settings, session.timeout, session.options, session.callbacks
         modes = self.isolation_level, getattr(self, "autocommit", None), self.in_transaction
         own = {name: each for name, each in vars(self).items() if name != "_opener"}

@@ -19,7 +19,7 @@ from happysim.programs.shims.sqlite import Connection, shimmed
 from happysim.programs.shims.sqlite_cursor import Cursor
 from happysim.programs.shims.sqlite_databases import image
 from happysim.programs.shims.sqlite_session import has_rows_left, threads_here
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 _PRAGMAS = (
     *("foreign_keys", "recursive_triggers", "ignore_check_constraints", "read_uncommitted"),
@@ -54,12 +54,12 @@ class Originals:
 
     def copies(self) -> dict[int, Any]:
         """Return new copies, by the `id` of their originals."""
-        made = {id(each.real): surrounded(None, each.copy) for each in self._originals}
+        made = {id(each.real): sandboxed(None, each.copy) for each in self._originals}
         for real in self._cursors:
             connection = made[id(real.connection)]
             cursor = made[id(real)] = sqlite3.Cursor.__new__(shimmed(type(real), Cursor))
             vars(cursor).update(getattr(real, "__dict__", {}))
-            surrounded(None, Cursor.__init__, cursor, connection)
+            sandboxed(None, Cursor.__init__, cursor, connection)
             cursor.row_factory, cursor.arraysize = real.row_factory, real.arraysize
         return made
 

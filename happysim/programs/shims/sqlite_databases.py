@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from happysim.programs.shims.database_file import BESIDE, without_counters
 from happysim.programs.shims.files import Folder
 from happysim.programs.shims.overlay import NotEmulated
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 # No file can be there, so SQLite raises its own error.
 _NOWHERE = f"{os.devnull}/database"
@@ -63,7 +63,7 @@ class SharedDatabase(Database):
 
     def version(self, read: Callable[[], bytes]) -> str:
         """Read by another connection, because an open transaction would keep the lock."""
-        return super().version(partial(surrounded, None, self._read))
+        return super().version(partial(sandboxed, None, self._read))
 
     def _read(self) -> bytes:
         with closing(sqlite3.Connection(self._real, timeout=0, uri=True)) as reader:

@@ -20,8 +20,8 @@ from happysim.programs.threads.executor import WORKERS
 from happysim.programs.threads.reductions import jobs_of_map, note_identity
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import Wait
-from happysim.sandbox.intercept import here, surrounded
-from happysim.sandbox.stacks import remembering
+from happysim.sandbox.intercept import here, sandboxed
+from happysim.sandbox.stacks import keeping_on_stack
 
 _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 
@@ -47,7 +47,7 @@ def _serial(around: Around) -> int:
 
 def _start(around: Around, real: Any, face: Any) -> None:
     if is_aside():  # What a module starts when it is imported outlives the run.
-        surrounded(None, real, face)
+        sandboxed(None, real, face)
         return
     if not face._initialized:
         raise RuntimeError("thread.__init__() not called")
@@ -82,7 +82,7 @@ def _has_ended(threads: Threads, face: Any) -> bool:
 
 def _is_outside(face: Any) -> bool:
     """Return whether `face` is a real thread that was started before the run."""
-    return face is not threading.main_thread() and face in surrounded(None, threading.enumerate)
+    return face is not threading.main_thread() and face in sandboxed(None, threading.enumerate)
 
 
 def _join(around: Around, real: Any, face: Any, timeout: float | None = None) -> None:
@@ -152,7 +152,7 @@ def _executor(
 
 def _submit(around: Around, real: Any, pool: Any, /, *args: Any, **how: Any) -> Any:
     if is_aside():
-        return surrounded(None, partial(real, pool, *args, **how))
+        return sandboxed(None, partial(real, pool, *args, **how))
     _adopt(around, pool)
     future = real(pool, *args, **how)
     # Or the interpreter would join them when it exits.
@@ -170,10 +170,10 @@ def _submit(around: Around, real: Any, pool: Any, /, *args: Any, **how: Any) -> 
 def _map(around: Around, real: Any, pool: Any, /, *args: Any, **how: Any) -> Any:
     me = around.loop.threads.current
     if me is None or how or is_aside():
-        return remembering(real(pool, *args, **how))
+        return keeping_on_stack(real(pool, *args, **how))
     me.submits_left = jobs_of_map(pool, args[1:], sys._getframe(2))
     try:
-        return remembering(real(pool, *args))
+        return keeping_on_stack(real(pool, *args))
     finally:
         me.submits_left = 0
 

@@ -19,7 +19,7 @@ from happysim.programs.output import Output
 from happysim.programs.shims.accidents import reject_if_accident, watch_accidents
 from happysim.programs.shims.files import Folder
 from happysim.programs.threads.locks import Locks
-from happysim.sandbox.intercept import Reach, Surroundings, here
+from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
 # Some of Python's draws go on until they like an outcome: only so many in a step are choices,
@@ -40,7 +40,7 @@ _INSTEAD = {
 }
 
 
-class ProgramSurroundings(VirtualSystem, Surroundings):
+class ProgramSurroundings(VirtualSystem, Sandbox):
     """Answers clocks and draws by asking the world. What else reaches outside is refused."""
 
     def __init__(self, loop: ProgramLoop) -> None:
@@ -71,7 +71,7 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         # Its connections and cursors that are alive, once it has one.
         self.of_sqlite: WeakSet[Any] | None = None
 
-    def permit(self, reach: Reach) -> None:
+    def permit(self, reach: InterceptedCall) -> None:
         loop = self.loop
         if reach.kind in loop.start.allows or reach.name == _SUBMIT or is_aside():
             return
@@ -84,7 +84,9 @@ class ProgramSurroundings(VirtualSystem, Surroundings):
         loop.refused = loop.refused or error
         raise error
 
-    def answer(self, reach: Reach, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    def answer(
+        self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
+    ) -> Any:
         if is_aside():
             return real(*args, **kwargs)
         # Two frames up, behind the interceptor, is the caller.

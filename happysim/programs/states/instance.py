@@ -41,7 +41,7 @@ from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.finalizers import FINALIZERS, CutOff
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.stacks import variables_of
 
 _T = TypeVar("_T")
@@ -92,7 +92,7 @@ class Running:
         self.failed = self.loop.failed
         # One object in all steps: generators hold it, so it is part of their content.
         self._finalizer = self._finalize
-        self._changed, self._origins = surrounded(None, isolation.fresh), 0
+        self._changed, self._origins = sandboxed(None, isolation.fresh), 0
         self.loop.threads.prepare = self._prepare_thread
         if isolation.outside_threads:
             self.surroundings.locks.on_use = self._check_lock
@@ -243,7 +243,7 @@ class Running:
     def _begin(self, disk: Disk) -> None:
         start, loop, reachable = self.start, self.loop, self.isolation.reachable
         if start.folder:
-            self.surroundings.folder = surrounded(None, Folder, loop, disk)
+            self.surroundings.folder = sandboxed(None, Folder, loop, disk)
         server_link.prepare(self.surroundings)
         for fixture in reachable.captures:
             take_over(self.surroundings, fixture)
@@ -428,7 +428,7 @@ class Running:
         for each in self.surroundings.at_end:
             each()
         if self.surroundings.folder is not None:
-            surrounded(None, self.surroundings.folder.close)
+            sandboxed(None, self.surroundings.folder.close)
 
     def _cancel_all(self) -> None:
         loop = self.loop

@@ -46,7 +46,7 @@ from happysim.programs.shims.originals import FILE_TYPES, Originals
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
-from happysim.sandbox.intercept import is_exempt, surrounded
+from happysim.sandbox.intercept import is_exempt, sandboxed
 from happysim.sandbox.ownership import Owner
 
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
@@ -217,7 +217,7 @@ class Isolation:
         """Enter or leave a run: put `wanted` in force, and return the changes that were."""
         is_stale = not wanted.is_outside and wanted.version != self.version
         # Such a run lacks its copies of what was imported since, and must not use the originals.
-        found = Changed(self._put(surrounded(None, self.fresh) | wanted if is_stale else wanted))
+        found = Changed(self._put(sandboxed(None, self.fresh) | wanted if is_stale else wanted))
         found.version, found.is_outside = wanted.version, not wanted.is_outside
         if wanted.is_outside:
             self._outer.pop()

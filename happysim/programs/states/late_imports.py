@@ -25,7 +25,7 @@ from happysim.programs.shims import repeatable
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.cpython import dict_of
-from happysim.sandbox.intercept import here, surrounded
+from happysim.sandbox.intercept import here, sandboxed
 
 _BOOTSTRAP: dict[str, Any] = vars(vars(importlib)["_bootstrap"])
 # The first executes a module that was found, and the second is behind `importlib.import_module`.
@@ -176,7 +176,7 @@ def _outside(load: Callable[[], Any], name: str) -> Any:
     events._set_running_loop(None)
     _BOOTSTRAP.update(_REAL)
     try:
-        return surrounded(None, _entered[-1].extend, load, name)
+        return sandboxed(None, _entered[-1].extend, load, name)
     finally:
         _BOOTSTRAP.update(_HOOKS)
         events._set_running_loop(running)

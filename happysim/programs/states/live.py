@@ -22,7 +22,7 @@ from happysim.programs.states.strands import waiter_of
 from happysim.programs.states.task_text import task_texts, thread_texts
 from happysim.programs.states.waits import waits_of
 from happysim.programs.threads.reductions import twins
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
 
 # One instance runs, and the others trail it for properties that compare two states.
@@ -58,7 +58,7 @@ class LiveLocal(Local):
         if not self.is_up or self.is_busy or self.pending:
             return None
         running = self._steps.shown(self)
-        found: Exception | None = running.look(surrounded, None, stuck, running)
+        found: Exception | None = running.look(sandboxed, None, stuck, running)
         return found
 
 
@@ -86,7 +86,7 @@ class LiveSteps:
         answers: list[Answer] = []
         while True:
             try:
-                return surrounded(None, self._attempt, local, happened, answers, scheduler)
+                return sandboxed(None, self._attempt, local, happened, answers, scheduler)
             except StartAgain:
                 continue
             except Diverged as error:
@@ -140,11 +140,11 @@ class LiveSteps:
                     error = happen(running, happened, scheduler)
                 finally:
                     answers[:] = scheduler.answers
-                surrounded(None, self._states.isolation.check)
+                sandboxed(None, self._states.isolation.check)
                 if error is not None:
                     move = Recorded(local, local, happened, tuple(answers), [], {})
                     return Step(local, move, error=error)
-                step = surrounded(None, self._arrive, running, keys, local, happened, answers)
+                step = sandboxed(None, self._arrive, running, keys, local, happened, answers)
             finally:
                 if step is None:
                     running.close()

@@ -38,7 +38,7 @@ from happysim.programs.states.replay import (
 )
 from happysim.programs.states.shown import Instances, Mark
 from happysim.programs.states.task_text import task_texts
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
 
 # Runs kept alive; others are made again.
@@ -80,7 +80,7 @@ class States:
 
     @cached_property
     def isolation(self) -> Isolation:
-        return surrounded(None, Isolation, self.start)
+        return sandboxed(None, Isolation, self.start)
 
     def down(self, disk: Disk) -> Local:
         """The state of a program that does not run."""
@@ -97,7 +97,7 @@ class States:
             answers.append((found.question, ask(scheduler, found.question)))
             found = found.by_answer.get(answers[-1][1])
         if found is None:
-            found = surrounded(None, self._compute, local, happened, answers, scheduler)
+            found = sandboxed(None, self._compute, local, happened, answers, scheduler)
             branches, key = local.steps, happened
             for question, answer in answers:
                 branches, key = branches.setdefault(key, _Asked(question, {})).by_answer, answer
@@ -137,11 +137,11 @@ class States:
                 scheduler.check_all_asked()
                 mark_threads(running, local, happened, answers)
                 if error is not None:
-                    surrounded(None, self.isolation.check)
+                    sandboxed(None, self.isolation.check)
                     move = Recorded(local, local, happened, tuple(answers), [], {})
                     move.error = error
                     return Step(local, move, error=error)
-                move, is_kept = surrounded(None, self._arrive, running, local, happened, answers)
+                move, is_kept = sandboxed(None, self._arrive, running, local, happened, answers)
                 places = {key: at for at, key in enumerate(keys)}
                 origins = tuple([places.get(key, -1) for key in running.keys])
             finally:
@@ -251,7 +251,7 @@ class States:
                     found = []
                     for move in way[len(way) - last :]:
                         replay(running, [move])
-                        found.append(surrounded(None, self.encoding, running))
+                        found.append(sandboxed(None, self.encoding, running))
                     return found
                 except Diverged as error:
                     raise self.divergence(str(error)) from None
@@ -311,11 +311,11 @@ class States:
     def _mark(self, running: Running) -> Mark | None:
         """Return all that a look could change in a paused instance, or None if that is unknown."""
         with suppress(Exception), running:  # What an object raises is noted by `_name`.
-            content = surrounded(None, Content, running, self.renumbers)
+            content = sandboxed(None, Content, running, self.renumbers)
             try:
-                return Mark.of(surrounded(None, content.name), content)
+                return Mark.of(sandboxed(None, content.name), content)
             except Opaque:
-                return Mark.of(surrounded(None, content.partial_name), content, is_whole=False)
+                return Mark.of(sandboxed(None, content.partial_name), content, is_whole=False)
         return None
 
     def close(self) -> None:

@@ -16,7 +16,7 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from happysim.sandbox.finalizers import FINALIZERS
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 _T = TypeVar("_T")
 # The methods in C, because `locks.py` replaces those of the class.
@@ -78,9 +78,9 @@ class Strand:
             if self._ident:
                 _release(self._mine)
             else:
-                self._ident = surrounded(None, _thread.start_new_thread, self._main, ())
+                self._ident = sandboxed(None, _thread.start_new_thread, self._main, ())
             # A signal handler or a finalizer that runs here is not a thread of the program.
-            surrounded(None, self._wait)
+            sandboxed(None, self._wait)
         except BaseException:
             self._interrupt()
             raise
@@ -91,7 +91,7 @@ class Strand:
     def ask(self, function: Callable[[], _T]) -> _T:
         """Return what `function` returns on this thread. The body stays paused."""
         found: list[_T] = []
-        self._errand = lambda: found.append(surrounded(None, function))
+        self._errand = lambda: found.append(sandboxed(None, function))
         self.resume()
         return found[0]
 
@@ -99,7 +99,7 @@ class Strand:
         """Unwind the body."""
         is_paused = self._ident and not (self.is_done or self.is_gone)
         self.is_gone, self._body, self.stack = True, None, None
-        if is_paused and self._pid == surrounded(None, os.getpid):  # A fork copies no threads.
+        if is_paused and self._pid == sandboxed(None, os.getpid):  # A fork copies no threads.
             if FINALIZERS.is_cut_off():
                 FINALIZERS.finished.add(self._ident)
             self.resume()

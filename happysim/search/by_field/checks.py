@@ -9,7 +9,7 @@ from happysim.content.value_table import ValueTable
 from happysim.kernel.by_field import State
 from happysim.model.node import Node
 from happysim.search.by_field.states import States
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from happysim.step.local_step import NEW, UP
 from happysim.worlds.view import view_class_with
 from happysim.worlds.world import World
@@ -74,7 +74,7 @@ def _view_field(values: ValueTable, column: int) -> property:
 
 
 class Checks:
-    """The properties and the bound of a search, each as the `Remembered` that its checker has."""
+    """The properties and the bound of a search, each as its checker's `MemoizedProperty`."""
 
     def __init__(self, states: States, keeps_history: bool) -> None:
         self.states, self.name = states, states.tables.names[0]
@@ -100,7 +100,7 @@ class Checks:
             reads[offset + self.states.width - 1] = None
         return world
 
-    def evaluate(self, check: Remembered, numbers: State) -> tuple[dict[int, None], bool]:
+    def evaluate(self, check: MemoizedProperty, numbers: State) -> tuple[dict[int, None], bool]:
         """Return the columns that `check` reads of a state or a step, and whether it passes.
 
         A check that raises does not pass. The search's checker then evaluates it again, and

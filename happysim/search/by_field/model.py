@@ -15,7 +15,7 @@ from happysim.model.actions import Action
 from happysim.search.by_field.checks import Checks
 from happysim.search.by_field.states import NotCovered, States
 from happysim.search.judge import PropertyJudge
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from happysim.step.field_steps import FieldSteps, Result
 from happysim.step.local_step import Event
 from happysim.step.process import CHECKED_EVERY, NodeProcess
@@ -35,7 +35,7 @@ class OneNode:
         self._evaluate = Checks(states, judge.keeps_history).evaluate
         self._checks = list(dict.fromkeys(each for group in judge.open_checks() for each in group))
         # The last check that did not pass, and its state or step.
-        self._failed: tuple[Remembered, State] | None = None
+        self._failed: tuple[MemoizedProperty, State] | None = None
         self.width, self.rules, self.check_count = states.width, len(self._runs), len(self._checks)
         self.judges_quiescence = judge.judges_quiescence
 
@@ -122,7 +122,7 @@ class OneNode:
         if len(judge.findings) + len(judge.cut_off) > found:
             return said
         if self._failed is not None and self._evaluate(*self._failed)[1]:
-            raise self._failed[0].again.contradiction(was_well=False)
+            raise self._failed[0].again.contradiction(had_passed=False)
         raise NotCovered
 
     def quiescent(self, index: int, state: State) -> int:

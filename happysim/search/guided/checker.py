@@ -9,12 +9,12 @@ from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.kernel.contract import DONE, FOUND, Numbers
 from happysim.model.network import Inbox
-from happysim.sandbox.refusal import judging
+from happysim.sandbox.refusal import without_randomness
 from happysim.search.guided import values
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.search.liveness.memory import Memory
 from happysim.spec.property import PropertyError, Sort
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.rows import Cell, Effect
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import Log
@@ -68,7 +68,7 @@ class Reads:
         self._keys: set[tuple[Any, ...]] = set()
 
     def add(self, keys: Sequence[tuple[Any, ...]]) -> int:
-        """Note the `keys` of a `Judgement`. Return `LEARNED` if one is new, and otherwise 0."""
+        """Note the `keys` of an `Evaluation`. Return `LEARNED` if one is new, and otherwise 0."""
         if self._keys.issuperset(keys):
             return 0
         self._keys.update(keys)
@@ -101,7 +101,7 @@ class Checker:
         self._empty_cells = [_EmptyCells(each.number) for each in self.tables.cells]
         self._memories: list[Memory] = []
         self._memory_numbers = values.Numbers()
-        self._novelty = novelty and Remembered("novelty", _numbered(novelty))
+        self._novelty = novelty and MemoizedProperty("novelty", _numbered(novelty))
 
     def check_state(self, state: State) -> tuple[int, int]:
         """Check `state`. Also return a number for the value of `novelty`, or 0 without one."""
@@ -216,8 +216,8 @@ class _EmptyCells(dict[int, int]):
 
 
 def _numbered(novelty: Novelty) -> Callable[[World], str]:
-    """Return a function that numbers the results of `novelty`, as text, so `Remembered` fits."""
-    evaluate, numbers = judging(novelty), values.Numbers()
+    """Return a function that numbers the results of `novelty`, as text, so it can be memoized."""
+    evaluate, numbers = without_randomness(novelty), values.Numbers()
 
     def number(world: World) -> str:
         try:

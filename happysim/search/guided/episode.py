@@ -147,7 +147,7 @@ class Episode:
     def audited(self) -> Result:
         """Return the result, unless a handler or a property has kept state between its calls."""
         check_outside(self.search.scenario, self.search.tables)
-        self.model.checker.judge.ask_again()
+        self.model.checker.judge.check_stateless()
         self.result.handlers = handlers_run(self.search.tables)
         return self.result
 

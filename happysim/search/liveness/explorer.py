@@ -15,7 +15,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.judge import PropertyJudge
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 
 # A view is tried on so many states beyond those that a search has made.
 _FURTHER = 2000
@@ -118,7 +118,7 @@ class PlainExplorer:
 class _Predicate(PropertyJudge):
     """A question about a world as a judge, whose answers a kernel can remember: no is OUTSIDE."""
 
-    def __init__(self, space: Space, question: Remembered) -> None:
+    def __init__(self, space: Space, question: MemoizedProperty) -> None:
         super().__init__(space.tables, [], None, space.history)
         self._within = question
 
@@ -131,7 +131,7 @@ class NativeExplorer:
     def __init__(self, space: Space, graph: Graph) -> None:
         tables, questions = space.tables, (space.inside, space.good, space.asks)
         if space.stays:
-            questions = space.inside, Remembered("never", lambda world: ""), space.good
+            questions = space.inside, MemoizedProperty("never", lambda world: ""), space.good
         self._native = kernel().GraphExplorer(
             graph,
             space.labels,

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
-from happysim.sandbox.refusal import judging
+from happysim.sandbox.refusal import without_randomness
 from happysim.search.run_judge import snapshot_of
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
@@ -33,7 +33,7 @@ class Memory:
         if not self.prop.is_of_liveness:
             return None
         try:
-            said = judging(self.monitor.is_hot)()
+            said = without_randomness(self.monitor.is_hot)()
         except (Exception, SystemExit) as error:
             self.prop.blame(error)
         if isinstance(said, bool):

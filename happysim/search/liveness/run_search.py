@@ -155,6 +155,6 @@ class RunSearch(JudgedSearch):
         questions = self.space.inside, self.space.good, self.space.asks
         if self.exploration.stopped != "interrupt":
             for each in questions:
-                each.ask_again()
+                each.check_stateless()
         report = self.report(self.exploration, {self.prop: otherwise, **self.found}, warnings)
         return replace(report, evaluations=self.space.good.evaluations)

@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from happysim.content.freeze import freeze
 from happysim.model.choice import Choice, Kind, unlimited
-from happysim.sandbox.refusal import judging
+from happysim.sandbox.refusal import without_randomness
 from happysim.search.judge import bound
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels
@@ -27,7 +27,7 @@ from happysim.search.liveness.memory import Memory
 from happysim.search.liveness.piles import but_for_piles, can_pile_up
 from happysim.search.run_judge import moves_a_process
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.rows import Move
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
@@ -89,9 +89,9 @@ class Space:
         self.stays = prop.liveness.stays
         self.ends_when_good = self.anew and not self.stays and not any(tables.budgets)
         # Each says None for yes.
-        self.inside = Remembered("within", bound(within or (lambda world: True)))
-        self.good = Remembered(prop.name, partial(prop.ask, prop.function))
-        self.asks = Remembered(f"{prop.name} (when)", partial(prop.ask, self._when))
+        self.inside = MemoizedProperty("within", bound(within or (lambda world: True)))
+        self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
+        self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
 
     @property
     def is_of_worlds(self) -> bool:
@@ -101,7 +101,7 @@ class Space:
     def unbounded(self) -> Space:
         """The same space, with the same labels, in which every world is inside the bounds."""
         other = copy(self)
-        other.inside = Remembered("within", lambda world: None)
+        other.inside = MemoizedProperty("within", lambda world: None)
         return other
 
     def first(self, world: World) -> State:
@@ -179,7 +179,7 @@ class Space:
             return self.identity(state)
         world = state.world
         try:
-            seen = judging(self.view)(world)
+            seen = without_randomness(self.view)(world)
         except (Exception, SystemExit) as error:
             raise PropertyError(
                 f"the view of {self.prop.name} raised {type(error).__name__}: {error}"

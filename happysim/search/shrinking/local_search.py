@@ -22,7 +22,7 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.edits import Editor, Plan
 from happysim.search.shrinking.plans import Matcher, PlanRun, Step
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.rows import NOWHERE, Move
 from happysim.worlds.world import World
 
@@ -56,7 +56,7 @@ class _CachedJudge(RunJudge):
     """Checks a property of states or steps once for each combination of the values it reads."""
 
     def __init__(self, prop: Property) -> None:
-        self._prop, self._cached = prop, Remembered.of(prop)
+        self._prop, self._cached = prop, MemoizedProperty.of(prop)
         self._is_of_steps = prop.sort is Sort.STEP_ALWAYS
         self._is_at_rest = prop.sort is Sort.QUIESCENT
 

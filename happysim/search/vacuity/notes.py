@@ -21,7 +21,7 @@ from happysim.search.vacuity.sources import (
 )
 from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import Remembered
+from happysim.spec.remember import MemoizedProperty
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
@@ -139,7 +139,7 @@ def _reads_nothing(prop: Property, start: World) -> bool:
     function = prop.function
     if prop.sort not in _WORLDS or not is_users(function) or ignores_arguments(function):
         return False
-    asked = Remembered(prop.name, partial(prop.ask, function))
+    asked = MemoizedProperty(prop.name, partial(prop.ask, function))
     try:
         is_constant = not asked(*[start] * _WORLDS[prop.sort]).reads
     except (PropertyError, HistoryNotKept, IgnoredNotUsedUp):

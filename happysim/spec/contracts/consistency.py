@@ -8,8 +8,8 @@ from functools import cached_property, partial
 from typing import Any
 
 from happysim.spec.contracts.contract import Contract, Finding, contract_of, overlapping
-from happysim.spec.contracts.sequential import judge_sequential
-from happysim.spec.contracts.sessions import judge_sessions
+from happysim.spec.contracts.sequential import check_sequential
+from happysim.spec.contracts.sessions import check_sessions
 from happysim.spec.contracts.sources import Sources, obstacle
 from happysim.spec.linearizability import events_in, witness_within
 from happysim.spec.linearizability.commands import as_commands
@@ -125,7 +125,7 @@ def consistency(
             events = history.events
         _check_fit(events, object, promised)
         try:
-            found = _judge(*determinized(events, object), promised, limits)
+            found = _check(*determinized(events, object), promised, limits)
         except LimitReached:
             found = Finding(None)
     return Consistency("\n".join(_lines(events, promised, found, limits)), found, history)
@@ -139,12 +139,12 @@ def _check_fit(events: Events, object: SequentialObject, contract: Contract) -> 
         )
 
 
-def _judge(events: Events, object: SequentialObject, contract: Contract, limits: Limits) -> Finding:
+def _check(events: Events, object: SequentialObject, contract: Contract, limits: Limits) -> Finding:
     order = witness_within(events, object, limits, _TRIES_A_CALL * len(events.clients))
     if not contract.guarantees:
-        return judge_sequential(events, object, limits) if order is None else Finding(True, order)
+        return check_sequential(events, object, limits) if order is None else Finding(True, order)
     if order is None:
-        return judge_sessions(Sources(events, object, limits), contract.guarantees)
+        return check_sessions(Sources(events, object, limits), contract.guarantees)
     return Finding(True, [at for at in order if not isinstance(events.operations[at], Read | Get)])
 
 

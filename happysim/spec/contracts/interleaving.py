@@ -70,12 +70,12 @@ class Entries:
 
     def after(self, entry: Entry, state: int) -> int | None:
         """Return the state after the call `entry`, or None if its result is wrong in `state`."""
-        _, _, calls, judge = self.parts[entry.part]
-        following, result = answer(calls, judge, state, entry.operation)
+        _, _, calls, evaluator = self.parts[entry.part]
+        following, result = answer(calls, evaluator, state, entry.operation)
         if entry.result not in (result, None):
             return None
         if entry.observes and following != state:
-            judge.refuse_observer(state, entry.place)
+            evaluator.refuse_observer(state, entry.place)
         return following
 
 
@@ -100,18 +100,18 @@ class Interleaving:
         # How many of the remaining calls need each value, and how many write it.
         self._needs, self._gives = Counter[Value | None](), Counter[Value | None]()
         # By value: the last call of each lane that needs it, and the calls that write it.
-        self._needers: dict[Value | None, dict[str, int]] = defaultdict(dict)
-        self._givers: dict[Value | None, list[int]] = defaultdict(list)
+        self._last_readers: dict[Value | None, dict[str, int]] = defaultdict(dict)
+        self._writers: dict[Value | None, list[int]] = defaultdict(list)
         # By partition with appends, and by lane: the calls that need a value.
         self._readers: dict[int, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
         for row in sorted([*held, *self._free]):
             entry = self._by_row[row]
             self._gives[entry.gives] += 1
-            self._givers[entry.gives].append(row)
+            self._writers[entry.gives].append(row)
             if entry.result is not None and row not in self._free:
                 lanes[events.clients[row]].append(row)
                 self._needs[entry.needs] += 1
-                self._needers[entry.needs][events.clients[row]] = row
+                self._last_readers[entry.needs][events.clients[row]] = row
                 if entry.needs and entries.grows[entry.part]:
                     self._readers[entry.part][events.clients[row]].append(row)
             elif not entry.observes:
@@ -140,7 +140,7 @@ class Interleaving:
                 break
             limits.entered += 1
             length, choices = self._stack[-1]
-            self._take_back(length)
+            self._backtrack_to(length)
             row = choices.pop()
             if not choices:
                 self._stack.pop()
@@ -230,7 +230,7 @@ class Interleaving:
     def _is_overwritten(self, part: int) -> bool:
         """Return whether a write to `part` must precede one of the reads of its current value."""
         is_plain, clients = self.entries.is_plain, self.entries.events.clients
-        pending, waiting = [*self._needers[part, self._states[part]].values()], {part}
+        pending, waiting = [*self._last_readers[part, self._states[part]].values()], {part}
         # For each lane: how many remaining calls are not yet known to precede those reads.
         unseen, looked = dict[str, int](), 0
         while pending:
@@ -247,17 +247,17 @@ class Interleaving:
                     return True
                 if entry.part not in waiting and self._is_last(here):
                     waiting.add(entry.part)
-                    pending += self._needers[here].values()
-                givers = self._givers[entry.needs] if entry.needs else []
-                if len(givers) == 1 and givers[0] not in self._bits:
-                    pending += givers
+                    pending += self._last_readers[here].values()
+                writers = self._writers[entry.needs] if entry.needs else []
+                if len(writers) == 1 and writers[0] not in self._bits:
+                    pending += writers
             unseen[clients[last]] = at
         return False
 
     def _can_grow(self, state: int, into: Value) -> bool:
         """Return whether appends can turn `state`, or a value still to be written, into `into`."""
         part, value = into
-        grows = self.entries.parts[part].judge.grows
+        grows = self.entries.parts[part].evaluator.grows
         if grows(state, value):
             return True
         if into not in self._beginnings:
@@ -277,7 +277,7 @@ class Interleaving:
             self._lanes[self.entries.events.clients[row]].pop()
             self._needs[entry.needs] -= 1
 
-    def _take_back(self, length: int) -> None:
+    def _backtrack_to(self, length: int) -> None:
         self._shared = min(self._shared, length)
         while len(self._trail) > length:
             row = self._trail.pop()

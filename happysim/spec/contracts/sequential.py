@@ -24,14 +24,14 @@ _QUESTION, _SHRINKING = 2_000, 200_000
 _WIDTHS = 1, 3, 8, 24, 64  # calls of each lane on either side of the deepest point
 
 
-def judge_sequential(events: Events, object: SequentialObject, limits: Limits) -> Finding:
+def check_sequential(events: Events, object: SequentialObject, limits: Limits) -> Finding:
     """Check whether `events` are sequentially consistent. May raise `LimitReached`."""
     entries = Entries(events, object)
-    search, few = Interleaving(entries, entries.by_row), FewCalls(entries, limits)
+    search, few = Interleaving(entries, entries.by_row), SubsetChecker(entries, limits)
     turn = first = _QUESTION + 4 * len(events.clients)
     while not search.advance(turn, limits):
         for calls in few.around(search.longest):
-            if few.are_wrong(calls, turn // len(_WIDTHS)):
+            if few.are_refuted(calls, turn // len(_WIDTHS)):
                 return few.refutation(calls)
         if turn == first and not limits.over() and not obstacle(events, object):
             found = against_sequential(Sources(events, object, limits))
@@ -45,23 +45,23 @@ def judge_sequential(events: Events, object: SequentialObject, limits: Limits) -
     return Finding(True, search.longest)
 
 
-class FewCalls:
+class SubsetChecker:
     """Checks subsets of the calls of a history."""
 
     def __init__(self, entries: Entries, limits: Limits) -> None:
         self.entries, self.limits = entries, limits
         self._lanes: dict[str, list[int]] = defaultdict(list)
-        self._givers: dict[Value | None, list[int]] = defaultdict(list)
+        self._writers: dict[Value | None, list[int]] = defaultdict(list)
         self._changers: dict[int, list[int]] = defaultdict(list)
         # The last call of each lane that needs a value.
-        self._needers: dict[Value | None, dict[str, int]] = defaultdict(dict)
+        self._last_readers: dict[Value | None, dict[str, int]] = defaultdict(dict)
         for row, lane in enumerate(entries.events.clients):
             entry = entries.by_row[row]
             self._lanes[lane].append(row)
             if entry.gives:
-                self._givers[entry.gives].append(row)
+                self._writers[entry.gives].append(row)
             if entry.needs:
-                self._needers[entry.needs][lane] = row
+                self._last_readers[entry.needs][lane] = row
             if not entry.observes:
                 self._changers[entry.part].append(row)
 
@@ -75,8 +75,8 @@ class FewCalls:
                 at = placed.get(lane, 0)
                 calls.update(rows[max(at - width, 0) : at + width])
             for value in {each for row in calls for each in (by_row[row].needs, by_row[row].gives)}:
-                if len(self._givers[value]) <= 1:
-                    calls.update(self._givers[value], self._needers[value].values())
+                if len(self._writers[value]) <= 1:
+                    calls.update(self._writers[value], self._last_readers[value].values())
             yield calls
 
     def _free(self, held: Collection[int]) -> list[int]:
@@ -88,10 +88,10 @@ class FewCalls:
             if value and is_plain[value[0]]:
                 # A read needs at most one write, and a write that returned a result is invalid.
                 results = self.entries.events.results
-                free += [row for row in self._givers[value] if results[row] is None][: len(held)]
+                free += [row for row in self._writers[value] if results[row] is None][: len(held)]
         return [row for row in free if row not in held]
 
-    def are_wrong(self, calls: Collection[int], turn: int = _QUESTION) -> bool:
+    def are_refuted(self, calls: Collection[int], turn: int = _QUESTION) -> bool:
         """Return whether a search of `turn` configurations refutes `calls` on their own."""
         if self.limits.over():
             return False
@@ -108,7 +108,7 @@ class FewCalls:
             for at in reversed(range(0, len(calls), size)):
                 if self.limits.entered >= last or self.limits.over():
                     break
-                if self.are_wrong({*calls[:at], *calls[at + size :]}):
+                if self.are_refuted({*calls[:at], *calls[at + size :]}):
                     del calls[at : at + size]
         held = {*calls}
         search = Interleaving(self.entries, held, self._free(held), gives_up=False)

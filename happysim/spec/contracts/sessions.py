@@ -22,7 +22,7 @@ from happysim.spec.contracts.write_order import WriteOrder
 _OTHERS = Reason("Other writes have the same values, but they lead to a conflict too.")
 
 
-def judge_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
+def check_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
     """Check whether the calls satisfy all `guarantees` at once. Raises `LimitReached`."""
     found, seen, unsure = _of_sure_reads(sources, guarantees, sees_future=False)
     if not found.holds or not unsure:

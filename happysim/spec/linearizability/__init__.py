@@ -42,7 +42,7 @@ from happysim.spec.linearizability.dead_ends import progress, refutation, violat
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.parts import Part, parts_of
 from happysim.spec.linearizability.patterns import violation_in
-from happysim.spec.linearizability.timeouts import LastMoments
+from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.worlds.events import Events, HistoryError, without_collecting
@@ -169,7 +169,7 @@ def linearize(
             history, object = commands
             events = history.events
         events, object = determinized(events, object)
-        moments = None if late_effects else LastMoments(history)
+        moments = None if late_effects else Deadlines(history)
         ends = moments.ends(history.spans()) if moments else None
         parts = _first_turns(parts_of(events, object, ends), limits)
 
@@ -239,7 +239,7 @@ def _search(parts: Sequence[Part], limits: Limits) -> None:
     while unfinished and not any(part.refuted for part in parts) and not limits.over():
         for part in unfinished:
             if turn == _LONG_TURN:
-                part.judge_unique_values(limits)
+                part.check_unique_values(limits)
             part.advance(turn, limits)
             if part.refuted:
                 return

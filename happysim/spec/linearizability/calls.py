@@ -50,7 +50,7 @@ class Calls(NamedTuple):
     looks_ahead_after: int = 100
 
 
-class Judge(Protocol):
+class Evaluator(Protocol):
     """The interface to the sequential specification, for operations without a built-in opcode."""
 
     # Whether `rules_out` and `grows` can prune anything.
@@ -81,7 +81,7 @@ class DeadEnd(NamedTuple):
     ruled_out: int
 
 
-def answer(calls: Calls, judge: Judge, state: int, operation: int) -> tuple[int, int]:
+def answer(calls: Calls, evaluator: Evaluator, state: int, operation: int) -> tuple[int, int]:
     """Return the next state and the result of `operation` in `state`."""
     step, a, b = calls.steps[operation]
     if step == READ:
@@ -90,4 +90,4 @@ def answer(calls: Calls, judge: Judge, state: int, operation: int) -> tuple[int,
         return a, NONE
     if step in (CAS, CAS_BLIND):
         return (b, TRUE) if state == a else (state, FALSE)
-    return judge.ask(state, operation)
+    return evaluator.ask(state, operation)

@@ -7,7 +7,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze, thaw
 
 
-class Contents:
+class Interner:
     """A two-way table of values and their numbers. None, False and True are 0, 1 and 2."""
 
     def __init__(self) -> None:

@@ -58,7 +58,7 @@ def _explained(part: Part, found: str, whole: Part | None = None) -> str:
         f"{_of(part)} gives their results{found} {placed.count(True)}:",
         *(["  ..."] if len(rows) > _SHOWN else []),
         *(f"  {call_text(part.events, row)}" for row in rows[-_SHOWN:]),
-        f"The state is then {_short(repr(part.judge.shown(end.state)))}. "
+        f"The state is then {_short(repr(part.evaluator.shown(end.state)))}. "
         "Real-time order allows these calls next:",
         *(f"  {line}" for line in _candidates(part, end, ready, opened)),
     ]
@@ -95,12 +95,12 @@ def _ready(part: Part, end: DeadEnd, placed: bytearray) -> tuple[list[int], list
 
 def _candidates(part: Part, end: DeadEnd, ready: list[int], opened: list[int]) -> Iterator[str]:
     """Yield a line for each call that could come next, with the reason why it fails."""
-    calls, judge = part.calls, part.judge
+    calls, evaluator = part.calls, part.evaluator
     for at in ready:
         call = call_text(part.events, part.completed[at])
-        _, result = answer(calls, judge, end.state, calls.operations[at])
-        here = _short(repr(judge.contents.value(result)))
-        got = _short(repr(judge.contents.value(calls.results[at])))
+        _, result = answer(calls, evaluator, end.state, calls.operations[at])
+        here = _short(repr(evaluator.contents.value(result)))
+        got = _short(repr(evaluator.contents.value(calls.results[at])))
         if result == calls.results[at]:
             yield f"{call}, which is correct here but does not enable another call"
         elif at == end.ruled_out:
@@ -108,7 +108,7 @@ def _candidates(part: Part, end: DeadEnd, ready: list[int], opened: list[int]) -
         else:
             yield f"{call}: expected {here}, got {got}"
     for at in opened:
-        if answer(calls, judge, end.state, calls.open_operations[at])[0] != end.state:
+        if answer(calls, evaluator, end.state, calls.open_operations[at])[0] != end.state:
             call = call_text(part.events, part.opened[at])
             yield f"{call}, which may take effect here but does not enable another call"
 

@@ -20,7 +20,7 @@ from bisect import bisect
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.spec.linearizability.model_calls import Answers
+from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.history import Call, History, Record, SharedRecord
@@ -72,7 +72,7 @@ class _Automaton:
         self._frontiers = Numbering(None)
         self._contents = Numbering(freeze(object.initial, "the state"))
         self._states: dict[int, Any] = {0: object.initial}
-        self._asked = Answers(object)
+        self._asked = ModelCalls(object)
         # By state and operation: the next state and the result.
         self._answers: dict[tuple[int, int], tuple[int, int]] = {}
         self._returns: dict[tuple[Any, ...], dict[int, frozenset[_Way]]] = {}

@@ -11,8 +11,8 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.spec.linearizability import calls as search
 from happysim.spec.linearizability.calls import Step
-from happysim.spec.linearizability.contents import Contents
-from happysim.spec.linearizability.model_calls import Answers
+from happysim.spec.linearizability.contents import Interner
+from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.objects import (
     Append,
     Cas,
@@ -46,13 +46,13 @@ STEPS: dict[type, dict[object, Step]] = {
 }
 
 
-class ObjectJudge:
+class ModelEvaluator:
     """Evaluates any model on one partition, given its `operations` and completed `calls`."""
 
     def __init__(
         self,
         object: SequentialObject,
-        contents: Contents,
+        contents: Interner,
         operations: dict[int, Any],
         calls: list[tuple[Any, Any]],
     ) -> None:
@@ -60,7 +60,7 @@ class ObjectJudge:
         self.operations, self.calls = operations, calls
         self.can_rule_out = type(object).unreachable is not SequentialObject.unreachable
         self.initial = contents.keep(object.initial, freeze(object.initial, "the state"))
-        self._asked = Answers(object)
+        self._asked = ModelCalls(object)
         self._answers: dict[tuple[int, int], tuple[int, int]] = {}
 
     def ask(self, state: int, operation: int) -> tuple[int, int]:
@@ -99,13 +99,13 @@ class ObjectJudge:
         return self.contents.value(state)
 
 
-class ValueJudge:
+class ValueEvaluator:
     """Evaluates a register, or one key of a map. `operations` are a partition's, frozen."""
 
     can_rule_out = True
 
     def __init__(
-        self, object: SequentialObject, contents: Contents, operations: list[Frozen], key: Any
+        self, object: SequentialObject, contents: Interner, operations: list[Frozen], key: Any
     ) -> None:
         self.object, self.contents, self.key = object, contents, key
         self._operations = operations

@@ -24,7 +24,7 @@ class Configuration(NamedTuple):
     state: int
 
 
-class Lineup:
+class CallIndex:
     """The calls on one partition, with indexes derived from their times."""
 
     def __init__(self, calls: Calls) -> None:
@@ -36,12 +36,12 @@ class Lineup:
         self.ready = _ready(calls)
         self.open_ready = [bisect_left(calls.open_invoked, end) for end in calls.returned]
         # The completed and the open calls that write each value, or that append.
-        self.givers: dict[int, list[int]] = {}
+        self.writers: dict[int, list[int]] = {}
         for call, operation in enumerate(calls.operations):
-            self.givers.setdefault(self.given(operation), []).append(call)
-        self.open_givers: dict[int, list[int]] = {}
+            self.writers.setdefault(self.given(operation), []).append(call)
+        self.open_writers: dict[int, list[int]] = {}
         for call, operation in enumerate(calls.open_operations):
-            self.open_givers.setdefault(self.given(operation), []).append(call)
+            self.open_writers.setdefault(self.given(operation), []).append(call)
         self.next_read = _next_reads(calls)
 
     def given(self, operation: int) -> int:
@@ -88,18 +88,18 @@ class Lineup:
 
     def is_left(self, here: Configuration, call: int, value: int) -> bool:
         """Return whether an unplaced call that may precede `call` writes `value` (or APPENDED)."""
-        givers = self.givers.get(value, [])
-        for index in range(bisect_left(givers, here.first), len(givers)):
-            if givers[index] >= call:
+        writers = self.writers.get(value, [])
+        for index in range(bisect_left(writers, here.first), len(writers)):
+            if writers[index] >= call:
                 break
-            if not self.is_placed(here, givers[index]):
+            if not self.is_placed(here, writers[index]):
                 return True
         operations = self.calls.operations
-        for other in self.ready[call] if givers else ():
+        for other in self.ready[call] if writers else ():
             gives = other != call and self.given(operations[other]) == value
             if gives and not self.is_placed(here, other):
                 return True
-        opened = self.open_givers.get(value, ())
+        opened = self.open_writers.get(value, ())
         return any(other < self.open_ready[call] and not here.used >> other & 1 for other in opened)
 
     def is_too_late(self, here: Configuration, call: int) -> bool:

@@ -19,7 +19,7 @@ def lock_violation(calls: Sequence[Interval], lock: Lock) -> Violation | None:
     """Return a violation among the `calls` on one key of `lock`, or None if none is evident."""
     if not all(isinstance(call.operation, Acquire | Release) for call in calls):
         return None  # The search reports the unknown operation.
-    takes, frees = (_that_did(calls, kind) for kind in (Acquire, Release))
+    takes, frees = (_possibly_successful(calls, kind) for kind in (Acquire, Release))
     for same, other, reason in (
         (takes, frees, "the lock was acquired twice without a release in between"),
         (frees, takes, "the lock was released twice without an acquire in between"),
@@ -36,7 +36,7 @@ def lock_violation(calls: Sequence[Interval], lock: Lock) -> Violation | None:
     return None
 
 
-def _that_did(calls: Sequence[Interval], kind: type) -> list[int]:
+def _possibly_successful(calls: Sequence[Interval], kind: type) -> list[int]:
     """Return the calls of class `kind` that may have succeeded, in order of invocation."""
     found = [
         at

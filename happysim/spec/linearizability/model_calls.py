@@ -22,7 +22,7 @@ class Answer(NamedTuple):
     result_content: Frozen
 
 
-class Answers:
+class ModelCalls:
     """Calls one model. Raises `ObjectError` if it is not a pure function."""
 
     def __init__(self, object: SequentialObject) -> None:

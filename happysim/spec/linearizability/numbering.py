@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 from happysim.content.codec import native_part
 from happysim.content.freeze import Frozen, freeze
 from happysim.spec.linearizability.calls import APPEND, ASKED, FALSE, READ, Calls, Step
-from happysim.spec.linearizability.contents import Contents
-from happysim.spec.linearizability.judges import STEPS, ObjectJudge, ValueJudge
+from happysim.spec.linearizability.contents import Interner
+from happysim.spec.linearizability.judges import STEPS, ModelEvaluator, ValueEvaluator
 from happysim.spec.objects import KeyValue, ObjectError, SequentialObject
 from happysim.worlds.events import Events
 
@@ -25,7 +25,7 @@ class Numbered(NamedTuple):
     completed: Sequence[int]
     opened: Sequence[int]
     calls: Calls
-    judge: ObjectJudge | ValueJudge
+    evaluator: ModelEvaluator | ValueEvaluator
 
 
 def rows_by_key(events: Events, object: SequentialObject) -> list[tuple[Any, Sequence[int]]]:
@@ -57,28 +57,28 @@ def _group_rows(
 
 def numbered(events: Events, object: SequentialObject, key: Any, rows: Sequence[int]) -> Numbered:
     """Encode the calls in `rows`, which are the partition of `key`."""
-    contents = Contents()
+    contents = Interner()
     default = freeze(object.default) if isinstance(object, KeyValue) else None
     number_calls = native_part("number_calls") or _number_calls
     columns, known, steps, observers = number_calls(
         events, rows, contents.numbers, STEPS.get(type(object), {}), default
     )
     completed, opened, invoked, returned, operations, results, *of_open = columns
-    judge: ObjectJudge | ValueJudge
+    evaluator: ModelEvaluator | ValueEvaluator
     if steps is not None:
-        judge = ValueJudge(object, contents, known, key)
+        evaluator = ValueEvaluator(object, contents, known, key)
     else:
         steps = [(ASKED, 0, 0)] * len(known)
         answered = [(events.operations[row], events.results[row]) for row in completed]
         both = zip([*operations, *of_open[1]], [*completed, *opened], strict=True)
         asked = {number: events.operations[row] for number, row in both}
-        judge = ObjectJudge(object, contents, asked, answered)
+        evaluator = ModelEvaluator(object, contents, asked, answered)
         observers = bytes([bool(object.observes(*call)) for call in answered])
     calls = Calls(
         invoked, returned, operations, results, observers, of_open[0], of_open[1], steps,
-        judge.initial,
+        evaluator.initial,
     )  # fmt: skip
-    return Numbered(completed, opened, calls, judge)
+    return Numbered(completed, opened, calls, evaluator)
 
 
 def _number_calls(

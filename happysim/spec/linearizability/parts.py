@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.codec import native_part
 from happysim.spec.linearizability.calls import Calls
-from happysim.spec.linearizability.judges import ObjectJudge, ValueJudge
+from happysim.spec.linearizability.judges import ModelEvaluator, ValueEvaluator
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.numbering import numbered, rows_by_key
 from happysim.spec.linearizability.search import OrderSearch
@@ -46,16 +46,18 @@ class Part:
         ends: Ends | None = None,
     ) -> None:
         self.object, self.key, self.events, self.all_rows = object, key, events, rows
-        self.completed, self.opened, self.calls, self.judge = numbered(events, object, key, rows)
+        self.completed, self.opened, self.calls, self.evaluator = numbered(
+            events, object, key, rows
+        )
         if ends is not None:
             late = [ends(row, self.completed, self.opened) for row in self.opened]
             self.calls = self.calls._replace(ends=late)
-        self.search = _search(self.calls, self.judge)
+        self.search = _search(self.calls, self.evaluator)
         self.done, self.refuted = self.search.done, self.search.refuted
         # The result of the check for unique values: a few violating calls, or a valid order.
         self.wrong, self._order = list[int](), list[int]()
 
-    def judge_unique_values(self, limits: Limits) -> None:
+    def check_unique_values(self, limits: Limits) -> None:
         """Decide without a search, if this is a register whose writes are unique."""
         self.wrong, self._order = self.search.unique_values() or ([], [])
         self.done = bool(self._order)
@@ -112,12 +114,12 @@ def _rows(trail: Sequence[int], completed: Sequence[int], opened: Sequence[int])
     return [completed[at] if at >= 0 else opened[~at] for at in trail]
 
 
-def _search(calls: Calls, judge: ObjectJudge | ValueJudge) -> Any:
+def _search(calls: Calls, evaluator: ModelEvaluator | ValueEvaluator) -> Any:
     """Return the native search, or the Python one if that is missing or too many calls overlap."""
     native = native_part("OrderSearch")
     if native is not None:
         try:
-            return native(calls, judge)
+            return native(calls, evaluator)
         except OverflowError:
             pass
-    return OrderSearch(calls, judge)
+    return OrderSearch(calls, evaluator)

@@ -16,7 +16,7 @@ from happysim.worlds.history import Call, History, Span
 Key = tuple[str, int]
 
 
-class LastMoments:
+class Deadlines:
     """For each timed-out call whose client made a later call: the calls that it must precede."""
 
     def __init__(self, history: History) -> None:

@@ -53,12 +53,12 @@ class _UniqueValues:
                 self._lasts[value] = call
         # For each value: the time at which its cluster takes effect.
         self._places = dict[int, int]()
-        self.wrong = next(self._misread(), ()) or self._place()
+        self.wrong = next(self._invalid_reads(), ()) or self._place()
 
     def _invoked(self, call: int) -> int:
         return self.calls.invoked[call] if call >= 0 else self.calls.open_invoked[~call]
 
-    def _misread(self) -> Iterator[tuple[int, ...]]:
+    def _invalid_reads(self) -> Iterator[tuple[int, ...]]:
         """Yield the reads of a value that was never written, or was written only later."""
         for value, first in self._firsts.items():
             writer = self._writers.get(value)

@@ -17,7 +17,7 @@ from heapq import heapify, heappop, heappush
 from itertools import chain
 from typing import NamedTuple
 
-from happysim.spec.transactions.dependencies import ON, REAL, RW, Arrows, kind_of, turned
+from happysim.spec.transactions.dependencies import ON, REAL, RW, Edges, kind_of, redirected
 from happysim.spec.transactions.transaction import Transaction
 
 _EFFORT = 2_000_000  # edges to follow in the search for a shorter cycle
@@ -27,7 +27,7 @@ class Step(NamedTuple):
     """A transaction in a cycle, and the edge to the next one."""
 
     transaction: int
-    arrow: int
+    edge: int
 
 
 class Times:
@@ -45,23 +45,23 @@ class Times:
 class Graph:
     """The dependency graph. Transactions are its first nodes, followed by junction nodes."""
 
-    def __init__(self, arrows: Arrows, times: Times, is_snapshot: bool) -> None:
+    def __init__(self, edges: Edges, times: Times, is_snapshot: bool) -> None:
         self.transactions, self.times = len(times.began), times
         self.copies = 2 if is_snapshot else 1
-        self.arrows = _twice(arrows) if is_snapshot else arrows
+        self.edges = _split_nodes(edges) if is_snapshot else edges
 
-    def arrange(self) -> tuple[list[int], list[int]]:
+    def topological_sort(self) -> tuple[list[int], list[int]]:
         """Sort topologically. Return the sorted transactions, and the nodes that are left over.
 
         If the edges allow it, transactions that began first come first.
         """
-        arrows, times, copies = self.arrows, self.times, self.copies
-        waits = self._waits()
+        edges, times, copies = self.edges, self.times, self.copies
+        waits = self._in_degrees()
         began = self._began()
         ready = [(began[node], node) for node, waiting in enumerate(waits) if not waiting]
         heapify(ready)
         order: list[int] = []
-        is_placed = bytearray(len(arrows))
+        is_placed = bytearray(len(edges))
         first = 0  # the index in `by_end` of the first unplaced transaction
         while ready:
             start, node = heappop(ready)
@@ -75,23 +75,23 @@ class Graph:
             is_placed[node] = 1
             if node % copies == 0 and node < self.transactions * copies:
                 order.append(node // copies)
-            for arrow in arrows[node]:
-                target = arrow >> 32
+            for edge in edges[node]:
+                target = edge >> 32
                 waits[target] -= 1
                 if not waits[target]:
                     heappush(ready, (began[target], target))
         return order, [node for node, placed in enumerate(is_placed) if not placed]
 
-    def _waits(self) -> list[int]:
+    def _in_degrees(self) -> list[int]:
         """Return the in-degree of each node."""
-        waits = [0] * len(self.arrows)
-        for arrow in chain.from_iterable(self.arrows):
-            waits[arrow >> 32] += 1
+        waits = [0] * len(self.edges)
+        for edge in chain.from_iterable(self.edges):
+            waits[edge >> 32] += 1
         return waits
 
     def _began(self) -> list[float]:
         """Return the start time of each node: -inf if it has none, so that it is placed at once."""
-        began = [-math.inf] * len(self.arrows)
+        began = [-math.inf] * len(self.edges)
         began[: self.transactions * self.copies : self.copies] = self.times.began
         return began
 
@@ -101,7 +101,7 @@ class Graph:
 
     def cycle(self, left: Sequence[int]) -> list[Step]:
         """Return a short cycle among `left`, the nodes that the sort could not place."""
-        inside = bytearray(len(self.arrows))
+        inside = bytearray(len(self.edges))
         for node in left:
             inside[node] = 1
         starts = [
@@ -109,7 +109,7 @@ class Graph:
             for each in dict.fromkeys((*self._some_cycle(left, inside), *left))
             if each < self.transactions * self.copies
         ]
-        tried = (self._cycle_through(each, inside, len(self.arrows) + 1)[0] for each in starts)
+        tried = (self._cycle_through(each, inside, len(self.edges) + 1)[0] for each in starts)
         found = next(filter(None, tried))
         effort = _EFFORT
         for length in range(2, len(found)):
@@ -124,9 +124,9 @@ class Graph:
         """Return the nodes of some cycle. Each unplaced node waits for another unplaced one."""
         waits_for: dict[int, int] = {}
         for node in left:
-            for arrow in self.arrows[node]:
-                if inside[arrow >> 32]:
-                    waits_for.setdefault(arrow >> 32, node)
+            for edge in self.edges[node]:
+                if inside[edge >> 32]:
+                    waits_for.setdefault(edge >> 32, node)
         times, copies, last = self.times, self.copies, left[0]
         if times.counts:
             ended = next(each for each in times.by_end if any(inside[each * copies :][:copies]))
@@ -140,21 +140,21 @@ class Graph:
 
     def _cycle_through(self, start: int, inside: bytearray, limit: int) -> tuple[list[Step], int]:
         """Return the shortest cycle through `start` below `limit` steps, and the search cost."""
-        arrows, times, copies = self.arrows, self.times, self.copies
+        edges, times, copies = self.edges, self.times, self.copies
         began = times.began[start // copies] if times.counts and start % copies == 0 else -math.inf
         came: dict[int, tuple[int, int]] = {start: (start, 0)}
         level, steps, cost = [start], 1, 0
         while level and steps < limit:
             following: list[int] = []
             for node in level:
-                for arrow in arrows[node]:
+                for edge in edges[node]:
                     cost += 1
-                    target = arrow >> 32
+                    target = edge >> 32
                     if target == start and steps > 1:
-                        return self._steps(came, node, arrow), cost
+                        return self._steps(came, node, edge), cost
                     if target in came or not inside[target]:
                         continue
-                    came[target] = node, arrow
+                    came[target] = node, edge
                     if target >= self.transactions * copies:
                         level.append(target)  # A junction does not count as a step.
                         continue
@@ -164,34 +164,34 @@ class Graph:
             level, steps = following, steps + 1
         return [], cost
 
-    def _steps(self, came: dict[int, tuple[int, int]], node: int, arrow: int) -> list[Step]:
+    def _steps(self, came: dict[int, tuple[int, int]], node: int, edge: int) -> list[Step]:
         """Return the cycle that ends with the given edge out of `node`, following `came` back."""
-        path = [(node, arrow)]
+        path = [(node, edge)]
         while came[node][0] != node:
             path.append(came[node])
             node = came[node][0]
         # The edge into a junction already has the kind and key of the whole dependency.
         return [
-            Step(node // self.copies, arrow)
-            for node, arrow in reversed(path)
+            Step(node // self.copies, edge)
+            for node, edge in reversed(path)
             if node < self.transactions * self.copies
         ]
 
 
-def _twice(arrows: Arrows) -> Arrows:
+def _split_nodes(edges: Edges) -> Edges:
     """Split each node in two. Anti-dependencies enter the second, and other edges the first."""
-    twice: Arrows = []
-    for each in arrows:
+    twice: Edges = []
+    for each in edges:
         first, second = [], []
-        for arrow in each:
-            kind, target = kind_of(arrow), arrow >> 32
+        for edge in each:
+            kind, target = kind_of(edge), edge >> 32
             if kind == RW:
-                first.append(turned(arrow, 2 * target + 1))
+                first.append(redirected(edge, 2 * target + 1))
             elif kind == ON:
-                first.append(turned(arrow, 2 * target))
-                second.append(turned(arrow, 2 * target + 1))
+                first.append(redirected(edge, 2 * target))
+                second.append(redirected(edge, 2 * target + 1))
             else:
-                first.append(turned(arrow, 2 * target))
+                first.append(redirected(edge, 2 * target))
                 second.append(first[-1])
         twice += [first, second]
     return twice

@@ -25,23 +25,23 @@ from happysim.spec.transactions.transaction import COMMITTED
 WW, WR, RW, CLIENT, ON, REAL = range(6)
 _KIND, _CHOSEN, _KEY, _TARGET = 7, 8, 4, 32
 
-Arrows = list[list[int]]
+Edges = list[list[int]]
 Choice = tuple[int, int, int]  # a key, and the first writers of two of its blocks, in order
 
 
-def turned(arrow: int, target: int) -> int:
+def redirected(edge: int, target: int) -> int:
     """Return the same edge, redirected to the node `target`."""
-    return arrow & (1 << _TARGET) - 1 | target << _TARGET
+    return edge & (1 << _TARGET) - 1 | target << _TARGET
 
 
-def kind_of(arrow: int) -> int:
+def kind_of(edge: int) -> int:
     """Return the kind of an edge, such as `WW`."""
-    return arrow & _KIND
+    return edge & _KIND
 
 
-def key_of(arrow: int) -> int:
+def key_of(edge: int) -> int:
     """Return the key of an edge, as an index into `Observed.versions`."""
-    return (arrow & (1 << _TARGET) - 1) >> _KEY
+    return (edge & (1 << _TARGET) - 1) >> _KEY
 
 
 class Dependencies:
@@ -49,7 +49,7 @@ class Dependencies:
 
     def __init__(self, seen: Observed, level: Level) -> None:
         self.seen, self.level = seen, level
-        self.arrows: Arrows = [[] for _ in seen.transactions]
+        self.edges: Edges = [[] for _ in seen.transactions]
         # By key: its blocks except the first, each under its first writer.
         self.blocks: dict[int, dict[int, list[int]]] = {}
         for key, versions in enumerate(seen.versions):
@@ -64,16 +64,16 @@ class Dependencies:
             first += others.pop()
         for block in (first, *others):
             for writer, following in pairwise(block):
-                self._follow(self.arrows, key, writer, following)
+                self._follow(self.edges, key, writer, following)
             if rules is not Rules.WRITES:
                 for writer in block:
                     if writer != INITIAL:
-                        self._lead(writer, versions.readers.get(writer, ()), key, WR)
+                        self._add_edges(writer, versions.readers.get(writer, ()), key, WR)
         if others:
-            meeting = len(self.arrows)
-            self.arrows.append([])
-            self._follow(self.arrows, key, first[-1], meeting)
-            self._lead(meeting, (block[0] for block in others), key, ON)
+            junction = len(self.edges)
+            self.edges.append([])
+            self._follow(self.edges, key, first[-1], junction)
+            self._add_edges(junction, (block[0] for block in others), key, ON)
             # If no later version was read, any order that the other edges allow will do. Only
             # snapshot isolation also forbids two writers of one key to overlap.
             is_open = any(writer in versions.readers for writer in versions.later)
@@ -97,32 +97,30 @@ class Dependencies:
             timed.append((ended, max(each.invoked or -math.inf for each in given), block))
         timed.sort(key=itemgetter(0))
         ends = [ended for ended, _, _ in timed]
-        meeting = len(self.arrows)
-        self.arrows += [[] for _ in timed]
+        junction = len(self.edges)
+        self.edges += [[] for _ in timed]
         for at, (_, began, block) in enumerate(timed):
-            self._follow(self.arrows, key, block[-1], meeting + at)
+            self._follow(self.edges, key, block[-1], junction + at)
             before = min(at, bisect_left(ends, began))
             if at:
-                self._lead(meeting + at - 1, [meeting + at], key, ON)
+                self._add_edges(junction + at - 1, [junction + at], key, ON)
             if before:
-                self._lead(meeting + before - 1, block[:1], key, ON)
+                self._add_edges(junction + before - 1, block[:1], key, ON)
 
-    def _lead(self, source: int, targets: Iterable[int], key: int, kind: int) -> None:
-        self.arrows[source] += [
+    def _add_edges(self, source: int, targets: Iterable[int], key: int, kind: int) -> None:
+        self.edges[source] += [
             each << _TARGET | key << _KEY | kind for each in targets if each != source
         ]
 
-    def _follow(
-        self, arrows: Arrows, key: int, writer: int, following: int, chosen: int = 0
-    ) -> None:
+    def _follow(self, edges: Edges, key: int, writer: int, following: int, chosen: int = 0) -> None:
         """Add edges to `following` from `writer`, and from the readers of its version."""
-        arrow = following << _TARGET | key << _KEY | chosen
+        edge = following << _TARGET | key << _KEY | chosen
         if writer not in (INITIAL, following):
-            arrows[writer].append(arrow | WW)
+            edges[writer].append(edge | WW)
         if self.level.rules >= Rules.SNAPSHOT:
             for reader in self.seen.versions[key].readers.get(writer, ()):
                 if reader != following:
-                    arrows[reader].append(arrow | RW)
+                    edges[reader].append(edge | RW)
 
     def _blocks(self, versions: Versions) -> list[list[int]]:
         """Group the writers into blocks of known order. The first starts at the initial version."""
@@ -177,14 +175,14 @@ class Dependencies:
                 latest = max((began for began, _, _ in over), default=-math.inf)
                 last = [each for each in over if each[1] > latest or each[0] == latest]
                 for _, _, at in last:
-                    self.arrows[at].append(span[2] << _TARGET | CLIENT)
+                    self.edges[at].append(span[2] << _TARGET | CLIENT)
                 recent = [*last, *(each for each in recent if each[1] > span[0]), span]
 
-    def with_order(self, choices: Sequence[Choice], places: Sequence[int] | None = None) -> Arrows:
+    def with_order(self, choices: Sequence[Choice], places: Sequence[int] | None = None) -> Edges:
         """Return the edges with those of `choices`. With `places`, also order all blocks by it."""
-        arrows = [[*each] for each in self.arrows]
+        edges = [[*each] for each in self.edges]
         for key, before, after in choices:
-            self._follow(arrows, key, self.blocks[key][before][-1], after, _CHOSEN)
+            self._follow(edges, key, self.blocks[key][before][-1], after, _CHOSEN)
         if places is not None:
             for key, blocks in self.blocks.items():
                 order = sorted(blocks, key=places.__getitem__)
@@ -192,19 +190,19 @@ class Dependencies:
                 if pairs:
                     order = _reordered(order, pairs)
                 for before, after in pairwise(order):
-                    self._follow(arrows, key, blocks[before][-1], after, _CHOSEN)
-        return arrows
+                    self._follow(edges, key, blocks[before][-1], after, _CHOSEN)
+        return edges
 
     def choices_of(self, cycle: Sequence[tuple[int, int]]) -> Iterator[Choice]:
         """Yield the choices behind the edges of `cycle`, a list of transactions with edges."""
-        for at, (source, arrow) in enumerate(cycle):
-            if arrow & _CHOSEN:
-                key, after = key_of(arrow), cycle[(at + 1) % len(cycle)][0]
+        for at, (source, edge) in enumerate(cycle):
+            if edge & _CHOSEN:
+                key, after = key_of(edge), cycle[(at + 1) % len(cycle)][0]
                 readers = self.seen.versions[key].readers
                 for before, block in self.blocks[key].items():
                     from_here = (
                         source == block[-1]
-                        if kind_of(arrow) == WW
+                        if kind_of(edge) == WW
                         else source in readers.get(block[-1], ())
                     )
                     if from_here and before != after:

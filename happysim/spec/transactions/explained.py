@@ -19,7 +19,7 @@ _OF_TIME = (CLIENT, REAL)
 def explained(seen: Observed, cycle: Sequence[Step]) -> Anomaly:
     """Return the anomaly for `cycle`, with its name and its diagram."""
     numbers = tuple(step.transaction for step in cycle)
-    about = [seen.versions[key_of(s.arrow)] for s in cycle if kind_of(s.arrow) not in _OF_TIME]
+    about = [seen.versions[key_of(s.edge)] for s in cycle if kind_of(s.edge) not in _OF_TIME]
     keys = {versions.key: versions.is_list for versions in about}
     lines = []
     for at, step in enumerate(cycle):
@@ -34,7 +34,7 @@ def explained(seen: Observed, cycle: Sequence[Step]) -> Anomaly:
 
 def _name(cycle: Sequence[Step]) -> str:
     """Return the name of `cycle` in Adya (1999) or, with time edges, in Elle (2020)."""
-    kinds = [kind_of(step.arrow) for step in cycle]
+    kinds = [kind_of(step.edge) for step in cycle]
     time = "-realtime" if REAL in kinds else "-process" if CLIENT in kinds else ""
     skips = kinds.count(RW)
     if not skips:
@@ -42,7 +42,7 @@ def _name(cycle: Sequence[Step]) -> str:
             return f"circular information flow (G1c{time})"
         return f"write cycle (G0{time})"
     if skips == 1:
-        if sorted(kinds) == [WW, RW] and key_of(cycle[0].arrow) == key_of(cycle[1].arrow):
+        if sorted(kinds) == [WW, RW] and key_of(cycle[0].edge) == key_of(cycle[1].edge):
             return "lost update (G-single)"
         return f"{'stale read' if time else 'read skew'} (G-single{time})"
     if all(kind != RW or kinds[at - 1] != RW for at, kind in enumerate(kinds)):
@@ -53,10 +53,10 @@ def _name(cycle: Sequence[Step]) -> str:
 def _transaction(seen: Observed, number: int, keys: dict[Frozen, bool]) -> str:
     """Describe the operations of transaction `number` on `keys`, which say if each is a list."""
     given = seen.transactions[number]
-    told = [each for each in given.operations if content(each[1]) in keys][:_OPERATIONS]
+    relevant = [each for each in given.operations if content(each[1]) in keys][:_OPERATIONS]
     is_known = given.status == COMMITTED
-    texts = [_operation(each, keys[content(each[1])], is_known) for each in told]
-    if len(told) < len(given.operations):
+    texts = [_operation(each, keys[content(each[1])], is_known) for each in relevant]
+    if len(relevant) < len(given.operations):
         texts.append("...")
     return f"{seen.names[number]}: {', '.join(texts)}"
 
@@ -74,12 +74,12 @@ def _operation(operation: tuple[str, Any, Any], is_list: bool, is_known: bool) -
 
 def _reason(seen: Observed, step: Step, following: int) -> str:
     """Explain why the transaction of `step` precedes the transaction `following`."""
-    kind, before, after = kind_of(step.arrow), seen.names[step.transaction], seen.names[following]
+    kind, before, after = kind_of(step.edge), seen.names[step.transaction], seen.names[following]
     if kind == REAL:
         return f"{before} had returned before {after} was invoked"
     if kind == CLIENT:
         return f"{before} came before {after} at the same client"
-    versions = seen.versions[key_of(step.arrow)]
+    versions = seen.versions[key_of(step.edge)]
     name, wrote = shown(versions.key), "appended" if versions.is_list else "wrote"
     if kind == RW:
         new = shown(_written(seen, following, versions)[0])

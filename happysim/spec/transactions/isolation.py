@@ -16,7 +16,7 @@ from happysim.spec.transactions.cycles import Graph, Step, Times
 from happysim.spec.transactions.dependencies import Choice, Dependencies
 from happysim.spec.transactions.explained import explained
 from happysim.spec.transactions.level import LEVELS, Level, Order, Rules, bounds_of
-from happysim.spec.transactions.likely import likely_places
+from happysim.spec.transactions.likely import guessed_positions
 from happysim.spec.transactions.observed import Observed
 from happysim.spec.transactions.transaction import COMMITTED, Transaction, checked
 from happysim.worlds.events import HistoryError, without_collecting
@@ -103,11 +103,11 @@ def isolation(
             if stronger.order is Order.REAL:
                 _check_times(history, stronger)
             seen = Observed(history, limits, dirty=stronger.rules is Rules.WRITES)
-            found = _judged(seen, stronger, budget, limits)
+            found = _check_level(seen, stronger, budget, limits)
             if weaker is stronger:
                 return found
             return _between(
-                name, found, found if found.holds else _judged(seen, weaker, budget, limits)
+                name, found, found if found.holds else _check_level(seen, weaker, budget, limits)
             )
     except LimitReached:
         return Isolation(name, (), (), (), f"unknown: {limits.over()}")
@@ -125,7 +125,7 @@ def _between(name: str, stronger: Isolation, weaker: Isolation) -> Isolation:
     return Isolation(name, (), weaker.levels, (), f"{text}; the history is {verdict}")
 
 
-def _judged(seen: Observed, asked: Level, budget: int | None, limits: Limits) -> Isolation:
+def _check_level(seen: Observed, asked: Level, budget: int | None, limits: Limits) -> Isolation:
     if seen.anomalies:
         return _broken(asked.name, seen.anomalies, [])
     found = _search(seen, asked, budget, limits)
@@ -197,14 +197,14 @@ def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) ->
     limits.check()
     times = Times(seen.transactions, level.order is Order.REAL)
     is_snapshot = level.rules is Rules.SNAPSHOT
-    graph = Graph(known.arrows, times, is_snapshot)
-    order, left = graph.arrange()
+    graph = Graph(known.edges, times, is_snapshot)
+    order, left = graph.topological_sort()
     limits.check()
     if left:
         return _Found(False, anomaly=explained(seen, graph.cycle(left)))
     if not known.blocks:
         return _Found(True, tuple(order))
-    places = likely_places(seen, limits)
+    places = guessed_positions(seen, limits)
     cycle: list[Step] = []
     waiting: list[tuple[Choice, ...]] = [()]
     while waiting:
@@ -214,10 +214,10 @@ def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) ->
                 return _Found(False)
             budget -= 1
         choices = waiting.pop()
-        if choices and Graph(known.with_order(choices), times, is_snapshot).arrange()[1]:
+        if choices and Graph(known.with_order(choices), times, is_snapshot).topological_sort()[1]:
             continue
         graph = Graph(known.with_order(choices, places), times, is_snapshot)
-        order, left = graph.arrange()
+        order, left = graph.topological_sort()
         if not left:
             return _Found(True, tuple(order))
         found = graph.cycle(left)

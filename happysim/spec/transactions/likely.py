@@ -80,7 +80,7 @@ class _Copy:
             waiting[key] = sum(not self.is_done[reader] for reader in readers)
         self._undo.append((each, undo))
 
-    def take_back(self) -> None:
+    def undo_last(self) -> None:
         """Undo the last transaction."""
         each, undo = self._undo.pop()
         self.is_done[each] = 0
@@ -103,7 +103,7 @@ class _Run:
             else each.returned
             for at, each in enumerate(given)
         ]
-        self.copy = _Copy(seen, [self._in_time(versions) for versions in seen.versions])
+        self.copy = _Copy(seen, [self._timely_readers(versions) for versions in seen.versions])
         self.by_start = sorted(range(self.count), key=self.began.__getitem__)
         self.by_end = sorted(range(self.count), key=self.ended.__getitem__)
         self.rank = [0] * self.count
@@ -114,7 +114,7 @@ class _Run:
         self.order: list[int] = []
         self.others: list[list[int]] = []  # the untried alternatives at each step
 
-    def _in_time(self, versions: Versions) -> Readers:
+    def _timely_readers(self, versions: Versions) -> Readers:
         """Return the readers of each version, except those that began after it was overwritten.
 
         No order that respects real time can place these, so no writer should wait for them.
@@ -143,7 +143,7 @@ class _Run:
         while len(self.order) < self.count:
             if len(self.order) % _CHECKED_EVERY == 0:
                 limits.check()
-            able = self._able()
+            able = self._runnable()
             if able:
                 self._do(able.pop(), able)
                 if len(self.order) > farthest:
@@ -155,17 +155,17 @@ class _Run:
             tries, left = tries + 1, left - 1
             if tries > min(_TRIES, left) or not self._try_another(floor):
                 while len(self.order) > floor:
-                    self._take_back()
+                    self._undo_last()
                 for each in stuck:
-                    self._able()
+                    self._runnable()
                     self._do(each, [])
-                self._able()
+                self._runnable()
                 self._do(self.by_end[self.first_end], [])
                 floor = farthest = len(self.order)
                 tries = 0
         return self.order
 
-    def _able(self) -> list[int]:
+    def _runnable(self) -> list[int]:
         """Return the transactions that can run now, the likeliest last."""
         if len(self.order) == self.count:
             return []
@@ -194,22 +194,22 @@ class _Run:
     def _try_another(self, floor: int) -> bool:
         """Backtrack to the last step with an alternative and run that, if there is one."""
         while len(self.order) > floor:
-            others = self._take_back()
+            others = self._undo_last()
             if others:
                 self._do(others.pop(), others)
                 return True
         return False
 
-    def _take_back(self) -> list[int]:
+    def _undo_last(self) -> list[int]:
         """Undo the last transaction, and return the alternatives to it."""
         each = self.order.pop()
-        self.copy.take_back()
+        self.copy.undo_last()
         self.begun.append(each)
         self.first_end = min(self.first_end, self.rank[each])
         return self.others.pop()
 
 
-def likely_places(seen: Observed, limits: Limits) -> list[int]:
+def guessed_positions(seen: Observed, limits: Limits) -> list[int]:
     """Return the position of each transaction in a plausible serial order."""
     places = [0] * len(seen.transactions)
     for place, each in enumerate(_Run(seen).all(limits)):

@@ -10,7 +10,7 @@ from __future__ import annotations
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.step.local_step import DOWN, NEW, UP, NodeState
 from happysim.trace.file.format import DIGITS, Step
-from happysim.trace.file.spelling import as_meant, as_spelt
+from happysim.trace.file.spelling import canonical_choice, suggested_spelling
 from happysim.worlds.world import World
 
 # The status that a node must have for each kind of step.
@@ -20,9 +20,9 @@ _STATUS = {Kind.FIRE: UP, Kind.ACT: UP, Kind.START: NEW, Kind.RESTART: DOWN, Kin
 def misspelt(text: str) -> str:
     """Return an error with advice if `text` is not in the canonical form of a choice, else ""."""
     choice = Choice.parse(text)
-    if choice is None or choice.kind.is_timed or as_spelt(choice) == choice:
+    if choice is None or choice.kind.is_timed or canonical_choice(choice) == choice:
         return ""
-    meant = as_meant(text)
+    meant = suggested_spelling(text)
     advice = f"write `{meant}`" if meant and meant != text else "write the message that was sent"
     return f"this is not a valid message or value: {text}; {advice}"
 

@@ -21,7 +21,7 @@ from happysim.trace.file.format import (
     TraceError,
 )
 from happysim.trace.file.saved_lines import INDENT, lines_of
-from happysim.trace.file.spelling import FORMS, as_meant, is_choice, odd_character
+from happysim.trace.file.spelling import FORMS, is_choice, odd_character, suggested_spelling
 
 # Headers that hold free text, which may contain any characters.
 _FREE = ("reason: ", "argument: ")
@@ -89,7 +89,7 @@ class _Reader:
         """Raise `TraceError` if `line` has an invisible character or an unusual space."""
         odd = odd_character(line)
         if odd:
-            meant = as_meant(line.partition(" @ ")[0])
+            meant = suggested_spelling(line.partition(" @ ")[0])
             advice = f"write `{meant}`" if meant else "remove it, or replace it with a space"
             raise self.fail(f"this line contains an invalid character ({odd}); {advice}")
 
@@ -245,7 +245,7 @@ class _Reader:
 
     def no_choice(self, text: str) -> str:
         """Return the error message for the invalid step `text`, with advice."""
-        kind, meant = text.split(" ", maxsplit=1)[0], as_meant(text)
+        kind, meant = text.split(" ", maxsplit=1)[0], suggested_spelling(text)
         if meant:
             return f"this step is misspelled: {text!r:.60}; write `{meant}`"
         if kind not in _KINDS:

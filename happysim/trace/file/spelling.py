@@ -81,7 +81,7 @@ def _is_name(text: str) -> bool:
     return _NAME.fullmatch(text) is not None and not odd_character(text)
 
 
-def as_meant(text: str) -> str:
+def suggested_spelling(text: str) -> str:
     """Return the correct spelling of the misspelled choice `text`, or "" if none is evident."""
     parts = _IN_QUOTES.split(text)
     # String literals are data, and stay unchanged.
@@ -90,11 +90,11 @@ def as_meant(text: str) -> str:
     choice = Choice.parse(plain)
     if choice is None or not is_choice(plain):
         return ""
-    spelt = as_spelt(choice)
+    spelt = canonical_choice(choice)
     return str(spelt) if spelt.what or not choice.what else ""
 
 
-def as_spelt(choice: Choice) -> Choice:
+def canonical_choice(choice: Choice) -> Choice:
     """Return `choice` with its values in canonical form. A recorded choice is unchanged.
 
     `what` is empty in the result if it is not a valid message.

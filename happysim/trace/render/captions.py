@@ -12,7 +12,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
-from happysim.trace.changes import sent_at, set_anew
+from happysim.trace.changes import reset_timers, sent_at
 from happysim.trace.render.field_edits import field_edits, timers_of
 from happysim.trace.render.folding import Observed, continues, with_origins
 from happysim.trace.render.narration import Narrator
@@ -240,7 +240,7 @@ def _notes(choice: Choice, before: World, after: World, becomes: str, dots: str)
             yield from _timer_notes(choice, timers_of(before, name), timers_of(after, name))
     # Without time it does not matter when a timer was set.
     if choice.at is not None and not choice.crashing:
-        yield from (f"{timer} reset" for timer in set_anew(before, choice))
+        yield from (f"{timer} reset" for timer in reset_timers(before, choice))
 
 
 def _timer_notes(choice: Choice, before: list[str], after: list[str]) -> Iterator[str]:

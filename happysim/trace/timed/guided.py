@@ -15,7 +15,7 @@ from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course
-from happysim.trace.changes import never_came, times_of_sending
+from happysim.trace.changes import times_of_sending, undelivered
 from happysim.trace.file.format import Trace
 from happysim.trace.timed.drawn_timers import WithDrawnTimers
 from happysim.worlds.world import World
@@ -25,7 +25,7 @@ _STEPS_MIN, _LONGER_MAX = 20_000, 4
 
 
 @dataclass(frozen=True)
-class Again:
+class GuidedReplay:
     """The result of a guided replay: its schedule, and the failure message or None in `wrong`.
 
     `coming` are the deliveries of the messages in flight at the end. `has_raised` is true if an
@@ -39,7 +39,7 @@ class Again:
     has_raised: bool = False
 
 
-def again(
+def guided_replay(
     world: World,
     prop: Property,
     guide: Guide,
@@ -48,7 +48,7 @@ def again(
     *,
     draws_timers: bool = False,
     steps_max: int | None = None,
-) -> Again:
+) -> GuidedReplay:
     """Simulate `world` under `guide`, up to a violation of `prop` or the end of `course`.
 
     The run also ends if a handler raises, or after `steps_max` steps, which by default is far more
@@ -74,7 +74,7 @@ def again(
     except endings as error:
         has_raised = not isinstance(error, TooLong)
     record_last_step(simulation)
-    return Again(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
+    return GuidedReplay(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
 
 
 def steps_allowed(schedule: Sequence[Choice]) -> int:
@@ -82,14 +82,14 @@ def steps_allowed(schedule: Sequence[Choice]) -> int:
     return _STEPS_MIN + _LONGER_MAX * len(schedule)
 
 
-def again_like(
+def replay_like(
     broken: Broken, world: World, guide: Guide, course: Course, steps_max: int | None = None
-) -> Again:
+) -> GuidedReplay:
     """Replay `broken` under `guide`. If it ended in an error, only an error counts as failure.
 
     A simulation checks some rules only periodically, so its steps are then repeated as in a search.
     """
-    made = again(world, broken.of, guide, course, steps_max=steps_max)
+    made = guided_replay(world, broken.of, guide, course, steps_max=steps_max)
     errors = broken.of.scenario.errors or {}
     if broken.reason not in errors:
         return made
@@ -104,7 +104,7 @@ def trips_of(run: Run, later: Sequence[Choice] = ()) -> list[Trip]:
     """
     is_ordered = run.worlds[0].tables.network.kind == "ordered"
     found = list(_trips(run.schedule, times_of_sending(run), is_ordered))
-    return [*found, *without_waits(_on_their_way(run, found, later), run.schedule)]
+    return [*found, *without_waits(_still_in_flight(run, found, later), run.schedule)]
 
 
 def _trips(
@@ -123,7 +123,7 @@ def _trips(
     return without_waits(found, schedule)
 
 
-def _on_their_way(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> Iterator[Trip]:
+def _still_in_flight(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> Iterator[Trip]:
     """Yield the messages that were still in flight at the end of `run`, newest first.
 
     One whose arrival time is unknown arrives right after the end.
@@ -131,7 +131,7 @@ def _on_their_way(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> I
     times = [0, *(choice.at or 0 for choice in run.schedule)]
     longest = max((trip.came - trip.sent for trip in known if trip.came is not None), default=0)
     coming = [choice for choice in later if choice.kind is Kind.DELIVER]
-    for choice, number in sorted(never_came(run), key=lambda each: -each[1]):
+    for choice, number in sorted(undelivered(run), key=lambda each: -each[1]):
         came = next((each for each in coming if each == choice), None)
         if came is not None:
             coming.remove(came)

@@ -17,7 +17,7 @@ from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Course
 from happysim.trace.file.format import Trace
-from happysim.trace.timed.guided import Again, again, course_of, guide_of, trips_of
+from happysim.trace.timed.guided import GuidedReplay, course_of, guide_of, guided_replay, trips_of
 from happysim.trace.timed.variations import Variation
 
 # Draws that the trace does not determine may hide a bug, so the recorded run has several seeds.
@@ -47,7 +47,9 @@ class TimedSearch:
         # Timers that the trace does not know fire late here, which is unfair to liveness.
         for seed in range(1 if self._prop.sort is Sort.EVENTUALLY else _SEEDS):
             guide, course = self._recorded()
-            if found := self._violation(again(self._world, self._prop, guide, course, seed)):
+            if found := self._violation(
+                guided_replay(self._world, self._prop, guide, course, seed)
+            ):
                 return found
         return None
 
@@ -63,7 +65,7 @@ class TimedSearch:
                 break
             guide = Variation(recorded, course, number, may_move_faults)
             draws_timers = number % 4 > 0 or self._prop.sort is Sort.EVENTUALLY
-            made = again(
+            made = guided_replay(
                 self._world, self._prop, guide, guide.course, number, draws_timers=draws_timers
             )
             if found := self._violation(made):
@@ -94,7 +96,7 @@ class TimedSearch:
             guide = guide_of(self._trace, self._world)
         return guide, self._trace.course or course_of(guide.schedule)
 
-    def _violation(self, made: Again) -> tuple[Property, Run] | None:
+    def _violation(self, made: GuidedReplay) -> tuple[Property, Run] | None:
         self.runs += 1
         self.steps += len(made.schedule)
         if made.wrong is not None:

@@ -29,7 +29,13 @@ from happysim.spec.verdict import Broken, Course, Verdict
 from happysim.trace.timed.cuts import cuts_of
 from happysim.trace.timed.declared import Declared
 from happysim.trace.timed.episodes import SLOW_DISK, Episode, episodes_of
-from happysim.trace.timed.guided import Again, again_like, course_of, steps_allowed, trips_of
+from happysim.trace.timed.guided import (
+    GuidedReplay,
+    course_of,
+    replay_like,
+    steps_allowed,
+    trips_of,
+)
 from happysim.trace.timed.timeline import Timeline
 
 # The steps that all candidates together may take: for removing faults, and for cutting out time.
@@ -80,7 +86,7 @@ def shrink_in_time(
 class _Best(NamedTuple):
     """A failing run, and the timeline that guided it."""
 
-    made: Again
+    made: GuidedReplay
     timeline: Timeline
 
 
@@ -253,7 +259,7 @@ class _Shrinker:
         end = course if course.calm is not None else replace(course, until=last)
         guide = timeline.guide(self.slow_syncs)
         try:
-            made = again_like(self.broken, self.world, guide, end, steps_max)
+            made = replay_like(self.broken, self.world, guide, end, steps_max)
         except (ProtocolError, PropertyError):
             # With other timing the user's code has another bug, which is not the one to show.
             self.effort += len(timeline.schedule) + _SETUP_STEPS

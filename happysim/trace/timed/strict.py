@@ -17,7 +17,7 @@ from happysim.trace.file.resolve import resolve, start_of
 
 
 @dataclass(frozen=True)
-class ReplayedInTime:
+class StrictReplay:
     """The result of a strict replay: the simulation, up to the violation if there is one."""
 
     trace: Trace
@@ -42,7 +42,7 @@ def replay_trace(
     root: Path,
     *,
     timers: Mapping[str, tuple[Seconds, Seconds | None]] | None = None,
-) -> ReplayedInTime:
+) -> StrictReplay:
     """Replay the choices of a timed `trace` at their recorded times: see `replay_in_time`.
 
     An `eventually` property is checked at the end. A trace lacks the deliveries that change
@@ -56,7 +56,7 @@ def replay_trace(
         run = replay_in_time(world, schedule, prop, timers=timers, complete=False)
     except ScheduleError as error:
         raise TraceError(f"{trace.source}: {error}") from error
-    return ReplayedInTime(trace, prop, run)
+    return StrictReplay(trace, prop, run)
 
 
 def _choice(trace: Trace, step: Step) -> Choice:

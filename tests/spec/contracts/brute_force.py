@@ -28,7 +28,7 @@ from happysim import (
 from happysim.content.prng import Random
 from happysim.spec.contracts.contract import GUARANTEES
 from happysim.spec.contracts.interleaving import Entries
-from happysim.spec.contracts.sequential import FewCalls
+from happysim.spec.contracts.sequential import SubsetChecker
 from happysim.spec.contracts.sessions import against_sequential
 from happysim.spec.contracts.sources import Sources, obstacle
 from happysim.spec.linearizability.limits import Limits
@@ -201,9 +201,9 @@ def _sequential(random: Random) -> tuple[str, bool]:
 def _check_shortcuts(random: Random, events: Any, object: Any) -> None:
     """Check that the shortcuts of a long search do not refute a correct history."""
     limits = Limits(None, None, None)
-    few, rows = FewCalls(Entries(events, object), limits), range(len(events.clients))
+    few, rows = SubsetChecker(Entries(events, object), limits), range(len(events.clients))
     for some in (rows, {row for row in rows if random.below(2)}):
-        assert not few.are_wrong(some), (events, some)
+        assert not few.are_refuted(some), (events, some)
     assert obstacle(events, object) or against_sequential(Sources(events, object, limits)).holds
 
 

@@ -24,7 +24,7 @@ from happysim import (
     on,
 )
 from happysim.content.prng import Random
-from happysim.spec.linearizability.timeouts import LastMoments
+from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.worlds.history import History
 
 
@@ -98,7 +98,7 @@ def some_history(random: Random) -> History:
 
 def has_order(history: History) -> bool:
     """Check `history` by trying all orders of all subsets that hold every completed call."""
-    ends, spans = LastMoments(history), history.spans()
+    ends, spans = Deadlines(history), history.spans()
     later = [
         {
             j
@@ -134,7 +134,7 @@ def test_the_search_finds_an_order_if_one_exists() -> None:
     found = {True: 0, False: 0}
     for _ in range(1000):
         history = some_history(random)
-        if not LastMoments(history):
+        if not Deadlines(history):
             continue
         holds = has_order(history)
         assert linearize(history, CasRegister(0), late_effects=False).holds is holds, str(history)

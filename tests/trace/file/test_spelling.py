@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.trace.file.content_texts import as_described, message_as_described
-from happysim.trace.file.spelling import as_meant, is_choice, odd_character
+from happysim.trace.file.spelling import is_choice, odd_character, suggested_spelling
 from properties.support.sizes import sized
 
 
@@ -91,7 +91,7 @@ SAVED = {
 @pytest.mark.parametrize(("saved", "sent"), SAVED.items())
 def test_a_choice_that_an_editor_has_changed_gets_a_suggestion(saved: str, sent: str) -> None:
     assert not is_choice(saved)
-    assert as_meant(saved) == sent
+    assert suggested_spelling(saved) == sent
 
 
 @pytest.mark.parametrize(

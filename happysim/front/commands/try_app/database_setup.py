@@ -35,7 +35,7 @@ from happysim.programs.servers.postgres.script import run_script
 from happysim.programs.shims.database_file import BESIDE, committed
 from happysim.programs.states.instance import TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 
 _FUNCTION = re.compile(r"[\w./-]+:[\w.]+")
 # The SQLSTATEs of PostgreSQL for an undefined table and an undefined schema.
@@ -178,7 +178,7 @@ def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> l
                 raise
             except Exception as error:
                 raise _failure(error) from error
-            return surrounded(None, _copies, running.surroundings.folder)
+            return sandboxed(None, _copies, running.surroundings.folder)
 
 
 def databases_in(folder: Any) -> list[str]:

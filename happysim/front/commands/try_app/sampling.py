@@ -28,7 +28,7 @@ from happysim.programs.states.task_text import globals_text, task_texts, thread_
 from happysim.programs.tasks import Task
 from happysim.programs.threads.switching import NEXT_LINE
 from happysim.programs.threads.thread import ProgramThread
-from happysim.sandbox.intercept import surrounded
+from happysim.sandbox.intercept import sandboxed
 from happysim.step.local_step import raised_by
 
 # Runs take these in turn: each delay is as short as it can be, and an event may be overtaken by
@@ -107,7 +107,7 @@ class Sampler:
             finally:
                 with closing(run):
                     folder = run.app.surroundings.folder if records else None
-                    databases = surrounded(None, databases_in, folder)
+                    databases = sandboxed(None, databases_in, folder)
             return Sample(result, raised, run.steps, run.was_interrupted, failure, databases)
 
 
@@ -178,7 +178,7 @@ class _Recorded(ServedRun):
 
     def check_isolation(self) -> None:
         self._enter(self.app)
-        surrounded(None, self.app.isolation.check)
+        sandboxed(None, self.app.isolation.check)
 
     def _step(self, run: Running, kind: str, what: Any) -> None:
         if run is not self.app:
@@ -217,7 +217,7 @@ class _Recorded(ServedRun):
 
     def _disk(self) -> Disk:
         folder = self.app.surroundings.folder
-        return () if folder is None else surrounded(None, folder.disk)
+        return () if folder is None else sandboxed(None, folder.disk)
 
     def _is_due(self) -> bool:
         """Count an opportunity to interrupt the request, and return whether it is the one."""
@@ -230,7 +230,7 @@ class _Recorded(ServedRun):
         folder = self.app.surroundings.folder
         if folder is None or self.app.is_busy:
             return
-        before, self.disk = self.disk, surrounded(None, folder.disk)
+        before, self.disk = self.disk, sandboxed(None, folder.disk)
         if self.disk == before and not self.app.loop.network.sent:
             return
         if self._is_due():
@@ -269,7 +269,7 @@ class _Recorded(ServedRun):
             self._postpone(self.preempted.wake)
             self.preempted = None
         if self.records:
-            before, self.texts = self.texts, Counter(surrounded(None, self._texts))
+            before, self.texts = self.texts, Counter(sandboxed(None, self._texts))
             self.steps[-1] = step._replace(notes=tuple((self.texts - before).elements()))
 
     def _texts(self) -> list[str]:
