@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import Task, Workers, workers_of
 from happysim.cluster.shipping import Shipment, packed
-from happysim.sandbox.watchdog import forget_watch
+from happysim.sandbox.watchdog import forget_watchdog
 
 _T = TypeVar("_T")
 # The target duration of a batch: long compared to a task's overhead, and short to wait for.
@@ -96,7 +96,7 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
 def _run_batch(name: str, data: bytes | None, numbers: range) -> tuple[list[Any], float] | None:
     """Return the results of runs `numbers` and their duration, or None if the job is missing."""
     if not name.startswith(f"{os.getpid()} "):
-        forget_watch()  # a pool may have forked this worker during a search
+        forget_watchdog()  # a pool may have forked this worker during a search
     with _ONE_AT_A_TIME:
         own = _OWN.get(name)
         if own is None and name not in _SHIPPED:

@@ -28,7 +28,7 @@ from typing import TypeVar
 
 from happysim.errors import HappysimError
 from happysim.sandbox.debugger import DebuggerQuit
-from happysim.sandbox.watchdog import forget_watch, without_thread
+from happysim.sandbox.watchdog import forget_watchdog, without_thread
 
 _T = TypeVar("_T")
 # Fewer runs than this are not worth starting a process for.
@@ -97,7 +97,7 @@ def _work(job: Callable[[int], _T], numbers: range, pipe: Connection) -> None:
     # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    forget_watch()
+    forget_watchdog()
     gc.freeze()  # a collection would copy all pages shared with the parent
     threading.Thread(target=_end_with_parent, daemon=True).start()
     for number in numbers:

@@ -41,13 +41,13 @@ _FREE = {
 _ENTRIES: set[CodeType] = set()
 
 
-def surrounds(function: _F) -> _F:
+def installs_sandbox(function: _F) -> _F:
     """Mark `function` as installing a sandbox inline, which saves a call at every step."""
     _ENTRIES.add(cast(FunctionType, function).__code__)
     return function
 
 
-class Refusal(Sandbox):
+class RejectingSandbox(Sandbox):
     """A sandbox that rejects every intercepted call whose kind is not in `allows`.
 
     `where` names the sandboxed code in the error. If it is empty, the error names the function and
@@ -59,7 +59,7 @@ class Refusal(Sandbox):
         self.where, self.allows, self.instead = where, allows, instead
         self.refused: HappysimError | DebuggerQuit | None = None
 
-    @surrounds
+    @installs_sandbox
     def run(self, function: Callable[..., _T], *args: Any) -> _T:
         """Return `function(*args)`, run in this sandbox.
 
@@ -93,16 +93,16 @@ class Refusal(Sandbox):
         raise self.refused
 
 
-def refusal_of_judges() -> Refusal:
+def property_sandbox() -> RejectingSandbox:
     """Return the sandbox for properties and bounds, which rejects only randomness."""
-    return Refusal(
+    return RejectingSandbox(
         "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
     )
 
 
 def without_randomness(function: Callable[..., _T]) -> Callable[..., _T]:
     """Wrap a property or bound so that it raises `DeterminismError` if it uses randomness."""
-    return partial(refusal_of_judges().run, function)
+    return partial(property_sandbox().run, function)
 
 
 def _callers() -> list[FrameType] | None:

@@ -74,7 +74,7 @@ class _UnraisableFilter:
 _UNRAISABLE_FILTER = _UnraisableFilter()
 
 
-class Watch:
+class Watchdog:
     """A context manager that enforces budgets on this thread. A nested one does nothing.
 
     `ended` is the budget that stopped the code, "seconds" or "memory", or None. `during` describes
@@ -101,7 +101,7 @@ class Watch:
         """The seconds since this watchdog was created."""
         return time.perf_counter() - self.began
 
-    def __enter__(self) -> Watch:
+    def __enter__(self) -> Watchdog:
         if getattr(_HERE, "watch", None) is None:
             _HERE.watch = self
             self._home = sys._getframe(1)
@@ -157,12 +157,12 @@ class Watch:
 
 
 @contextmanager
-def ended_by_the_watch(patience: float = 0.0, place: Callable[[], str] = str) -> Iterator[None]:
+def interruptible(patience: float = 0.0, place: Callable[[], str] = str) -> Iterator[None]:
     """Interrupt the block, which checks no budget, `patience` seconds after a budget runs out.
 
     `place()` describes its progress at that moment.
     """
-    watch: Watch | None = getattr(_HERE, "watch", None)
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is None:
         yield
         return
@@ -176,7 +176,7 @@ def ended_by_the_watch(patience: float = 0.0, place: Callable[[], str] = str) ->
 
 def end_if_late() -> None:
     """End a search whose time is up, at a point where no user code can swallow the exception."""
-    watch: Watch | None = getattr(_HERE, "watch", None)
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is None or watch.deadline is None or watch._grace_seconds == math.inf:
         return
     if time.perf_counter() >= watch.deadline:
@@ -185,7 +185,7 @@ def end_if_late() -> None:
 
 def end_with(ended: str, during: str) -> NoReturn:
     """End this thread's search, because the budget `ended` has stopped one of its workers."""
-    watch: Watch | None = getattr(_HERE, "watch", None)
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is not None:
         watch.ended, watch.during = ended, during
     raise OutOfBudget
@@ -194,7 +194,7 @@ def end_with(ended: str, during: str) -> NoReturn:
 @contextmanager
 def without_thread() -> Iterator[None]:
     """Stop the watchdog's helper thread, if it has one, during the block: for example, to fork."""
-    watch: Watch | None = getattr(_HERE, "watch", None)
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is None or not isinstance(watch._timer, _ThreadTimer):
         yield
         return
@@ -209,7 +209,7 @@ def without_thread() -> Iterator[None]:
 @contextmanager
 def suspended_watchdog() -> Iterator[None]:
     """Turn off this thread's watchdog, for work with its own budget in the middle of a search."""
-    watch: Watch | None = getattr(_HERE, "watch", None)
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is None or watch._timer is None:
         yield
         return
@@ -221,7 +221,7 @@ def suspended_watchdog() -> Iterator[None]:
         _HERE.watch, watch._timer, watch._over_since = watch, kind(watch), math.inf
 
 
-def forget_watch() -> None:
+def forget_watchdog() -> None:
     """Drop the watchdog in a forked process, which does not inherit its parent's timers."""
     if getattr(_HERE, "watch", None) is not None:
         if isinstance(_HERE.watch._timer, _SystemTimer):
@@ -232,7 +232,7 @@ def forget_watch() -> None:
 class _SystemTimer:
     """Polls the watchdog from a `SIGALRM` handler, between two instructions of the main thread."""
 
-    def __init__(self, watch: Watch) -> None:
+    def __init__(self, watch: Watchdog) -> None:
         self.watch = watch
         signal.signal(signal.SIGALRM, self._on_alarm)
         signal.setitimer(signal.ITIMER_REAL, _POLL_SECONDS, _POLL_SECONDS)
@@ -270,7 +270,7 @@ class _SystemTimer:
 class _ThreadTimer:
     """Polls the watchdog from a helper thread, and interrupts the watched thread."""
 
-    def __init__(self, watch: Watch) -> None:
+    def __init__(self, watch: Watchdog) -> None:
         self.watch, self.of = watch, threading.get_ident()
         self.is_over, self.lock = threading.Event(), threading.Lock()
         self.has_raised = False

@@ -22,7 +22,7 @@ from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
 from happysim.model.external_control import children_stopped
 from happysim.model.program_control import WrongMerge
-from happysim.sandbox.watchdog import OutOfBudget, Watch
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog
 from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
@@ -221,7 +221,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             of_some = partial(_search_with_witnesses, given, limits, progress)
             return with_initial_states(given, properties, limits, of_some)
 
-    with children_stopped(), Watch(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
+    with children_stopped(), Watchdog(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:
                 ownership = ownership_of(subject, _tables(subject), properties)
@@ -329,7 +329,7 @@ def _nothing_known(scenario: Scenario, properties: Sequence[Property], seconds: 
     return Report(scenario, verdicts, 0, 0, 0, seconds, complete=False, stopped="interrupt")
 
 
-def _with_stop_cause(report: Report, watch: Watch) -> Report:
+def _with_stop_cause(report: Report, watch: Watchdog) -> Report:
     """Replace "interrupted" by the budget that the watchdog enforced, if it ended the search."""
     if report.stopped != "interrupt" or watch.ended is None:
         return report

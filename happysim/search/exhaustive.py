@@ -19,7 +19,7 @@ from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
 from happysim.model.note import info
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.search import cut_off
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
 from happysim.search.dead_messages import ReducedModel
@@ -267,7 +267,7 @@ class Exhaustive(JudgedSearch):
             rare_collection(OBJECTS_A_COLLECTION),
             self.looking(),
             self.tables.checking_symmetry(plan.symmetric),
-            ended_by_the_watch(patience),
+            interruptible(patience),
         ):
             yield
 

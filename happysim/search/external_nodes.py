@@ -10,7 +10,7 @@ from dataclasses import replace
 from happysim.errors import ExternalError, HappysimError
 from happysim.model.external_control import THIS_THREAD, ExternalControl
 from happysim.model.note import unexplored
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import Stop
@@ -51,7 +51,7 @@ def audited(report: Report, used: Collection[ExternalControl]) -> Report:
     if not used or not resting:
         return report
     try:
-        with ended_by_the_watch():
+        with interruptible():
             for control in used:
                 control.audit()
     except KeyboardInterrupt:

@@ -14,7 +14,7 @@ from happysim.model.choice import BUDGETS, budget_text
 from happysim.model.note import vacuous
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.spec.assumed import ignored_of_links
-from happysim.spec.kept_outside import check_outside, note_outside
+from happysim.spec.kept_outside import check_hidden_state, record_hidden_state
 from happysim.spec.leaks import confirm_violation
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -46,7 +46,7 @@ class JudgedSearch:
         )
         self.starts = scenario.worlds
         self.tables = next(iter(self.starts.values())).tables
-        note_outside(scenario, self.tables, properties)
+        record_hidden_state(scenario, self.tables, properties)
         # Budgets of faults that may be paid where the search does not look.
         self.hidden: tuple[str, ...] = ()
         # Coverage and checkpoints are made from the tables, and need whole rows there.
@@ -77,7 +77,7 @@ class JudgedSearch:
         Raises `DeterminismError` for handlers with state outside their fields, and `PropertyError`
         for a property that depends on more than its worlds.
         """
-        check_outside(self.scenario, self.tables)
+        check_hidden_state(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
             self.judge.check_stateless()
         return Report(

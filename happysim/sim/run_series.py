@@ -17,11 +17,11 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
-from happysim.sandbox.watchdog import OutOfBudget, Watch, end_with, ended_by_the_watch
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, end_with, interruptible
 from happysim.sim.losses import losses
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
-from happysim.spec.kept_outside import check_outside, note_outside, ownership_of
+from happysim.spec.kept_outside import check_hidden_state, ownership_of, record_hidden_state
 from happysim.spec.leaks import LeakCheck
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -52,7 +52,7 @@ class RunResult:
     judged: tuple[int, ...]
     # The nondeterministic facilities that handlers were allowed to use (`allows=`).
     allows: tuple[str, ...] = ()
-    # The budget that ended the run early, and what was running then; see `Watch`.
+    # The budget that ended the run early, and what was running then; see `Watchdog`.
     ended: tuple[str, str] | None = None
     covered: RunCoverage | None = None
     # Names of the monitors that keep a node or a field without copying it.
@@ -134,11 +134,11 @@ class RunSeries:
         knobs = self.knobs(number)
         scenario = self._scenario(knobs)
         _, world = start_of(scenario, knobs.seed)
-        note_outside(scenario, world.tables, self.properties, self.hidden_state)
+        record_hidden_state(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
         covered = RunCoverage() if self.bounds.coverage else None
         # This watchdog only matters in a worker process. Otherwise the search's own applies.
-        with Watch(self.seconds_left, self.memory_mib) as watch, ExitStack() as stack:
+        with Watchdog(self.seconds_left, self.memory_mib) as watch, ExitStack() as stack:
             if covered is not None:
                 ownership = ownership_of(scenario, world.tables, self.properties)
                 stack.enter_context(covered.tracing(world.tables, ownership))
@@ -150,7 +150,7 @@ class RunSeries:
                 if watch.ended is None:
                     raise
                 return RunResult((), 0, 0, (), (), ended=(watch.ended, watch.during))
-        check_outside(scenario, world.tables)
+        check_hidden_state(scenario, world.tables)
         if programs := in_form(world).tables.programs:
             programs.audit()
         if covered is not None:
@@ -187,7 +187,7 @@ class RunSeries:
     def report(self) -> Report:
         try:
             with (
-                ended_by_the_watch(_PATIENCE),
+                interruptible(_PATIENCE),
                 self._results() as found,
             ):
                 for number, result in enumerate(found):

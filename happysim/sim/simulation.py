@@ -28,7 +28,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.network import reject_causal
 from happysim.model.script import Response
-from happysim.sandbox.refusal import Refusal
+from happysim.sandbox.refusal import RejectingSandbox
 from happysim.sim.controls import Controls
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
 from happysim.sim.runtime.cluster import Cluster
@@ -122,7 +122,7 @@ class Simulation(Controls):
         check_timeouts(world)
         agenda, delivery = EventQueue(), world.tables.network.kind
         # Entered once for many steps, because entering it for each handler would be slow.
-        self._refusal = Refusal("", world.tables.allows)
+        self._refusal = RejectingSandbox("", world.tables.allows)
         recorder = Recorder(agenda, delivery, world, self._keeps_losses) if trace else None
         super().__init__(self._new_cluster(world, agenda, seed, link, recorder), recorder)
         self.first_world, self.seed = world, seed

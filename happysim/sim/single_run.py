@@ -12,7 +12,7 @@ from happysim.content.prng import Random
 from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice
 from happysim.model.link import Link
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.sim.ending_error import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.nemesis import At, Randomly, is_built_in
@@ -66,7 +66,7 @@ def run_once(
     """
     simulation = _simulation(world, properties, knobs, trace)
     patience = 0.0 if is_limited else math.inf
-    with ended_by_the_watch(patience, lambda: _place_of(simulation)):
+    with interruptible(patience, lambda: _place_of(simulation)):
         try:
             return simulation, _make(simulation, properties, knobs)
         except noted_errors(simulation) as error:

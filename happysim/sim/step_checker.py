@@ -14,7 +14,7 @@ from typing import Any
 from happysim.model.choice import Kind
 from happysim.sandbox.cpython import attributes_of
 from happysim.sandbox.intercept import here
-from happysim.sandbox.refusal import refusal_of_judges, surrounds
+from happysim.sandbox.refusal import installs_sandbox, property_sandbox
 from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
@@ -72,7 +72,7 @@ class StepChecker:
         for each in monitors:
             each.prepare()
         self._monitors = [(each.function(), each) for each in monitors]
-        self._refusal = refusal_of_judges()
+        self._refusal = property_sandbox()
         # Whether some property has read something that any step may change.
         self._has_wide_reads = True
         self._steps_watched = 0
@@ -107,7 +107,7 @@ class StepChecker:
         for name in self.world.names:
             self._run_monitors(name)
 
-    @surrounds
+    @installs_sandbox
     def _run_monitors(self, name: str) -> None:
         self._steps_watched += 1
         world, refusal, outer = self.world, self._refusal, here.surroundings

@@ -18,7 +18,7 @@ from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import report_of, verdict_of
 from happysim.spec.assumed import assumption, ignored_of_links
-from happysim.spec.kept_outside import check_outside, note_outside
+from happysim.spec.kept_outside import check_hidden_state, record_hidden_state
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.report import Report
@@ -130,13 +130,13 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     scenario = prop.scenario.afresh()
     prover = SmtProver(policy, scenario, Bounds(within=declared.within))
     tables = next(iter(scenario.worlds.values())).tables
-    note_outside(scenario, tables, [prop])
+    record_hidden_state(scenario, tables, [prop])
 
     with external_nodes_used() as used:
         verdicts = {prop: verdict_of("smt()", prop, prover)}
     report = audited(Report(scenario, verdicts, 0, 0, 0, 0, complete=True), used)
     verdict = report[prop]
-    check_outside(scenario, tables)
+    check_hidden_state(scenario, tables)
     assumed = assumption(
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )

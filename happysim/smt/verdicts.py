@@ -15,7 +15,7 @@ from happysim.model.note import Note
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
 from happysim.spec.assumed import ignored_of_links
-from happysim.spec.kept_outside import check_outside, note_outside
+from happysim.spec.kept_outside import check_hidden_state, record_hidden_state
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -74,7 +74,7 @@ def report_of(
         raise ScenarioError(
             f"{name} does not support worlds that mix programs and nodes; use by=bfs()"
         )
-    note_outside(scenario, tables, properties)
+    record_hidden_state(scenario, tables, properties)
     known = tables.misses
     verdicts: dict[Property, Verdict] = {}
     interrupted = False
@@ -87,7 +87,7 @@ def report_of(
     holds = any(verdict.holds for verdict in verdicts.values())
     if last is not None and holds and not any(verdict.unknown for verdict in verdicts.values()):
         verdicts[last] = verdict_of(name, last, prover)
-    check_outside(scenario, tables)
+    check_hidden_state(scenario, tables)
     for prop, verdict in verdicts.items() if tables.gap else ():
         if getattr(verdict, "schedule", None) is None:
             verdicts[prop] = Unknown(prop, reason=tables.gap)

@@ -22,7 +22,7 @@ STATELESS = (
 _TIMES = 8
 
 
-class AskedAgain:
+class StatelessnessCheck:
     """Records some calls of a property with their results, and repeats them later."""
 
     def __init__(self, name: str, judge: Callable[..., str | None]) -> None:

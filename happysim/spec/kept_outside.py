@@ -36,7 +36,7 @@ def _node_classes(tables: Tables) -> tuple[type, ...]:
     return tuple(dict.fromkeys(each.kind for node in nodes for each in (node, *node.upgrades)))
 
 
-def note_outside(
+def record_hidden_state(
     scenario: Scenario,
     tables: Tables,
     properties: Iterable[Property],
@@ -55,7 +55,7 @@ def note_outside(
         tables.hidden_state = earlier
 
 
-def check_outside(scenario: Scenario, tables: Tables) -> None:
+def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
     """Raise `DeterminismError` if handlers have changed state outside their fields.
 
     The error is cached, because the change persists and a later check may see no further change.

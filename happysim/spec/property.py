@@ -19,7 +19,7 @@ from typing import Any, NoReturn
 
 from happysim.errors import HappysimError
 from happysim.model.raised import Raised
-from happysim.sandbox.refusal import refusal_of_judges
+from happysim.sandbox.refusal import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertion_text import explain
 from happysim.spec.assertions import is_failed_assertion, may_return_none, only_asserts
@@ -127,7 +127,7 @@ class Property:
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
         self.scenario = self.scenario.keeping(pasts_of(self.function))
-        self._surroundings = refusal_of_judges()
+        self._surroundings = property_sandbox()
         self._prepared_in: object = None
         self._may_return_none = False
         self.declaration = declare_property(self, self.declaration)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
-from happysim.spec.asked_again import STATELESS, AskedAgain
+from happysim.spec.asked_again import STATELESS, StatelessnessCheck
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
 
@@ -112,7 +112,7 @@ class MemoizedProperty:
         self._passes: dict[tuple[tuple[Any, ...], ...], Evaluation] = {}
         self._reads: dict[_Keys, list[_Read]] = {}
         self.evaluations = 0
-        self.again = AskedAgain(name, judge)
+        self.again = StatelessnessCheck(name, judge)
 
     @classmethod
     def of(cls, judged: Property) -> MemoizedProperty:

@@ -37,7 +37,7 @@ from happysim.model.timer import DataTimer
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
-from happysim.sandbox.refusal import Refusal
+from happysim.sandbox.refusal import RejectingSandbox
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,
@@ -83,7 +83,7 @@ class NodeProcess:
         self._taken: set[str] = set()
         # Whether every run is checked for determinism, because a difference has been seen.
         self.is_suspect = False
-        self._refusals: dict[str, Refusal] = {}
+        self._refusals: dict[str, RejectingSandbox] = {}
         handlers = self.kind.happysim_handlers
         self.site.timers = handlers.timers
         self._messages = handlers.receives
@@ -186,12 +186,12 @@ class NodeProcess:
         """Return the description of the handler `name` for error messages."""
         return self._refusal(name).where
 
-    def _refusal(self, name: str) -> Refusal:
+    def _refusal(self, name: str) -> RejectingSandbox:
         """Return the sandbox in which the handler `name` runs."""
         known = self._refusals.get(name)
         if known is None:
             where = self.kind.happysim_where(name, self.name)
-            known = self._refusals[name] = Refusal(where, self.site.allows)
+            known = self._refusals[name] = RejectingSandbox(where, self.site.allows)
         return known
 
     def crashes(self, state: NodeState) -> Iterable[Event]:

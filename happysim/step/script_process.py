@@ -27,7 +27,7 @@ from happysim.model.site import Site
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
-from happysim.sandbox.refusal import Refusal
+from happysim.sandbox.refusal import RejectingSandbox
 from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
 
 _TIMED_OUT = freeze(TimedOut())
@@ -54,7 +54,7 @@ class ScriptProcess:
         self._steps: dict[tuple[Frozen, ...], Step] = {}
         # The latest generator and its responses, for the first run and for the determinism check.
         self._latest: dict[bool, tuple[tuple[Frozen, ...], LiveScript]] = {}
-        self._refusal = Refusal(f"script {self.name}", self.site.allows)
+        self._refusal = RejectingSandbox(f"script {self.name}", self.site.allows)
 
     @property
     def name(self) -> str:

@@ -8,7 +8,7 @@ import pytest
 from happysim import Node, World, action, always, check, explore, shrink
 from happysim.front.reporting import progress, search_listener
 from happysim.model.note import vacuous
-from happysim.sandbox.watchdog import Watch, suspended_watchdog
+from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import shortest
 from happysim.search.shrinking import shrink as shrinking
 from happysim.trace import minimize
@@ -74,7 +74,7 @@ def test_ctrl_c_while_shrinking_ends_the_search_that_still_runs(project, monkeyp
 
 
 def test_the_budget_of_a_search_does_not_interrupt_the_shrinking_inside_it():
-    with Watch(0.01, None) as outer, suspended_watchdog(), Watch(0.01, None) as inner:
+    with Watchdog(0.01, None) as outer, suspended_watchdog(), Watchdog(0.01, None) as inner:
         assert inner._timer is not None
         inner.deadline, outer._patience = None, 0
         time.sleep(0.3)

@@ -12,9 +12,9 @@ from happysim.kernel.memory import used_mib
 
 _LATE = """
 import os, signal
-from happysim.sandbox.watchdog import Watch
+from happysim.sandbox.watchdog import Watchdog
 
-with Watch(60, None):
+with Watchdog(60, None):
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
     os.kill(os.getpid(), signal.SIGALRM)
 signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGALRM])
@@ -40,7 +40,7 @@ def spin(seconds):  # In Python 3.13.0 a loop's jump back lies outside the `try`
 
 def watched(seconds):
     try:
-        with watch.Watch(seconds, None), watch.ended_by_the_watch():
+        with watch.Watchdog(seconds, None), watch.interruptible():
             spin(seconds)
     except watch.OutOfBudget:
         print("ended")

@@ -17,7 +17,7 @@ from rich.console import Console
 from happysim import Broken, HappysimError, Property, Unknown, explore, simulated, swarm
 from happysim.cluster.workers import results
 from happysim.front.reporting.progress import Progress
-from happysim.sandbox.watchdog import Watch
+from happysim.sandbox.watchdog import Watchdog
 from properties.lock.bugs.single_server import TakesAnyRelease
 from properties.lock.simulation import (
     every_worker_gets_done,
@@ -73,7 +73,7 @@ def test_neither_the_watchdog_nor_a_progress_line_prevents_forking() -> None:
     console = Console(file=io.StringIO(), force_terminal=True)
     taken = signal.signal(signal.SIGALRM, lambda number, frame: None)
     try:
-        with Progress(console, "title"), Watch(60.0, None):
+        with Progress(console, "title"), Watchdog(60.0, None):
             assert threading.active_count() == 2
             assert len(processes_of(9)) == 2
             assert threading.active_count() == 2

@@ -15,7 +15,7 @@ from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.log_text import formatted
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.sandbox.refusal import Refusal
+from happysim.sandbox.refusal import RejectingSandbox
 from happysim.sandbox.virtual import VirtualSystem
 
 _SIMULATION = ("happysim.sim.runtime.", "happysim.sim.replay.")
@@ -89,7 +89,7 @@ class OutputTap:
     def _applies(self) -> bool:
         if not self._is_entered or PROMPT.is_open:
             return False
-        if isinstance(here.surroundings, Refusal | VirtualSystem):
+        if isinstance(here.surroundings, RejectingSandbox | VirtualSystem):
             return True
         # A simulation starts its nodes, and follows a schedule, outside of the sandbox.
         callers = (frame.f_globals for frame, _ in traceback.walk_stack(sys._getframe()))

@@ -13,7 +13,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.script import LiveScript
 from happysim.programs.observing.instances import Instances, moves_in
 from happysim.programs.states.replay import Diverged
-from happysim.sandbox.refusal import Refusal
+from happysim.sandbox.refusal import RejectingSandbox
 from happysim.search.run_judge import judge_of
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError
@@ -83,7 +83,7 @@ class Repetition:
         """Discard the programs and client scripts."""
         self.programs.close()
         for live in self._scripts.values():
-            Refusal("").run(live.close)
+            RejectingSandbox("").run(live.close)
 
     def _start(self, world: World) -> None:
         observed = partial(self.observer.during, 0, Part.HANDLER)

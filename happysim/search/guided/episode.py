@@ -18,7 +18,7 @@ from happysim.search.guided.model import Model
 from happysim.search.judge import PropertyJudge
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.runs.random_runs import seed_words
-from happysim.spec.kept_outside import check_outside
+from happysim.spec.kept_outside import check_hidden_state
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
@@ -146,7 +146,7 @@ class Episode:
 
     def audited(self) -> Result:
         """Return the result, unless a handler or a property has kept state between its calls."""
-        check_outside(self.search.scenario, self.search.tables)
+        check_hidden_state(self.search.scenario, self.search.tables)
         self.model.checker.judge.check_stateless()
         self.result.handlers = handlers_run(self.search.tables)
         return self.result

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.search.liveness.run_search import RunSearch
@@ -142,7 +142,7 @@ def _at_random(search: RunSearch, policy: RandomRuns) -> Unknown:
 
 def _until_interrupted(search: RunSearch, work: Callable[[], None]) -> None:
     try:
-        with search.looking(), ended_by_the_watch(_PATIENCE):
+        with search.looking(), interruptible(_PATIENCE):
             work()
     except KeyboardInterrupt:
         search.exploration.stopped = "interrupt"

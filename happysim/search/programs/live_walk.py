@@ -16,7 +16,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.note import Note, NoteKind
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
 from happysim.sandbox.cpython import names_in
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.search.judge import Finding, PropertyJudge, is_decided
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.scripts import Scribe, Script
@@ -137,7 +137,7 @@ class LiveWalker:
         had_choice = len(starts) > 1
         judge.reopen({properties[at]: Finding(0, "") for at in skip})
         running = self.programs.running(guide, sample, stabilizes, self._shows_tasks)
-        with running as run, ended_by_the_watch(PATIENCE_SECONDS):
+        with running as run, interruptible(PATIENCE_SECONDS):
             walk = _Walk(judge, starts[start], run)
             while not walk.is_over:
                 enabled = walk.enabled()
@@ -163,7 +163,7 @@ class LiveWalker:
         search, judge = self.search, self.search.judge
         wanted = [search.properties[at] for at in suspect.found]
         run, count = self.programs.repeating(suspect.decisions), len(judge.findings)
-        with ended_by_the_watch(PATIENCE_SECONDS), search.looking():
+        with interruptible(PATIENCE_SECONDS), search.looking():
             walk = _Walk(judge, [*search.starts.values()][suspect.script.start], run)
             while True:
                 enabled = [] if walk.is_over else walk.enabled()

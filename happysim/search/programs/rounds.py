@@ -19,7 +19,7 @@ from typing import Any
 from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of
 from happysim.model.program_runs import PickKind
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.search.judge import is_decided
 from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.programs.complete_runs import CompleteRuns
@@ -107,7 +107,7 @@ class ProgramRounds:
             if worlds > _PROOF_WORLDS:
                 self._tell()
             try:
-                with ended_by_the_watch(PATIENCE_SECONDS):
+                with interruptible(PATIENCE_SECONDS):
                     report = self._between(report, min(worlds, most or worlds), is_last)
             except KeyboardInterrupt:
                 return self._joined(report.stopped_by("interrupt"))

@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
-from happysim.sandbox.watchdog import ended_by_the_watch
+from happysim.sandbox.watchdog import interruptible
 from happysim.search.delegated import also_of_runs
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.sampler import GuidedSearch, Options, explored_by
@@ -113,7 +113,7 @@ def _run(runs: GuidedSearch, progress: Progress | None) -> str:
     """Make the runs, announce what they find, and return what has stopped them."""
     announce, announced = announcer_of(progress), set[Property]()
     try:
-        with ended_by_the_watch(_PATIENCE):
+        with interruptible(_PATIENCE):
             for _ in runs.run():
                 for prop in [each for each in runs.found if announce and each not in announced]:
                     announced.add(prop)

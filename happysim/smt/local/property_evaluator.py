@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.box import Box, with_states
-from happysim.spec.asked_again import AskedAgain
+from happysim.spec.asked_again import StatelessnessCheck
 from happysim.spec.property import PropertyError
 from happysim.worlds.rows import Cell
 from happysim.worlds.tables import Tables
@@ -52,7 +52,7 @@ class PropertyEvaluator:
         name = getattr(function, "__name__", "")
         owner = getattr(function, "__self__", None)
         name = getattr(owner, "name", name)
-        self._again = AskedAgain(name, function)
+        self._again = StatelessnessCheck(name, function)
 
     def world(self, states: Sequence[int]) -> World:
         """Build a `World` from local `states`, with empty inboxes and no history."""

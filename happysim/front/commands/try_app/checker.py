@@ -24,7 +24,7 @@ from happysim.programs.config import RealClocks
 from happysim.programs.errors import ProgramError
 from happysim.programs.http_clients import APP, NO_ANSWER, Answer, Request, clients, send_rounds
 from happysim.programs.program import Program, program
-from happysim.sandbox.watchdog import OutOfBudget, Watch, ended_by_the_watch
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property import always
@@ -141,9 +141,9 @@ class Checker:
         # The pause varies with the entropy, so that times show as volatile too.
         arguments = (*in_turn(self.before), *rounds), self.headers, 1 + draw.entropy / 2
         sampler = self._crash_sampler if draw.crashes else self._sampler
-        with Watch(self.seconds_left, None):
+        with Watchdog(self.seconds_left, None):
             try:
-                with ended_by_the_watch(_RUN_PATIENCE_SECONDS):
+                with interruptible(_RUN_PATIENCE_SECONDS):
                     sample = sampler.run(main, arguments, draw, records)
             except OutOfBudget:
                 self.notes.add("a random run was stopped at the time limit")

@@ -30,7 +30,7 @@ from happysim.programs.program import program
 from happysim.programs.schedulers.single_run import run_muted
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.outside import relay_of
-from happysim.sandbox.watchdog import OutOfBudget, Watch, ended_by_the_watch
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import first_world
 from happysim.spec.property import no_handler_raises
@@ -79,7 +79,7 @@ class CheckedTest:
     @contextmanager
     def until_deadline(self) -> Iterator[None]:
         """Abandon the block, without an error, if the time runs out."""
-        with suppress(OutOfBudget), Watch(self.seconds_left, None), ended_by_the_watch():
+        with suppress(OutOfBudget), Watchdog(self.seconds_left, None), interruptible():
             yield
 
     def restart_clock(self) -> None:
