@@ -31,7 +31,7 @@ TOPICS = {
     "Faults": "model.choice model.byzantine model.disk sim.faults sim.nemesis sim.runtime",
     "Properties": "spec",
     "Sequential specifications": "spec.objects spec.queue_and_lock spec.nondeterministic",
-    "Consistency checkers": "spec.linearizability spec.contracts spec.transactions histories",
+    "Consistency checkers": "spec.linearizability spec.consistency spec.transactions histories",
     "Searching and verdicts": "search front trace spec.verdict spec.report spec.policy",
     "Simulation": "sim",
     "Programs": "programs model.service_messages",

@@ -138,7 +138,7 @@ from happysim.smt.prove import prove, smt
 from happysim.smt.realise import Realised, Undecided, Unrealisable, realise, realise_schedule
 from happysim.smt.solver import SolverMissingError
 from happysim.smt.timing import Timing
-from happysim.spec.contracts.consistency import Consistency, consistency, consistent
+from happysim.spec.consistency.checker import Consistency, consistency, consistent
 from happysim.spec.deadlock import no_deadlock
 from happysim.spec.fairness import patient, strongly_fair, unfair, weakly_fair
 from happysim.spec.hazard import Hazard

@@ -18,7 +18,7 @@ _MOVES = {
     ("content", "sandbox"): (
         "outside>intercept refusal determinism hidden_state running>current_handler watch>watchdog"
     ),
-    ("content", "spec"): ("branches"),
+    ("content", "spec.coverage"): ("branches"),
     ("programs", "programs"): ("start>config"),
     ("programs", "programs.net"): (
         "sockets wires>transports tls connections network_loop asgi exchange mail"
@@ -72,7 +72,8 @@ _MOVES = {
     ("histories", "histories.render"): ("lanes brief>labels"),
     ("spec", "spec.linearizability"): ("answers>model_calls frontier given_up>timeouts"),
     ("spec.orders", "spec.linearizability"): (
-        "calls contents dead_ends judges limits lineup numbering parts search unique_values"
+        "calls contents>interner dead_ends judges>evaluators limits lineup>call_index numbering "
+        "parts search unique_values"
     ),
     ("front", "front.discovery"): ("source_files property_files property_cases marks"),
     ("front", "front.reporting"): (
@@ -99,7 +100,19 @@ _MOVES = {
     ("front", "front.plugin"): (
         "property_items trace_items shared_searches pytest_settings>settings xdist_scheduler"
     ),
-    ("spec", "spec"): "orders>linearizability",
+    ("spec", "spec"): (
+        "orders>linearizability contracts>consistency calm_runs>recovery_search assumed>assumptions"
+    ),
+    ("spec.contracts", "spec.consistency"): (
+        "consistency>checker contract interleaving sequential sessions sources write_order"
+    ),
+    ("spec", "spec.memoization"): (
+        "remember>memoized_property asked_again>statelessness_check invariance>symmetric_property"
+    ),
+    ("spec", "spec.declarations"): "stated>discovery call_sites",
+    ("spec", "spec.assertions"): "assertion_text>explanation",
+    ("spec", "spec.coverage"): "coverage_goals>goals branches",
+    ("spec", "spec.determinism"): "kept_outside>hidden_state leaks scenario_sandbox",
     ("histories", "spec.linearizability"): "locks queues",
     ("search", "search.strategies"): "bfs dfs uniform pct delays portfolio replay",
     ("search", "search.checkpoint"): "checkpoint_file>file module_digests",

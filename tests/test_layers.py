@@ -126,7 +126,7 @@ ORDERS = {
 }
 # What a class offers though a layer above does it: that is imported once it is asked for.
 OFFERED = {
-    ("happysim.spec.scenario_sandbox", "happysim.programs.servers.scenarios"),
+    ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenarios"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.worlds.history", "happysim.histories.files"),

@@ -21,7 +21,7 @@ from benchmarks.evidence.state import Measure, State, Trial, digest, marks_of
 from benchmarks.evidence.trial import codes_of, functions_of, load, swap
 from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
 from happysim.front.commands.mutate.mutants import Mutant
-from happysim.spec.branches import tracing
+from happysim.spec.coverage.branches import tracing
 
 # All times are processor seconds. A check is traced for so long, and then taken to be so long.
 _TRACED_SECONDS, _LONG_SECONDS = 0.4, 2.0

@@ -33,9 +33,9 @@ from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
 from happysim.search.vacuity.witnesses import Witnesses
-from happysim.spec.branches import Arcs
-from happysim.spec.call_sites import warn_if_dropped
-from happysim.spec.kept_outside import ownership_of
+from happysim.spec.coverage.branches import Arcs
+from happysim.spec.declarations.call_sites import warn_if_dropped
+from happysim.spec.determinism.hidden_state import ownership_of
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report

@@ -17,9 +17,9 @@ from happysim.errors import ProtocolError
 from happysim.model.choice import BUDGETS, Kind
 from happysim.model.timer import is_named
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
-from happysim.spec.branches import Arcs, tracing
 from happysim.spec.coverage import Coverage, Goal
-from happysim.spec.coverage_goals import (
+from happysim.spec.coverage.branches import Arcs, tracing
+from happysim.spec.coverage.goals import (
     Lacks,
     branch_goals,
     handler_goal,

@@ -13,9 +13,9 @@ from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS, budget_text
 from happysim.model.note import vacuous
 from happysim.search.judge import Finding, PropertyJudge
-from happysim.spec.assumed import ignored_of_links
-from happysim.spec.kept_outside import check_hidden_state, record_hidden_state
-from happysim.spec.leaks import confirm_violation
+from happysim.spec.assumptions import ignored_of_links
+from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
+from happysim.spec.determinism.leaks import confirm_violation
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

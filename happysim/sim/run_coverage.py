@@ -15,9 +15,9 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.timer import is_named
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.sim.runtime.node import LiveNode
-from happysim.spec.branches import Arcs, tracing
 from happysim.spec.coverage import Coverage
-from happysim.spec.coverage_goals import (
+from happysim.spec.coverage.branches import Arcs, tracing
+from happysim.spec.coverage.goals import (
     Lacks,
     branch_goals,
     handler_goal,

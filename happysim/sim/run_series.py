@@ -21,8 +21,12 @@ from happysim.sandbox.watchdog import OutOfBudget, Watchdog, end_with, interrupt
 from happysim.sim.losses import losses
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
-from happysim.spec.kept_outside import check_hidden_state, ownership_of, record_hidden_state
-from happysim.spec.leaks import LeakCheck
+from happysim.spec.determinism.hidden_state import (
+    check_hidden_state,
+    ownership_of,
+    record_hidden_state,
+)
+from happysim.spec.determinism.leaks import LeakCheck
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

@@ -11,7 +11,7 @@ from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.policy import check_time
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, run_once, start_of
-from happysim.spec.call_sites import caller_of, warn_if_dropped
+from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World

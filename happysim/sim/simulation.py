@@ -41,7 +41,7 @@ from happysim.sim.runtime.view import LiveWorld
 from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
 from happysim.sim.timeout_check import check_timeouts
-from happysim.spec.call_sites import guarded_truth
+from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.property import Property, Sort, check_property
 from happysim.step.local_step import NEW
 from happysim.worlds.program_forms import in_form

@@ -17,8 +17,8 @@ from happysim.search.external_nodes import audited, external_nodes_used
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import report_of, verdict_of
-from happysim.spec.assumed import assumption, ignored_of_links
-from happysim.spec.kept_outside import check_hidden_state, record_hidden_state
+from happysim.spec.assumptions import assumption, ignored_of_links
+from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.report import Report

@@ -14,8 +14,8 @@ from happysim.errors import ScenarioError
 from happysim.model.note import Note
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
-from happysim.spec.assumed import ignored_of_links
-from happysim.spec.kept_outside import check_hidden_state, record_hidden_state
+from happysim.spec.assumptions import ignored_of_links
+from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario

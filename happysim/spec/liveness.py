@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any
 
-from happysim.spec.calm_runs import RecoverySearch
 from happysim.spec.fairness import Fair, Liveness, View
 from happysim.spec.property import Answer, Property, PropertyError, always, eventually
+from happysim.spec.recovery_search import RecoverySearch
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World
 

@@ -21,10 +21,10 @@ from happysim.errors import HappysimError
 from happysim.model.raised import Raised
 from happysim.sandbox.refusal import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.spec.assertion_text import explain
-from happysim.spec.assertions import is_failed_assertion, may_return_none, only_asserts
-from happysim.spec.call_sites import guarded_truth, warn_if_dropped
-from happysim.spec.declarations import Declaration, declare_property, user_frame
+from happysim.spec.assertions.detection import is_failed_assertion, may_return_none, only_asserts
+from happysim.spec.assertions.explanation import explain
+from happysim.spec.declarations.call_sites import guarded_truth, warn_if_dropped
+from happysim.spec.declarations.records import Declaration, declare_property, user_frame
 from happysim.spec.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.spec.witness import witnesses_of

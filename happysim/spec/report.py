@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from happysim.model.note import Note, NoteKind, as_notes
-from happysim.spec.assumed import assumption
-from happysim.spec.call_sites import guarded_truth
+from happysim.spec.assumptions import assumption
 from happysim.spec.coverage import Coverage
+from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stopped import stop_in

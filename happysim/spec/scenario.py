@@ -14,7 +14,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.node import IN_TIME
 from happysim.sandbox.intercept import watch
-from happysim.spec.scenario_sandbox import ScenarioSandbox
+from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.renumber import loosened, renumber, with_faults, with_pasts

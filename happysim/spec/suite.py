@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
-from happysim.spec.call_sites import guarded_truth
-from happysim.spec.declarations import declare_suite
+from happysim.spec.declarations.call_sites import guarded_truth
+from happysim.spec.declarations.records import declare_suite
 from happysim.spec.property import Property, PropertyError, check_property
 from happysim.spec.scenario import Scenario
 

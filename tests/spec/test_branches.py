@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from happysim.spec.branches import branches, tracing
+from happysim.spec.coverage.branches import branches, tracing
 
 IF = "if x:\n    y = 1"
 LONG = "if (\n    x\n    and all(n for n in [1])\n):\n    y = 1\ny = 2"

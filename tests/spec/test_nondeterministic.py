@@ -1,4 +1,4 @@
-"""Objects that allow several results. `contracts/brute_force.py` compares random histories."""
+"""Objects that allow several results. `consistency/brute_force.py` compares random histories."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from happysim import (
     on,
 )
 from happysim.spec.objects import ObjectError
-from tests.spec.contracts.brute_force import Pool
+from tests.spec.consistency.brute_force import Pool
 
 
 def in_turn(*calls: Any) -> History:

@@ -18,7 +18,7 @@ from happysim.front.debugging.repetition import Part, Repetition
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run
-from happysim.spec import assertion_text
+from happysim.spec.assertions import explanation
 from happysim.spec.property import Property
 
 _Trace = Callable[[FrameType, str, Any], Any]
@@ -193,7 +193,7 @@ class _LastFrames(_Tracer):
 
 def _explains_an_assertion(frame: FrameType) -> bool:
     """Return whether `frame` runs only because a failed assertion is evaluated again."""
-    return any(each.f_globals is vars(assertion_text) for each, _ in traceback.walk_stack(frame))
+    return any(each.f_globals is vars(explanation) for each, _ in traceback.walk_stack(frame))
 
 
 @contextmanager

@@ -18,9 +18,9 @@ from happysim.front.discovery.property_cases import cases_of
 from happysim.front.discovery.source_files import FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.sandbox.intercept import watch
+from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property, always
 from happysim.spec.scenario import Scenario
-from happysim.spec.stated import Unnamed, unnamed_in
 from happysim.spec.suite import Suite, invariant_of, members_in
 
 

@@ -25,8 +25,8 @@ from happysim.front.plugin.property_items import (
     wish_of,
 )
 from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.spec.declarations.discovery import unnamed_in
 from happysim.spec.property import Property
-from happysim.spec.stated import unnamed_in
 
 
 @dataclass

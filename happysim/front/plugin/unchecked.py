@@ -38,7 +38,7 @@ def pytest_make_collect_report(
 ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
     """Add the properties of a test module that none of its variables shows."""
     report = yield
-    declarations = sys.modules.get("happysim.spec.declarations")
+    declarations = sys.modules.get("happysim.spec.declarations.records")
     if not (declarations and report.passed and type(collector) is pytest.Module):
         return report
     if declarations.records_of(collector.obj):

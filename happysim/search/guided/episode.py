@@ -18,7 +18,7 @@ from happysim.search.guided.model import Model
 from happysim.search.judge import PropertyJudge
 from happysim.search.judged_search import JudgedSearch
 from happysim.search.runs.random_runs import seed_words
-from happysim.spec.kept_outside import check_hidden_state
+from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp

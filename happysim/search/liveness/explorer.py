@@ -15,7 +15,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.judge import PropertyJudge
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
-from happysim.spec.remember import MemoizedProperty
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 
 # A view is tried on so many states beyond those that a search has made.
 _FURTHER = 2000

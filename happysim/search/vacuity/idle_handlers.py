@@ -10,8 +10,8 @@ from happysim.model.note import Note, vacuous
 from happysim.sandbox.cpython import names_in, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import ignores_arguments, is_users
-from happysim.spec.coverage_goals import home_of_handler
-from happysim.spec.declarations import outer_values
+from happysim.spec.coverage.goals import home_of_handler
+from happysim.spec.declarations.records import outer_values
 from happysim.spec.report import Report
 
 

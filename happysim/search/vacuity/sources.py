@@ -12,7 +12,7 @@ from typing import Any, TypeGuard
 from happysim.sandbox.cpython import nested_code
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.spec.assertion_text import syntax_of
+from happysim.spec.assertions.explanation import syntax_of
 
 Definition = ast.FunctionDef | ast.Lambda
 _NOT_USERS = (Owner.ENGINE, Owner.PROTOCOL, Owner.PYTHON)

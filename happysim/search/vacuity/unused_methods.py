@@ -15,7 +15,7 @@ from happysim.model.note import Note, vacuous
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import definition_of, is_users
-from happysim.spec.assertion_text import syntax_of
+from happysim.spec.assertions.explanation import syntax_of
 from happysim.spec.property import Property
 
 _ALIKE = 0.85

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.box import Box, with_states
-from happysim.spec.asked_again import StatelessnessCheck
+from happysim.spec.memoization.statelessness_check import StatelessnessCheck
 from happysim.spec.property import PropertyError
 from happysim.worlds.rows import Cell
 from happysim.worlds.tables import Tables

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 from happysim.content.codec import native_part
 from happysim.content.freeze import Frozen, freeze
 from happysim.spec.linearizability.calls import APPEND, ASKED, FALSE, READ, Calls, Step
-from happysim.spec.linearizability.contents import Interner
-from happysim.spec.linearizability.judges import STEPS, ModelEvaluator, ValueEvaluator
+from happysim.spec.linearizability.evaluators import STEPS, ModelEvaluator, ValueEvaluator
+from happysim.spec.linearizability.interner import Interner
 from happysim.spec.objects import KeyValue, ObjectError, SequentialObject
 from happysim.worlds.events import Events
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.codec import native_part
 from happysim.spec.linearizability.calls import Calls
-from happysim.spec.linearizability.judges import ModelEvaluator, ValueEvaluator
+from happysim.spec.linearizability.evaluators import ModelEvaluator, ValueEvaluator
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.numbering import numbered, rows_by_key
 from happysim.spec.linearizability.search import OrderSearch

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from happysim.spec.linearizability.call_index import APPENDED, CallIndex, Configuration
 from happysim.spec.linearizability.calls import (
     APPEND,
     ASKED,
@@ -19,7 +20,6 @@ from happysim.spec.linearizability.calls import (
     Evaluator,
     answer,
 )
-from happysim.spec.linearizability.lineup import APPENDED, CallIndex, Configuration
 from happysim.spec.linearizability.unique_values import unique_values
 
 # Stands for every value except the current one.

@@ -14,9 +14,9 @@ from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.transactions.anomaly import Anomaly
 from happysim.spec.transactions.cycles import Graph, Step, Times
 from happysim.spec.transactions.dependencies import Choice, Dependencies
-from happysim.spec.transactions.explained import explained
+from happysim.spec.transactions.explanation import explained
+from happysim.spec.transactions.guessed_order import guessed_positions
 from happysim.spec.transactions.level import LEVELS, Level, Order, Rules, bounds_of
-from happysim.spec.transactions.likely import guessed_positions
 from happysim.spec.transactions.observed import Observed
 from happysim.spec.transactions.transaction import COMMITTED, Transaction, checked
 from happysim.worlds.events import HistoryError, without_collecting

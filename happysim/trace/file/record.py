@@ -10,9 +10,9 @@ from typing import Any
 from happysim.sandbox.ownership import is_installed
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.spec.declarations.discovery import unnamed_in
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.spec.stated import unnamed_in
 from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes, times_of_sending

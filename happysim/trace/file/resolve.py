@@ -14,9 +14,9 @@ from types import ModuleType
 
 from happysim.errors import HappysimError
 from happysim.search.schedule import first_world
+from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario
-from happysim.spec.stated import stated_in
 from happysim.spec.suite import invariant_of
 from happysim.trace.file.class_names import class_of
 from happysim.trace.file.commands import check_commands

@@ -23,7 +23,7 @@ from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.model.node import Node
 from happysim.search.check import explore, group_by_scenario
-from happysim.spec.branches import tracing
+from happysim.spec.coverage.branches import tracing
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report

@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any
 
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
-from happysim.spec.branches import Arcs, branches
 from happysim.spec.coverage import Goal
+from happysim.spec.coverage.branches import Arcs, branches
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables import Tables
 
-_PACKAGE = f"{Path(__file__).parents[1]}{os.sep}"
+_PACKAGE = f"{Path(__file__).parents[2]}{os.sep}"
 
 # Goals, each with the reasons why it was not covered.
 Lacks = Iterator[tuple[Goal, tuple[str, ...]]]

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
-from happysim.spec.asked_again import STATELESS, StatelessnessCheck
+from happysim.spec.memoization.statelessness_check import STATELESS, StatelessnessCheck
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
 

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
-from happysim.spec.contracts.contract import Contract, Finding, contract_of, overlapping
-from happysim.spec.contracts.sequential import check_sequential
-from happysim.spec.contracts.sessions import check_sessions
-from happysim.spec.contracts.sources import Sources, obstacle
+from happysim.spec.consistency.contract import Contract, Finding, contract_of, overlapping
+from happysim.spec.consistency.sequential import check_sequential
+from happysim.spec.consistency.sessions import check_sessions
+from happysim.spec.consistency.sources import Sources, obstacle
 from happysim.spec.linearizability import events_in, witness_within
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.dead_ends import call_name, call_text

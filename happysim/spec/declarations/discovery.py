@@ -10,7 +10,13 @@ from types import FunctionType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from happysim.sandbox.cpython import nested_code
-from happysim.spec.declarations import Declaration, Record, Records, outer_values, records_of
+from happysim.spec.declarations.records import (
+    Declaration,
+    Record,
+    Records,
+    outer_values,
+    records_of,
+)
 from happysim.spec.property import Property
 from happysim.spec.suite import Suite, members_in
 

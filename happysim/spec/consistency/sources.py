@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.spec.linearizability.judges import STEPS
+from happysim.spec.linearizability.evaluators import STEPS
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import (
     Append,

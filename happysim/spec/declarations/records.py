@@ -1,6 +1,6 @@
 """Records each property and suite that a module creates while it is imported.
 
-A variable keeps only the last property that was assigned to it. The record lets `stated.py` find
+A variable keeps only the last property that was assigned to it. The record lets `discovery.py` find
 the others.
 """
 
@@ -19,9 +19,9 @@ from weakref import ReferenceType, WeakKeyDictionary, ref
 
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.spec.call_sites import warn_if_dropped
+from happysim.spec.declarations.call_sites import warn_if_dropped
 
-_PACKAGE = Path(__file__).parents[1]
+_PACKAGE = Path(__file__).parents[2]
 # A property that other parts of happysim create is a tool of theirs, and not a declaration.
 _DECLARING = tuple(f"{_PACKAGE / name}{os.sep}" for name in ("spec", "invariants"))
 _HELPERS = (Owner.ENGINE, Owner.PYTHON)
@@ -73,7 +73,7 @@ class Record:
 
 @dataclass
 class Records:
-    """The records of one import of a module. `found` is a cache for `stated.py`."""
+    """The records of one import of a module. `found` is a cache for `discovery.py`."""
 
     spec: object
     made: list[Record] = field(default_factory=list)

@@ -33,9 +33,9 @@ from happysim import (
     on,
     simulated,
 )
-from happysim.spec.contracts.contract import GUARANTEES
+from happysim.spec.consistency.contract import GUARANTEES
 from properties.support.sizes import sized
-from tests.spec.contracts.brute_force import compare
+from tests.spec.consistency.brute_force import compare
 from tests.support.histories import lagging_reads
 
 

@@ -1,6 +1,6 @@
 """Brute-force checkers for the weaker consistency models and for nondeterministic models.
 
-`python -m tests.spec.contracts.brute_force 100000` compares that many histories of up to 8 calls.
+`python -m tests.spec.consistency.brute_force 100000` compares that many histories of up to 8 calls.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from happysim import (
     linearize,
 )
 from happysim.content.prng import Random
-from happysim.spec.contracts.contract import GUARANTEES
-from happysim.spec.contracts.interleaving import Entries
-from happysim.spec.contracts.sequential import SubsetChecker
-from happysim.spec.contracts.sessions import against_sequential
-from happysim.spec.contracts.sources import Sources, obstacle
+from happysim.spec.consistency.contract import GUARANTEES
+from happysim.spec.consistency.interleaving import Entries
+from happysim.spec.consistency.sequential import SubsetChecker
+from happysim.spec.consistency.sessions import against_sequential
+from happysim.spec.consistency.sources import Sources, obstacle
 from happysim.spec.linearizability.limits import Limits
 from tests.support.histories import KINDS, Kind, Timed, same, some_calls
 

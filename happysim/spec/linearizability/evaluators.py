@@ -11,7 +11,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.spec.linearizability import calls as search
 from happysim.spec.linearizability.calls import Step
-from happysim.spec.linearizability.contents import Interner
+from happysim.spec.linearizability.interner import Interner
 from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.objects import (
     Append,

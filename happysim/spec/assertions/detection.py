@@ -15,7 +15,7 @@ from typing import Any
 from happysim.sandbox.cpython import nested_code
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.spec.assertion_text import innermost, syntax_of
+from happysim.spec.assertions.explanation import innermost, syntax_of
 
 
 def is_failed_assertion(error: BaseException) -> bool:

@@ -1,0 +1,1 @@
+"""Properties that use `assert`: recognizing a failed assertion, and explaining it."""

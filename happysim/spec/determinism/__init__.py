@@ -1,0 +1,1 @@
+"""Checks that a verdict does not depend on state or servers outside the scenario."""
