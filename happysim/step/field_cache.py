@@ -2,7 +2,7 @@
 
 The tables call a handler once for each local state and event. If a node has a large state, most of
 those calls repeat an earlier one on the few fields that the handler looks at. This cache is a
-decision tree over those fields, as `spec/remember.py` has for properties. A handler whose cache is
+decision tree over those fields, as `MemoizedProperty` has for properties. A handler whose cache is
 seldom hit goes back to being called directly.
 """
 

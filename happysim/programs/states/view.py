@@ -79,7 +79,7 @@ class ProgramView:
             key = key_of(function, self._states.isolation.reachable.names)
         except Uncacheable:
             return _seen(self._running(), function)
-        if key in results and LOG.get() is None:  # `spec/leaks.py` needs the value of now.
+        if key in results and LOG.get() is None:  # The leak check needs the current value.
             return plain_copy(results[key])
         found = _seen(self._running(), function)
         with suppress(Uncacheable):
