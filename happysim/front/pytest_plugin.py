@@ -43,7 +43,7 @@ MARK = "every_order"
 DECLARED = "happysim_declared"
 # On an item of ours: the counterexample or the exception with which it has failed, or None.
 FAILURE = pytest.StashKey[Any]()
-# On an item of ours: its `Row` as JSON, which its report carries to the summary.
+# On an item of ours: its `Row` as JSON, or nothing if it has no verdict. Its report carries that.
 ROW = pytest.StashKey[str]()
 _SERVERS = frozenset({"redis", "postgres"})
 # Where counterexamples of failing tests are kept, below the root of the tests.

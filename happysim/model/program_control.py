@@ -46,6 +46,10 @@ class ProgramControl(Protocol):
     def is_alone(self) -> bool:
         """True if there is one program, and no real server."""
 
+    @property
+    def changed_globals(self) -> set[str]:
+        """The paths of the globals that programs have changed so far, such as `app.state.sold`."""
+
     def sampling(self, number: int) -> AbstractContextManager[None]:
         """Give large draws the values of sample `number`, which is at least 1."""
 

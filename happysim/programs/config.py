@@ -28,6 +28,8 @@ class Remarks:
     gaps: set[str] = field(default_factory=set)
     # Pairs of a program and a fact about it. Some facts make a gap only together.
     facts: set[tuple[str, str]] = field(default_factory=set)
+    # The paths of the globals, and of their parts, that some run has changed.
+    changed: set[str] = field(default_factory=set)
 
 
 class RealClocks(NamedTuple):

@@ -112,3 +112,13 @@ def test_a_note_is_still_text_and_survives_pickling():
         "no leader",
     )
     assert (note.concerns("p"), note.concerns("q")) == (True, False)
+
+
+def test_ctrl_c_while_a_scenario_is_built_keeps_the_earlier_verdicts(project):
+    slow = "def slow():\n    raise KeyboardInterrupt\nlater = small.over(slow)\n"
+    project.count("p.py", HOLDS + slow)
+    said = project.run("check", "p.py")
+    assert said.code == 3
+    assert said.flat.endswith(
+        "1 passed, 0 failed, 0 inconclusive; interrupted, the rest was not checked"
+    )

@@ -21,7 +21,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.places import place_of
 from happysim.front.reporting.progress import ProgressLog
-from happysim.front.reporting.reporter import Reporter, Shown, warned
+from happysim.front.reporting.reporter import Reporter, Shown, not_checked, warned
 from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
@@ -81,6 +81,10 @@ class CheckResults:
     def is_interrupted(self) -> bool:
         """See `Observer`."""
         return self.reporter.is_interrupted
+
+    def note_interrupt(self) -> None:
+        """See `Observer`."""
+        self.reporter.is_interrupted = True
 
     def note_error(self, search: ScenarioSearch, error: Exception) -> None:
         """See `Observer`."""
@@ -142,7 +146,7 @@ class CheckResults:
         if search.is_of_suite and not shows_all and not self._is_new_in_suite(search, verdict):
             self._write(key, self.reporter.shown(verdict, draws=False), is_shortest=True)
             return
-        if not verdict.shortest:
+        if verdict.schedule and not verdict.shortest:
             self.reporter.announce(verdict, "shrinking the counterexample")
         best = self.reporter.shrunk(verdict, self.options.seconds or search.scenario.bounds.seconds)
         self._write(key, self.reporter.shown(best, place), verdict.shortest or best.shortest)
@@ -233,7 +237,7 @@ class CheckResults:
             _log("\nhappysim: nothing was checked: every property is skipped")
         more = [
             warned(rows),
-            f"{len(errors)} not checked, see the errors" if errors else "",
+            not_checked(len(errors)),
             "interrupted, the rest was not checked" if interrupted else "",
             f"{kernel().name} kernel" if reporter.is_verbose else "",
         ]

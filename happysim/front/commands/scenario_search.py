@@ -25,7 +25,7 @@ class Observer(Protocol):
 
     @property
     def is_interrupted(self) -> bool:
-        """True if the user has pressed Ctrl-C while something was shown."""
+        """True if the user has pressed Ctrl-C outside a search."""
 
     def progress_of(self, search: ScenarioSearch) -> ProgressLog:
         """Return the progress display for a turn."""
@@ -37,6 +37,9 @@ class Observer(Protocol):
 
     def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
         """Take note of the report of a turn."""
+
+    def note_interrupt(self) -> None:
+        """Take note of Ctrl-C, so that no more searches start."""
 
     def note_error(self, search: ScenarioSearch, error: Exception) -> None:
         """Take note of an error that has ended `search`."""
@@ -76,7 +79,7 @@ class ScenarioSearch:
     def policy_note(self) -> str:
         """The effective policy, if an option has changed it."""
         own = self.scenario.bounds.by
-        if self.policy is None or self.policy is own:
+        if self.policy is None or self.policy is own or self.is_of_suite:
             return ""
         text = f"{self.scenario}: by={policy_text(self.policy)}"
         if loses_faults(own, self.policy):
@@ -93,6 +96,9 @@ class ScenarioSearch:
                 listener = self.observer.listener_of(self, noting, progress)
                 report = self._explore(seconds, listener, noting)
             self.observer.note_report(self, report, noting)
+        except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
+            self.observer.note_interrupt()
+            return None
         except Exception as error:  # The other scenarios are still checked.
             self.observer.note_error(self, error)
             return None

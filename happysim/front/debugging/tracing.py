@@ -15,6 +15,8 @@ from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
+from happysim.model.raised import is_deadlock
+from happysim.programs.states.task_text import shown_frame
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run
@@ -224,6 +226,11 @@ def repeated_failure(
         frames = [each for each in raised_in if last.is_own(each[0])]
         if not frames and last.frame is not None:
             frames = [(each, each.f_lineno) for each in (*reversed(last.callers), last.frame)]
+        if is_deadlock(run.wrong or "") and (latest := repetition.programs.latest) is not None:
+            # The last line that ran may be in a task that has ended since.
+            waiting = [*filter(None, map(shown_frame, latest.loop.tasks))]
+            if waiting and not any(frame in waiting for frame, _ in frames):
+                frames = [(waiting[0], waiting[0].f_lineno)]
         # A program's globals have their values only while it is entered.
         with repetition.programs.latest or nullcontext():
             around, here.surroundings = here.surroundings, None

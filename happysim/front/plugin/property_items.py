@@ -184,7 +184,7 @@ class PropertyItem(pytest.Function):
 
     def runtest(self) -> None:
         """Judge the property, in one search with the others of its scenario."""
-        self.stash[FAILURE] = None
+        self.stash[FAILURE], self.stash[ROW] = None, ""
         for name, value in self.arguments.items():
             if self.funcargs.get(name) is not value:
                 raise PropertyFailure(

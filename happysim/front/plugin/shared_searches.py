@@ -28,6 +28,7 @@ from happysim.front.turns import explore_for, interleave
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken
 from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of
@@ -231,7 +232,9 @@ class SharedSearches:
         """Return the effective policy of `scenario` if a setting has changed it, else nothing."""
         own = scenario.bounds.by
         policy = self.chosen.for_default(own)
-        return "" if policy is None or policy is own else f"{scenario}: by={policy_text(policy)}"
+        if policy is None or policy is own or is_of_suite(scenario):
+            return ""
+        return f"{scenario}: by={policy_text(policy)}"
 
     def announce_all(self, properties: Sequence[Property], report: Report) -> None:
         """Announce the violations in a `report` on `properties`."""

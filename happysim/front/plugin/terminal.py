@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from happysim.front.reporting.progress import ProgressLog
-from happysim.front.reporting.reporter import Reporter, warned
+from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
@@ -61,18 +61,21 @@ def exit_if_interrupted(config: pytest.Config, text: str) -> None:
         pytest.exit("interrupted while shrinking a counterexample", pytest.ExitCode.INTERRUPTED)
 
 
-def summarize(terminal: Any, reports: Iterable[Any]) -> None:
+def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     """Print the rows of `reports`: all with -v, and else the passes that have a warning."""
     reporter = reporter_of(terminal.config)
     screen = replace(reporter.screen, has_color=terminal.hasmarkup)
-    rows = [_with_marks(Row.loads(report.happysim_row), report) for report in reports]
+    rows = [_with_marks(Row.loads(r.happysim_row), r) for r in reports if r.happysim_row]
+    rest = [report for report in reports if not report.happysim_row]
+    outcomes = [row.outcome for row in rows] + [Outcome.SKIPPED for each in rest if each.skipped]
+    more = warned(rows), not_checked(sum(each.failed for each in rest))
     rows.sort(key=lambda row: row.home)
     listed = rows if reporter.is_verbose else [_warnings_of(row) for row in rows if row.has_warning]
     if listed:
         terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
         for line in verdict_lines(listed, screen, reporter.is_verbose):
             terminal.line(line)
-    for line in screen.wrapped(f"happysim: {totals((row.outcome for row in rows), warned(rows))}"):
+    for line in screen.wrapped(f"happysim: {totals(outcomes, *more)}"):
         terminal.line(line)
 
 

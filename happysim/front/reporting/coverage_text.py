@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
+from happysim.front.reporting.results import raised_in
 from happysim.spec.coverage import Coverage
 from happysim.spec.report import Report
 
@@ -17,9 +18,14 @@ def never_ran(reports: Sequence[Report]) -> str:
     A search that ended early says nothing of what never happens.
     """
     ran = {name for each in reports for name, has_run in each.handlers.items() if has_run}
-    declared = {name for each in reports if each.stopped is None for name in each.handlers}
+    declared = {name for each in reports if _is_whole(each) for name in each.handlers}
     names = sorted(declared - ran)
     return f"never ran in a search: {_some(names)}; --coverage says why" if names else ""
+
+
+def _is_whole(report: Report) -> bool:
+    """A handler that ends in an error counts as not run, and hides what would come after it."""
+    return report.stopped is None and raised_in(report) is None
 
 
 def coverage_text(reports: Sequence[Report]) -> str:

@@ -120,3 +120,8 @@ def warned(rows: Iterable[Row]) -> str:
     passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
     count = sum(row.has_warning and row.outcome in passes for row in rows)
     return f"{count} with a warning" if count else ""
+
+
+def not_checked(errors: int) -> str:
+    """Return the part of the totals that counts `errors`, or an empty string."""
+    return f"{errors} not checked, see the errors" if errors else ""

@@ -34,6 +34,10 @@ class Control(ProgramControl):
     def is_alone(self) -> bool:
         return len(self.states) == 1
 
+    @property
+    def changed_globals(self) -> set[str]:
+        return next(iter(self.states.values())).start.remarks.changed
+
     def sampling(self, number: int) -> AbstractContextManager[None]:
         return self._in_mode(Mode(sample=number))
 
@@ -72,7 +76,7 @@ class Control(ProgramControl):
     def _gathered(self) -> list[set[Any]]:
         """Return the sets from which the notes of a verdict are made."""
         remarks = next(iter(self.states.values())).start.remarks
-        return [remarks.fixed, remarks.gaps, remarks.facts]
+        return [remarks.fixed, remarks.gaps, remarks.facts, remarks.changed]
 
     def learned(self) -> object:
         return [set(each) for each in self._gathered()]

@@ -202,6 +202,8 @@ def _adopt(around: Around, pool: Any) -> None:
 def _set_exception(around: Around, real: Any, future: Any, exception: Any) -> None:
     if is_assertion(exception):
         around.loop.threads.failed.append(future)
+    elif isinstance(exception, Exception):
+        around.loop.threads.unread.append(future)
     real(future, exception)
 
 
@@ -214,9 +216,9 @@ def _retrieve(around: Around, real: Any, future: Any, *args: Any, **how: Any) ->
     try:
         return real(future, *args, **how)
     finally:
-        failed = around.loop.threads.failed
-        if future._exception is not None and future in failed:
-            failed.remove(future)
+        for failed in around.loop.threads.failed, around.loop.threads.unread:
+            if future._exception is not None and future in failed:
+                failed.remove(future)
 
 
 # -- event loops ---------------------------------------------------------------------------------

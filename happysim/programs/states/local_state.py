@@ -140,6 +140,7 @@ class Content:
         self.disk = () if folder is None else folder.disk()
         changed = running.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
+        running.start.remarks.changed.update(path for path, _ in self.changes)
         # Once it has a name: all objects that it holds, and new numbers for its connections.
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
@@ -176,7 +177,7 @@ class Content:
         walk.all((running.main, running.has_exited, self.changes, self.disk, *logged_kinds(loop)))
         if not running.is_done:
             walk.all((loop.has_rung, loop.clock.parts(), around.uniques, running.was_cancelled))
-            walk.all((loop.threads.failed or None, loop.threads.named))
+            walk.all((loop.threads.failed or None, loop.threads.named, *loop.threads.unread))
             walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
             walk.all((around.folder and around.folder.descriptors(), around.identified))
             walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])

@@ -73,6 +73,8 @@ class Threads:
         self.host: ProgramThread | None = None
         # The futures of jobs whose failed assertion nobody has retrieved.
         self.failed: list[Any] = []
+        # The same for all other exceptions.
+        self.unread: list[Any] = []
         # How many preemptions between lines were used, and how many default names.
         self.preemptions = self.named = 0
         self.hashes = count(1)

@@ -13,6 +13,7 @@ from happysim.model.node import Node
 from happysim.model.note import Note, NoteKind, vacuous
 from happysim.search.vacuity.absent_classes import absent_classes, classes_in
 from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
+from happysim.search.vacuity.slips import dropped_generators, slips_in, unchanging_globals
 from happysim.search.vacuity.sources import (
     attributes_read_by,
     ignores_arguments,
@@ -26,6 +27,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.witness import in_runs
+from happysim.step.script_process import ScriptProcess
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
@@ -66,6 +68,7 @@ def with_vacuity_notes(
     notes = [note for kind in classes for note in unused_in_node(kind, users)]
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
+        notes += _dropped_in_scripts(starts[:1])
         notes += (note for prop in passing for note in _of_property(prop, report, starts))
         if starts and (scope := _scope(report, passing, bounds, starts[0])) is not None:
             notes += idle_handlers(report, classes, scope)
@@ -103,6 +106,14 @@ def _ignored_arguments(scenario: Scenario) -> Iterator[Note]:
                 yield vacuous(f"the scenario {said}", said)
 
 
+def _dropped_in_scripts(starts: list[World]) -> Iterator[Note]:
+    processes = (each for start in starts for each in start.tables.processes)
+    for script in (each.script for each in processes if isinstance(each, ScriptProcess)):
+        for call in dropped_generators(script.function):
+            said = f"script {script.name} calls {call} without `yield from`, so that never runs"
+            yield vacuous(said, "a missing yield from")
+
+
 def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterator[Note]:
     def note(lack: str, advice: str = "", detail: object = None) -> Note:
         return vacuous(f"{prop.name} is vacuous: {lack}{advice}", lack, prop.name, detail)
@@ -115,6 +126,11 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
             lack = "true from the start"
             yield vacuous(f"{prop.name} is {lack}, so it shows no step", lack, prop.name)
         return
+    yield from map(note, slips_in(prop))
+    programs = starts[0].tables.programs if starts else None
+    for name in unchanging_globals(prop, programs.changed_globals) if programs else ():
+        advice = f"; write world[PROGRAM].read(lambda: {name})"
+        yield note(f"it reads the initial `{name}`, but programs change their own copies", advice)
     if not starts or starts[0].tables.has_programs:
         return
     is_constant = all(_reads_nothing(prop, each) for each in starts)

@@ -189,7 +189,7 @@ def _of_failure(test: ast.expr) -> _Guards:
 def _of_count(count: ast.expr, most: int) -> _Guards:
     """Return the trigger of "at most `most`". A count that has to be 0 has none."""
     match count:
-        case ast.Call(ast.Name("len" | "sum")) if most > 0:
+        case ast.Call(ast.Name("len" | "sum") | ast.Attribute(attr="count")) if most > 0:
             return [_Trigger(count, "nonzero")]
     return None
 
@@ -204,11 +204,15 @@ def _of_loops(element: ast.expr, loops: list[ast.comprehension]) -> _Guards:
 
 
 def _is_simple(test: ast.expr) -> bool:
-    """Return whether `test` is a field, or compares one with a constant."""
+    """Return whether `test` is a field, or compares one or its element with a constant."""
     match test:
         case ast.UnaryOp(ast.Not(), operand):
             return _is_simple(operand)
-        case ast.Compare(ast.Attribute(), [ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()], [to]):
+        case ast.Compare(
+            ast.Attribute() | ast.Subscript(ast.Attribute()),
+            [ast.Eq() | ast.NotEq() | ast.Is() | ast.IsNot()],
+            [to],
+        ):
             name = getattr(to, "attr", None) or getattr(to, "id", "")
             return isinstance(to, ast.Constant) or str(name).isupper()
     return isinstance(test, ast.Attribute)

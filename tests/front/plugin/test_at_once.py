@@ -82,3 +82,26 @@ def test_shrinking_gets_the_time_limit_of_the_search(
     project.count("properties/p.py", BREAKS)
     run("-o", "happysim_seconds=70")
     assert limits == [70]
+
+
+def test_the_totals_count_a_property_that_ends_in_an_error(project: Project, run: Runner):
+    project.count("properties/p.py", HOLDS + "bad = small.over(lambda: 1 / 0)\n")
+    run().stdout.fnmatch_lines(["happysim: 1 passed, 0 failed, 0 inconclusive; 1 not checked*"])
+
+
+def test_a_deadlock_is_shown_at_a_line_that_waits(project: Project, run: Runner):
+    text = """
+import asyncio, pytest
+
+@pytest.mark.every_order
+async def test_waits():
+    async def ends():
+        await asyncio.sleep(1)
+
+    task = asyncio.create_task(ends())
+    await asyncio.Event().wait()
+"""
+    project.write("test_p.py", text)
+    run().stdout.fnmatch_lines(
+        [">*await asyncio.Event().wait()", "  task test_waits() is blocked:"]
+    )

@@ -1,0 +1,115 @@
+"""Finds code in a property or a script that cannot do what it appears to."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import re
+from collections.abc import Collection, Iterator
+from types import FunctionType, ModuleType
+
+from happysim.sandbox.reachable_code import ReachableCode
+from happysim.search.vacuity.sources import (
+    Definition,
+    definition_of,
+    is_users,
+    unused_parameters,
+    value_of,
+)
+from happysim.spec.property import Property, Sort
+
+_SEPARATOR = re.compile(r"[.\[]")
+
+
+def slips_in(prop: Property) -> Iterator[str]:
+    """Yield the reasons why a check in the source of `prop` can never fail."""
+    for _, definition in _definitions(prop.function):
+        for node in ast.walk(definition):
+            match node:
+                case ast.Call(ast.Name("all"), [ast.GeneratorExp(each) | ast.ListComp(each)]):
+                    if _ends_in_message(each):
+                        yield f"in line {node.lineno}, all() takes the message after `or` for true"
+    if prop.sort is Sort.STEP_ALWAYS and is_users(prop.function):
+        code = prop.function.__code__
+        before, after, *_ = *code.co_varnames[: code.co_argcount], "_", "_"
+        unused = unused_parameters(code)
+        if after in unused and before not in unused and not after.startswith("_"):
+            yield f"it never reads `{after}`, the state after the step"
+
+
+def _ends_in_message(test: ast.expr) -> bool:
+    match test:
+        case ast.BoolOp(ast.Or(), [*_, ast.JoinedStr()]):
+            return True
+        case ast.BoolOp(ast.Or(), [*_, ast.Constant(str(text))]):
+            return bool(text)
+    return False
+
+
+def dropped_generators(script: object) -> Iterator[str]:
+    """Yield the generator functions that `script` or its helpers call without `yield from`."""
+    for function, definition in _definitions(script):
+        for node in ast.walk(definition):
+            match node:
+                case ast.Expr(ast.Call(called)):
+                    if inspect.isgeneratorfunction(value_of(called, function)):
+                        yield f"{ast.unparse(called)}() in line {node.lineno}"
+
+
+def unchanging_globals(prop: Property, changed: Collection[str]) -> list[str]:
+    """Return the globals that `prop` reads directly, of those that programs have `changed`.
+
+    A program changes its own copy, so such a read always gives the initial value. `changed` has
+    paths such as `stock`, `app.state.sold`, or `module.counter` for a name that was bound again.
+    """
+    function = prop.function
+    if not (changed and is_users(function)):
+        return []
+    definition = definition_of(function.__code__, function.__code__.co_filename)
+    module = function.__module__.rpartition(".")[2]
+    paths = {each.replace("'.", ".").rstrip("'").removeprefix(f"{module}.") for each in changed}
+    return sorted(
+        {
+            text
+            for node in (_direct_reads(definition) if definition else ())
+            if _is_global(text := ast.unparse(node), function)
+            if any(_overlap(text, value_of(node, function), path) for path in paths)
+        }
+    )
+
+
+def _is_global(text: str, function: FunctionType) -> bool:
+    code, name = function.__code__, text.partition(".")[0]
+    is_local = name in (*code.co_varnames, *code.co_cellvars, *code.co_freevars)
+    return name in function.__globals__ and not is_local
+
+
+def _overlap(read: str, value: object, path: str) -> bool:
+    """Return whether the expression `read`, whose value is `value`, shows a change of `path`."""
+    is_data = not (callable(value) or isinstance(value, ModuleType))
+    one, other = _SEPARATOR.split(read), _SEPARATOR.split(path)
+    return one[: len(other)] == other or (is_data and other[: len(one)] == one)
+
+
+def _direct_reads(node: ast.AST) -> Iterator[ast.expr]:
+    """Yield the dotted names in `node`, except in inner functions and the arguments of `read`."""
+    for child in ast.iter_child_nodes(node):
+        if isinstance(node, ast.FunctionDef) and child not in node.body:
+            continue
+        match child:
+            case ast.Call(ast.Attribute(attr="read")) | ast.FunctionDef() | ast.Lambda():
+                pass
+            case ast.Name() | ast.Attribute() if _is_dotted(child):
+                yield child
+            case _:
+                yield from _direct_reads(child)
+
+
+def _is_dotted(node: ast.expr) -> bool:
+    return _is_dotted(node.value) if isinstance(node, ast.Attribute) else isinstance(node, ast.Name)
+
+
+def _definitions(root: object) -> Iterator[tuple[FunctionType, Definition]]:
+    for function in filter(is_users, ReachableCode([root]).functions):
+        if found := definition_of(function.__code__, function.__code__.co_filename):
+            yield function, found

@@ -1,0 +1,147 @@
+"""Checks that can never fail because of how they are written, each beside its correct form."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from happysim import (
+    Node,
+    Script,
+    World,
+    action,
+    always,
+    bfs,
+    call,
+    check,
+    no_deadlock,
+    on,
+    program,
+    step_always,
+)
+from happysim.objects import Read
+
+
+class Pair(Node):
+    pc: list[str] = ["idle", "idle"]
+
+    @action(when=lambda self: self.pc[0] == "idle")
+    def enter(self, host):
+        self.pc[0] = "cs"
+
+
+def pair():
+    return World.of(Pair("p"))
+
+
+def warnings(prop):
+    verdict = check(prop, by=bfs())
+    assert verdict.holds
+    return " ".join(note for note in verdict.notes if note.kind.fails_strict)
+
+
+def message_inside(world):
+    return all(len(each.pc) == 2 or "lost" for each in world.nodes(Pair))
+
+
+def message_outside(world):
+    return all(len(each.pc) == 2 for each in world.nodes(Pair)) or "lost"
+
+
+def count_of_typo(world):
+    return world["p"].pc.count("crit") <= 1
+
+
+def count_of_state(world):
+    return world["p"].pc.count("cs") <= 1
+
+
+def elements_typo(world):
+    return not (world["p"].pc[0] == "CS" and world["p"].pc[1] == "CS")
+
+
+def elements(world):
+    return not (world["p"].pc[0] == "cs" and world["p"].pc[1] == "cs")
+
+
+def one_side(before, after):
+    return len(before["p"].pc) >= len(before["p"].pc)
+
+
+def both_sides(before, after):
+    return len(after["p"].pc) >= len(before["p"].pc)
+
+
+@pytest.mark.parametrize(
+    ("kind", "slip", "right", "said"),
+    [
+        (always, message_inside, message_outside, "all() takes the message"),
+        (always, count_of_typo, count_of_state, "was always 0"),
+        (always, elements_typo, elements, "was never true"),
+        (step_always, one_side, both_sides, "never reads `after`"),
+    ],
+)
+def test_a_check_that_cannot_fail_is_vacuous(kind, slip, right, said):
+    assert said in warnings(kind(pair)(slip))
+    assert not warnings(kind(pair)(right))
+
+
+class Store(Node):
+    @on(Read)
+    def read(self, host, sender, request):
+        host.respond(None)
+
+
+def reading():
+    yield call("s", Read())
+
+
+def forgetful():
+    yield from reading()
+    reading()
+
+
+def test_a_script_that_drops_a_generator_is_vacuous():
+    said = warnings(no_deadlock(World.of(Store("s"), Script("c", forgetful))))
+    assert "calls reading() in line" in said
+    assert not warnings(no_deadlock(World.of(Store("s"), Script("c", reading))))
+
+
+STOCK, LIMITS, SOLD = {"n": 1}, {"n": 0}, 0
+
+
+async def sell():
+    global SOLD
+    STOCK["n"], SOLD = LIMITS["n"], 1
+
+
+def shop():
+    return World.of(program("shop", sell))
+
+
+def stock_directly(world):
+    return all(each >= 0 for each in STOCK.values())
+
+
+def sold_directly(world):
+    return not world["shop"].is_done or SOLD <= 1
+
+
+def through_read(world):
+    return world["shop"].read(lambda: STOCK["n"] + SOLD) >= LIMITS["n"]
+
+
+def test_a_property_that_reads_a_global_of_a_program_directly_is_vacuous():
+    assert "the initial `STOCK.values`" in warnings(always(shop)(stock_directly))
+    assert "the initial `SOLD`" in warnings(always(shop)(sold_directly))
+    assert not warnings(always(shop)(through_read))
+
+
+def submits(reads):
+    with ThreadPoolExecutor(1) as pool:
+        future = pool.submit(int, "not a number")
+    return reads and type(future.exception()).__name__
+
+
+def test_an_exception_in_a_future_that_is_never_read_is_a_warning():
+    said = [warnings(no_deadlock(World.of(program("p", submits, each)))) for each in (False, True)]
+    assert said == ["program p raised ValueError in a job whose future was never read", ""]
