@@ -99,10 +99,10 @@ ORDERS = {
     "sim": [
         "losses runtime timeout_check",
         "faults run_coverage step_checker summary",
-        "nemesis timed_text",
+        "fault_text nemesis",
         "controls",
         "simulation",
-        "ending_error liveness replay",
+        "error_counterexample liveness replay",
         "single_run",
         "run_series",
         "policy",

@@ -11,13 +11,13 @@ from happysim.model.crash_point import CrashPoint, HandlerRun
 from happysim.model.disk import DiskFault
 from happysim.model.link import Link
 from happysim.model.node import Node
+from happysim.sim.fault_text import wall_text
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
-from happysim.sim.timed_text import wall_text
 from happysim.step.local_step import DOWN, FAILING
 
 

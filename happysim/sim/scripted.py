@@ -23,6 +23,7 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScheduleError
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
+from happysim.sim.fault_text import Seconds, Span, clocks_of, pairs_of, span_of
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_cluster import ScriptedCluster
 from happysim.sim.replay.scripted_node import Impossible, ScriptedNode
@@ -34,7 +35,6 @@ from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import start_of
-from happysim.sim.timed_text import Seconds, Span, clocks_of, pairs_of, span_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.program_forms import in_form

@@ -13,7 +13,7 @@ from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice
 from happysim.model.link import Link
 from happysim.sandbox.watchdog import interruptible
-from happysim.sim.ending_error import broken_by, noted_errors
+from happysim.sim.error_counterexample import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.nemesis import At, Randomly, is_built_in
 from happysim.sim.replay.guide import ends_of, in_force

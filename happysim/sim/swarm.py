@@ -23,7 +23,7 @@ from happysim.content.prng import Random
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.latency import Latency, lognormal, uniform_latency
 from happysim.model.link import Link
-from happysim.sim.ending_error import noted_errors
+from happysim.sim.error_counterexample import noted_errors
 from happysim.sim.faults import Fault
 from happysim.sim.faults.network import Clog, Echo, Partition
 from happysim.sim.faults.node import Crash, Pause

@@ -98,7 +98,7 @@ class Cut:
     """The base class of partitions, which are defined by the pairs of processes they separate.
 
     A timed replay parses the pairs from the fault's text, so a new form of text needs support in
-    `timed_text`.
+    `fault_text`.
     """
 
     def begin(self, simulation: FaultTarget) -> End:

@@ -20,6 +20,7 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.script import Operation, Response, Sleep
+from happysim.sim.fault_text import pairs_of
 from happysim.sim.faults.network import Partition
 from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.scripted_node import Impossible, named_option
@@ -34,7 +35,6 @@ from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
 from happysim.sim.simulation import FullyRecorded
-from happysim.sim.timed_text import pairs_of
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess

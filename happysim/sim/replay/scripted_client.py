@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from happysim.content.freeze import freeze
 from happysim.model.script import Operation, Post, Request, Sleep
+from happysim.sim.fault_text import Span
 from happysim.sim.replay.scripted_node import Impossible
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import seconds_text
-from happysim.sim.timed_text import Span
 from happysim.step.local_step import ScriptState
 from happysim.worlds.texts import message_text
 

@@ -13,11 +13,11 @@ from happysim.content.describe import describe
 from happysim.errors import HappysimError
 from happysim.model.host import FULL
 from happysim.model.timer import name_of
+from happysim.sim.fault_text import Span
 from happysim.sim.runtime.event_queue import EventQueue, seconds_text
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.timers import Timers
-from happysim.sim.timed_text import Span
 
 _T = TypeVar("_T")
 

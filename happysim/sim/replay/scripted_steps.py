@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from fractions import Fraction
 
 from happysim.model.choice import Kind
+from happysim.sim.fault_text import read_clock, read_wall
 from happysim.sim.replay.scripted_node import Impossible, ScriptedNode, ScriptedTimers
 from happysim.sim.runtime.clock import Clock
 from happysim.sim.runtime.event_queue import NS, ns_of
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.simulation import Simulation
-from happysim.sim.timed_text import read_clock, read_wall
 from happysim.step.local_step import DOWN, NEW, UP
 
 

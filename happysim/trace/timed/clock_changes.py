@@ -12,9 +12,9 @@ from fractions import Fraction
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
+from happysim.sim.fault_text import read_clock, read_wall, wall_text
 from happysim.sim.runtime.clock import Clock
 from happysim.sim.runtime.event_queue import NS, seconds_text
-from happysim.sim.timed_text import read_clock, read_wall, wall_text
 
 
 class ClockChange(NamedTuple):

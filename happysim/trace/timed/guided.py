@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from happysim.errors import HandlerRaised
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run, follow
-from happysim.sim.ending_error import noted_errors, record_last_step
+from happysim.sim.error_counterexample import noted_errors, record_last_step
 from happysim.sim.liveness import unmet_after
 from happysim.sim.replay.guide import Guide, Trip, without_waits
 from happysim.sim.replay.guided import GuidedSimulation, TooLong

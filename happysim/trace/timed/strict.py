@@ -8,9 +8,9 @@ from pathlib import Path
 
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice
+from happysim.sim.fault_text import Seconds
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
-from happysim.sim.timed_text import Seconds
 from happysim.spec.property import Property, Sort
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
