@@ -16,7 +16,7 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.sim.error_counterexample import broken_by, noted_errors
 from happysim.sim.liveness import draw_core, heal_core, unmet_after
 from happysim.sim.nemesis import At, Randomly, is_built_in
-from happysim.sim.replay.guide import ends_of, in_force
+from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
 from happysim.sim.simulation import FullyRecorded, Simulation

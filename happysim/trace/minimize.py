@@ -17,7 +17,8 @@ from happysim.search.schedule import first_world, follow
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.programs import script_of
 from happysim.search.shrinking.shrink import shrink
-from happysim.sim.replay.guide import BEFALLS, Guide
+from happysim.sim.replay.fault_events import FAULT_KINDS
+from happysim.sim.replay.guide import Guide
 from happysim.sim.runtime.event_queue import NS
 from happysim.smt.prove import smt
 from happysim.smt.realise import Realised, realise_schedule
@@ -85,7 +86,7 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
         return broken
     deadline = Deadline(seconds)
     small = shrink(broken, prove_worlds=0, effort_max=_EFFORT_MAX, seconds=seconds).schedule or ()
-    has_faults = any(choice.kind in BEFALLS or choice.crashing for choice in small)
+    has_faults = any(choice.kind in FAULT_KINDS or choice.crashing for choice in small)
     if deadline.has_passed():
         return deadline.noted(broken)
     if has_faults and not (broken.course and broken.course.is_free):

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice, pairwise
 
 from happysim.model.choice import Choice, Kind
-from happysim.sim.replay.guide import BEFALLS
+from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.trace.timed.declared import Declared
 from happysim.trace.timed.timeline import Timeline
 
@@ -34,8 +34,8 @@ def cuts_of(timeline: Timeline, declared: Declared) -> Iterator[Timeline]:
     fixed = [each for each in timeline.episodes if declared.is_fixed(each)]
     stay = (choice.at or 0 for each in fixed for choice in each.choices)
     floor = max((at for at in stay if at <= max(last, end)), default=0)
-    steps = [each for each in timeline.schedule if each.kind not in BEFALLS]
-    events = {each.at or 0 for each in timeline.schedule if each.kind in BEFALLS}
+    steps = [each for each in timeline.schedule if each.kind not in FAULT_KINDS]
+    events = {each.at or 0 for each in timeline.schedule if each.kind in FAULT_KINDS}
     marks = sorted(at for at in {floor, *events, end} if floor <= at <= end)
     starts = [each.start for each in timeline.episodes if floor < each.start <= end]
     gaps = [_Gap(steps, low, high) for low, high in pairwise(marks)]

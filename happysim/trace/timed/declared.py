@@ -15,7 +15,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.sim.faults.disk import SlowDisk
 from happysim.sim.faults.network import Swizzle
 from happysim.sim.nemesis import At, Randomly, is_built_in
-from happysim.sim.replay.guide import BEFALLS
+from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.spec.policy import capabilities
 from happysim.spec.verdict import Broken
@@ -63,7 +63,7 @@ class Declared:
         """Return the faults that do not start right after a step, if some are declared to."""
         if not self._at_work:
             return set()
-        busy = {step.at for step in schedule if step.kind not in BEFALLS}
+        busy = {step.at for step in schedule if step.kind not in FAULT_KINDS}
         starts = (each.first for each in episodes_of(schedule) if not self.is_fixed(each))
         return {(each.kind, each.node) for each in starts if each.at not in busy}
 

@@ -11,7 +11,8 @@ from dataclasses import replace
 from happysim.errors import ScheduleError
 from happysim.search.schedule import Run, follow
 from happysim.sim.nemesis import At
-from happysim.sim.replay.guide import Guide, ends_of, in_force
+from happysim.sim.replay.fault_events import ends_of, in_force
+from happysim.sim.replay.guide import Guide
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises

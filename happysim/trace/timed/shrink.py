@@ -22,7 +22,8 @@ from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import first_world, follow
 from happysim.search.shrinking.deadline import Deadline
 from happysim.sim.losses import losses
-from happysim.sim.replay.guide import Trip, crashes_apart, ends_of, in_force
+from happysim.sim.replay.fault_events import crashes_apart, ends_of, in_force
+from happysim.sim.replay.guide import Trip
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.verdict import Broken, Course, Verdict

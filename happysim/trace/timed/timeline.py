@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from happysim.model.choice import Choice, Kind
-from happysim.sim.replay.guide import BEFALLS, Guide, Trip
+from happysim.sim.replay.fault_events import FAULT_KINDS
+from happysim.sim.replay.guide import Guide, Trip
 from happysim.spec.verdict import Course
 from happysim.trace.timed.clock_changes import retimed
 from happysim.trace.timed.episodes import Episode, episodes_of, link_of
@@ -100,7 +101,7 @@ class _ByTime(Guide):
         super().__init__(timeline.schedule, (), timeline.course.ends, slow_syncs=slow_syncs)
         self._resumes, self._copies_due = timeline.resumes or 0, 0
         calm = [] if timeline.course.calm is None else [timeline.course.calm]
-        faults = [each for each in (*self.schedule, *self.later) if each.kind in BEFALLS]
+        faults = [each for each in (*self.schedule, *self.later) if each.kind in FAULT_KINDS]
         self._fault_times = sorted([*calm, *(each.at or 0 for each in faults)])
         self._link_times: dict[tuple[str, str], list[int]] = {}
         for choice in (each for each in faults if each.kind is Kind.LINK):

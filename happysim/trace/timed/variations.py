@@ -18,8 +18,9 @@ from typing import NamedTuple
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
+from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.replay.floating_crash import FloatingCrash
-from happysim.sim.replay.guide import BEFALLS, Guide
+from happysim.sim.replay.guide import Guide
 from happysim.spec.verdict import Course
 
 
@@ -40,7 +41,7 @@ class Variation(Guide):
         random = Random(number, "variation")
         faults = [choice for choice, _ in recorded.faults]
         offset = _offset(random, faults, course) if may_move_faults and number % 2 else 0
-        kept = [each for each in recorded.schedule if not offset or each.kind in BEFALLS]
+        kept = [each for each in recorded.schedule if not offset or each.kind in FAULT_KINDS]
         later = recorded.later
         floating = FloatingCrash.of([*recorded.schedule, *later]) if may_move_faults else None
         if floating is not None:

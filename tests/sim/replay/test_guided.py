@@ -28,7 +28,8 @@ from happysim import (
     on,
 )
 from happysim.search.schedule import first_world, follow
-from happysim.sim.replay.guide import Guide, ends_of, in_force
+from happysim.sim.replay.fault_events import ends_of, in_force
+from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.simulation import FullyRecorded
 from happysim.spec.scenario import scenario_of

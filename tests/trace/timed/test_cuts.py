@@ -38,7 +38,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.networks import Link, Network, constant, uniform_latency
 from happysim.objects import Read, Register, Write
 from happysim.search.schedule import first_world
-from happysim.sim.replay.guide import BEFALLS
+from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import Scenario
@@ -130,7 +130,7 @@ def steps(broken: Broken) -> int:
 
 
 def faults_in(broken: Broken) -> list[tuple[str, int | None]]:
-    return [(str(each), each.at) for each in broken.schedule or () if each.kind in BEFALLS]
+    return [(str(each), each.at) for each in broken.schedule or () if each.kind in FAULT_KINDS]
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 from happysim import Broken, Jump, Partition, Property, at, check, simulated, swarm
 from happysim.model.choice import Kind
 from happysim.search.schedule import first_world
-from happysim.sim.replay.guide import BEFALLS
+from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.scripted import replay_in_time
 from happysim.trace.timed.shrink import shrink_in_time
 from properties.raft.bugs.safety import same_term_double_vote
@@ -31,7 +31,7 @@ def found(prop: Property, **options: object) -> Broken:
 
 
 def befell(broken: Broken) -> list[str]:
-    return [str(each) for each in broken.schedule or () if each.kind in BEFALLS]
+    return [str(each) for each in broken.schedule or () if each.kind in FAULT_KINDS]
 
 
 def check_happens(broken: Broken) -> None:
