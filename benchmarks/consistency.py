@@ -1,4 +1,4 @@
-"""Weaker contracts on long histories that are not linearizable: processor seconds.
+"""Measures the CPU time to check weaker consistency models on long, non-linearizable histories.
 
 Usage: PYTHONPATH=. python benchmarks/consistency.py [CALLS]
 """
@@ -13,7 +13,7 @@ from tests.support.histories import lagging_reads
 
 
 def main(count: int) -> None:
-    """A line for each history and contract."""
+    """Print one line for each history of `count` calls and each consistency model."""
     for clients, keys in ((5, 1), (5, 8), (20, 8)):
         right = lagging_reads(clients, keys, count)
         at = next(at for at in range(count * 3 // 4, count) if isinstance(right[at][1], Get))

@@ -8,7 +8,7 @@ ASYNCIO, ANYIO, MOCK = "pytest_asyncio.plugin", "anyio.pytest_plugin", "pytest_m
 
 
 class Package(NamedTuple):
-    """`arguments` tell pytest where the tests are, and leave out those that need other hosts."""
+    """`arguments` select the package's tests for pytest, without those that need other hosts."""
 
     name: str
     version: str

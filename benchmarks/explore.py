@@ -1,16 +1,15 @@
-"""How fast is a search? Against a search that remembers nothing, and against other model checkers.
+"""Measures search speed against a search without caches, and against other model checkers.
 
     python benchmarks/explore.py            everything: about five minutes
     python benchmarks/explore.py --quick    smaller models, once each: seconds
     python benchmarks/explore.py raft uniform
 
-Figures are CPU seconds, of all threads, so that a busy machine disturbs them less; medians of
-repetitions that take turns. Every search starts from nothing: no table is filled yet. Counts that
-must agree are compared before anything is said of speed. The native kernel has rows of its own
-where it is built.
+Figures are CPU seconds of all threads, which a busy machine disturbs less, and are medians of
+interleaved repetitions. Every search starts with empty tables. Counts that must agree are compared
+before any speed is reported. The native kernel has its own rows if it is built.
 
-The peers are installed into .venv/peers by pip, for any interpreter that is new enough: name one
-with --python, or in PEERS_PYTHON. Where that fails, the table says why.
+pip installs the peers into .venv/peers, for any interpreter that is new enough: name one with
+--python or in PEERS_PYTHON. If that fails, the table says why.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ TWO_PHASE_COUNTS = {5: 8_832, 7: 296_448}
 
 
 def timed(run: Callable[[], Any]) -> tuple[float, Any]:
-    """CPU seconds of a call, and what it returned. What earlier calls left is cleared up first."""
+    """Return the CPU seconds and the result of `run()`, after collecting earlier garbage."""
     gc.collect()
     began = time.process_time()
     made = run()
@@ -56,7 +55,7 @@ def timed(run: Callable[[], Any]) -> tuple[float, Any]:
 
 
 def row(name: str, worlds: int, steps: int | None, seconds: float, ratio: str = "") -> None:
-    """One line of a table."""
+    """Print one line of a table."""
     stepped = f"{steps / seconds:12,.0f}" if steps is not None else " " * 11 + "-"
     print(f"  {name:34} {worlds:10,} {seconds:9.2f} {worlds / seconds:11,.0f} {stepped}  {ratio}")
 
@@ -67,12 +66,12 @@ def head(title: str) -> None:
 
 
 def kernels() -> list[str]:
-    """The kernels there are here."""
+    """Return the names of the available kernels."""
     return [*(["native"] if kernel().name == "native" else []), "reference"]
 
 
 def timed_on(name: str, run: Callable[[], Any]) -> tuple[float, Any]:
-    """As `timed`, on one kernel."""
+    """Like `timed`, on the kernel `name`."""
     with mock.patch.dict(os.environ, {VARIABLE: name}):
         return timed(run)
 
@@ -86,7 +85,7 @@ def against_naive(
     naive_worlds: int | None,
     **options: Any,
 ) -> None:
-    """Ours over many worlds against the naive search over few (None: over all)."""
+    """Compare our search of `worlds` states with a naive one of `naive_worlds` (None: all)."""
     head(title)
     worlds, naive_worlds = (20_000, 2_000) if quick else (worlds, naive_worlds)
     names = kernels()
@@ -160,7 +159,7 @@ def paxos_section(options: argparse.Namespace) -> None:
 
 
 def uniform_section(options: argparse.Namespace) -> None:
-    """Random runs: the first from empty tables, then more of them when most handlers are known."""
+    """Random runs: first with empty tables, then more with most handler calls cached."""
     head("uniform: random runs of at most 100 choices")
     first, more = (uniform(seed=1, runs=200 if options.quick else runs) for runs in RANDOM_RUNS)
     cases: list[tuple[str, Callable[[], World], dict[str, Any]]] = [
@@ -189,7 +188,7 @@ def new_enough(python: str) -> bool:
 
 
 def peers_python(wanted: str | None) -> str | None:
-    """An interpreter that every peer takes."""
+    """Return an interpreter that is new enough for every peer, or None."""
     given = wanted or os.environ.get("PEERS_PYTHON")
     if given:
         return given if new_enough(given) else None
@@ -200,7 +199,7 @@ def peers_python(wanted: str | None) -> str | None:
 
 
 def install_peers(python: str) -> str:
-    """The interpreter of an environment with the peers in it. Raises where that cannot be had."""
+    """Install the peers in a virtual environment, and return its interpreter. Raises on failure."""
     installed = PEERS_FOLDER / "bin" / "python"
     pins = [f"{name}=={version}" for name, version in PEERS.items()]
     if not installed.exists():
@@ -211,7 +210,7 @@ def install_peers(python: str) -> str:
 
 
 def measured(python: str, which: str, managers: int) -> float:
-    """CPU seconds of one search in a process of its own; ours is named with its kernel."""
+    """Return the CPU seconds of one search in a new process. Ours is "happysim on KERNEL"."""
     which, _, on = which.partition(" on ")
     command = [python, PEERS_SCRIPT, which, str(managers)]
     environment = {**os.environ, VARIABLE: on} if on else None

@@ -1,10 +1,10 @@
-"""What runs of handlers cost where there are many: Raft, exhausted within two terms or begun.
+"""Measures the cost of handler calls in Raft searches, which make many of them.
 
 Usage: PYTHONPATH=. python benchmarks/handlers.py
 
-A miss is a local step that is not known yet: thaw the node, run its handler, freeze what it leaves,
-number all of it. The share is that of misses in the processor seconds of the search, with what a
-clock costs that is read around each. Bytes are those that a world takes.
+A miss is a local step that is not cached yet: thaw the node, run its handler, then freeze and
+number the result. "share" is the misses' part of the search's CPU time, including the cost of
+timing each one. "bytes" is the memory per state.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def elections_unordered() -> World:
 
 @bounded(by=bfs(), within=raft.max_term(2))
 def elections_and_a_crash_unordered() -> World:
-    """And n3 may crash, losing what it had not synced."""
+    """The same, but n3 may crash and lose its unsynced writes."""
     faults = Faults(crashes=1, restarts=1, crashable=("n3",), unsynced_loss=True)
     return raft.cluster(3, faults=faults)
 
@@ -42,7 +42,7 @@ def two_commands_and_a_crash() -> World:
     return raft.cluster(3, *clients, faults=faults)
 
 
-# Name, property, and how many worlds at most.
+# Name, property, and the limit on states.
 HANDLER_HEAVY = (
     ("elections, two terms", raft.single_leader_per_term.over(elections_unordered), None),
     ("and a crash", raft.single_leader_per_term.over(elections_and_a_crash_unordered), None),
@@ -66,7 +66,7 @@ def handlers() -> None:
 
 @contextmanager
 def timing(kind: type, name: str) -> Iterator[list[float]]:
-    """The processor seconds of each call of a method, inside the block."""
+    """Record the CPU seconds of each call of the method `name` of `kind` inside the block."""
     original, spent = getattr(kind, name), []
 
     def timed(*arguments: Any, **named: Any) -> Any:

@@ -1,23 +1,23 @@
-"""Histories judged here and by Porcupine, in one run: processor seconds for each group of them.
+"""Compares the CPU time of linearizability checks with Porcupine's, for groups of histories.
 
 Usage: PYTHONPATH=. python benchmarks/histories.py [--recorded FOLDER] [--seconds LIMIT] [TEXT ...]
        PYTHONPATH=. python benchmarks/histories.py --files [--calls N] [--baseline CHECKOUT]
 
-With texts, the groups that have each in their name are judged; one text five times gives five rows.
+With TEXT, only the groups whose names contain it are checked. Repeat it to get several rows.
 
-Some groups are made here: calls of a correct copy that overlap at random, and the same with one
-wrong read. Others are files with known verdicts, from a folder with an `expected.json`. Of a
-history the fastest of three runs counts. Both sides are given calls that are read already; what it
-takes to make a `History` of them stands in a column of its own. A group is judged in a process of
-its own, whose peak of memory is shown, calls included.
+Some groups are generated: randomly overlapping calls on a correct object, and the same with one
+wrong read. Others are files with known verdicts, from a folder with an `expected.json`. For each
+history, the fastest of three runs counts. Both checkers get calls that are already parsed, and the
+time to build a `History` from them has its own column. Each group is checked in its own process,
+whose peak memory is shown, including the calls.
 
 With --files, one history is written in each format, and `happysim history check` reads and checks
 it in a process of its own. The faster of two runs counts. The table has its CPU time without and
 with Python's start and imports, and its peak memory. CHECKOUT is another version to compare with: a
 checkout, or a Python that has it.
 
-Porcupine is a Go module: without `go`, or where the module cannot be had, its column says so. It
-may take LIMIT seconds (3) for a history, and counts with those where it does not end.
+Porcupine is a Go module. If `go` or the module is unavailable, its column says so. It has a timeout
+of LIMIT seconds (3) per history, and a history that times out counts as that long.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ Case = tuple[list[Timed], Any, bool]
 
 
 def made(object: Any, clients: int, count: int, operation: Callable[..., Any], seed: int) -> Any:
-    """The calls of a run: each takes effect at some moment between its two ends."""
+    """Return `count` calls on `object`. Each takes effect between its invocation and return."""
     random, free = Random(seed, "run"), [0] * clients
     times = []
     for number in range(count):
@@ -71,7 +71,7 @@ def made(object: Any, clients: int, count: int, operation: Callable[..., Any], s
 
 
 def with_a_wrong_read(calls: list[Timed], wrong: Any) -> list[Timed]:
-    """The same calls, but a read late in the run returned what was never there."""
+    """Return `calls` with the result of one late read replaced by `wrong`."""
     at = next(
         at for at in range(len(calls) * 3 // 4, len(calls)) if isinstance(calls[at][1], Read | Get)
     )
@@ -98,7 +98,7 @@ def appends(random: Random, number: int) -> Any:
 
 
 def cases_of(group: str, folder: Path | None) -> Iterator[Case]:
-    """The histories of a group."""
+    """Yield the histories of `group`."""
     if group not in GROUPS:
         assert folder is not None
         for name, verdict in recorded(folder)[group]:
@@ -113,7 +113,7 @@ def cases_of(group: str, folder: Path | None) -> Iterator[Case]:
         yield calls, object, wrong is None
 
 
-# Name -> object, clients, calls, what they ask, what the wrong read returns, and how many of them.
+# Name -> object, clients, calls, operations, the wrong read's result, and number of histories.
 GROUPS: dict[str, Any] = {
     "register, 5 clients": (Register(0), 5, 100_000, few_values, None, 1),
     "the same, a wrong read": (Register(0), 5, 100_000, few_values, -1, 1),
@@ -127,7 +127,7 @@ GROUPS: dict[str, Any] = {
 
 
 def recorded(folder: Path) -> dict[str, list[tuple[str, bool]]]:
-    """The files of each group, with their verdicts; not those that hold transactions."""
+    """Return the files of each group in `folder` with their verdicts, except transactions."""
     groups: dict[str, list[tuple[str, bool]]] = {}
     for listed in sorted(folder.rglob("expected.json")):
         verdicts = json.loads(listed.read_text())
@@ -139,7 +139,7 @@ def recorded(folder: Path) -> dict[str, list[tuple[str, bool]]]:
 
 
 def one(group: str, folder: Path | None) -> None:
-    """Judge a group here, and print what it took."""
+    """Check `group` in this process, and print its times and peak memory."""
     judging = making = 0.0
     peak = 0.0
     for calls, object, verdict in cases_of(group, folder):
@@ -160,23 +160,23 @@ def one(group: str, folder: Path | None) -> None:
 
 
 def forget_peak() -> None:
-    """Have the system count the most memory of this process from now on, where it can."""
+    """Reset this process's peak memory, if the system supports that."""
     with suppress(OSError):
         Path("/proc/self/clear_refs").write_text("5")
 
 
 def peak_mib() -> float:
-    """The most memory that this process has used."""
+    """Return the peak memory of this process."""
     status = Path("/proc/self/status")
     if status.exists():
-        # What getrusage says may be that of the process which started this one.
+        # getrusage may report the peak of the parent process.
         lines = status.read_text().splitlines()
         return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
 
 
 def build_peer(folder: Path) -> tuple[str, str]:
-    """The program that judges with Porcupine; or nothing, and why."""
+    """Build the Porcupine driver in `folder`. Return (its path, "") or ("", the reason)."""
     go = shutil.which("go")
     if go is None:
         return "", "absent: it needs go"
@@ -195,7 +195,7 @@ def build_peer(folder: Path) -> tuple[str, str]:
 
 
 def for_peer(case: Case, seconds: float) -> str:
-    """A history as a line for the peer, which knows texts."""
+    """Encode `case` as one JSON line for the peer, which treats all values as strings."""
     calls, object, _ = case
     last = max((call[3] or call[2] for call in calls), default=0) + 1
     clients = {client: at for at, client in enumerate(dict.fromkeys(call[0] for call in calls))}
@@ -215,7 +215,7 @@ def for_peer(case: Case, seconds: float) -> str:
 
 
 def judged_by_peer(peer: str, group: str, folder: Path | None, seconds: float) -> str:
-    """Its seconds for a group, its peak of memory, and how many histories it gave up."""
+    """Format the peer's seconds, peak memory and number of timeouts for `group`."""
     cases = [*cases_of(group, folder)]
     given = "\n".join(for_peer(case, seconds) for case in cases)
     done = subprocess.run([peer], input=given, capture_output=True, text=True, check=True)
@@ -299,7 +299,7 @@ def compare_files(count: int, baseline: Path | None) -> None:
 
 
 def main(folder: Path | None, seconds: float, texts: list[str]) -> None:
-    """A line for each group."""
+    """Print a line for each group."""
     print(f"{'group':<32}{'calls read':>12}{'judged':>10}{'MiB':>6}{'Porcupine':>12}{'MiB':>9}")
     groups = [*GROUPS, *(recorded(folder) if folder else ())]
     groups = [group for text in texts or [""] for group in groups if text in group]

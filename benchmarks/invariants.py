@@ -1,4 +1,4 @@
-"""What does it cost to remember each term's leader? python benchmarks/invariants.py
+"""What does it cost to track each term's leader? python benchmarks/invariants.py
 
 Compares `single_leader_per_term` with an invariant that sees only simultaneous leaders, on the same
 scenarios of Raft. Times are the least CPU seconds of five searches.

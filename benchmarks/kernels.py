@@ -1,16 +1,15 @@
-"""The kernels side by side, with Stateright's own examples where cargo can fetch and build them.
+"""Compares the two kernels, and Stateright's own examples if cargo can fetch and build them.
 
 Usage: PYTHONPATH=. python benchmarks/kernels.py [--quick | --full] [part of a case's name ...]
 
-Each search runs in a process of its own, pinned to 1 or 2 processors, several times; the fastest
-counts. Ours judge the property that theirs judge: that managers agree, and that a register is
-linearizable. Our time is that of `explore` from empty tables, so it includes every run of a
-handler, and not that Python starts and imports; theirs is that of the process. Ours is breadth
-first. Theirs is done both ways, and the faster one counts. On 1 processor the ratio is one of
-processor seconds, which other work on the machine disturbs little. On 2 it is one of seconds
-that pass, and says something on an idle machine only. Bytes are those that the worlds take, with
-the table to find them by, the queue at its longest, and the path to each. `--full` adds the cases
-that take minutes.
+Each search runs several times in its own process, pinned to 1 or 2 CPUs, and the fastest run
+counts. Both tools check the same property: that managers agree, or that a register is linearizable.
+Our time is that of `explore` with empty tables, so it includes every handler call but not Python's
+start and imports. Theirs is that of the whole process. We search breadth first. Stateright runs
+both breadth first and depth first, and the faster one counts. On 1 CPU the ratio is of CPU time,
+which other load disturbs little. On 2 it is of wall-clock time, which is meaningful only on an idle
+machine. Bytes are per state, and include the hash table, the queue at its longest, and the paths.
+`--full` adds the cases that take minutes.
 """
 
 from __future__ import annotations
@@ -41,8 +40,8 @@ RUNS = 3
 # A run that keeps a processor busy for longer is not repeated.
 SECONDS_REPEATED_MAX = 5.0
 
-# Name -> the peer's example and its arguments, servers, and how many worlds there are. The small
-# ones show what a search costs before it is under way.
+# Name -> the peer's example and its argument, servers, and the number of states. The small cases
+# show the start-up cost of a search.
 CASES = {
     "2pc N=7": ("2pc", "7", 3, 296_448),
     "2pc N=8": ("2pc", "8", 3, 1_745_408),
@@ -57,19 +56,19 @@ CASES = {
 }
 QUICK = ("2pc N=7", "ABD S=2 C=3")
 FULL = ("2pc N=9", "Paxos S=3 C=4", "ABD S=2 C=4")
-# The peer needs more than 24 GiB for it, and is killed after minutes. It is run where it is named.
+# The peer needs more than 24 GiB for this, and is killed after minutes. It runs only if named.
 BEYOND = ("ABD S=3 C=2",)
 EXAMPLES = ("2pc", "paxos", "linearizable-register")
 ORDERS = ("bfs", "dfs")
 
 
 def cases_of(full: bool) -> list[str]:
-    """The cases that are run unless others are named."""
+    """Return the cases that run by default."""
     return [case for case in CASES if case not in BEYOND and (full or case not in FULL)]
 
 
 def judged(case: str) -> Property:
-    """The property that is judged, over the case's scenario."""
+    """Return the property that is checked in `case`."""
     example, count, servers, _ = CASES[case]
     if example == "2pc":
         return two_phase.managers_agree.over(two_phase.messages, name=case, managers=int(count))
@@ -78,7 +77,7 @@ def judged(case: str) -> Property:
 
 
 def one(case: str) -> None:
-    """Search one case here and print what it took."""
+    """Search `case` in this process, and print its times."""
     prop = judged(case)
     began, began_at = time.process_time(), time.perf_counter()
     report = explore(prop.scenario, prop, by=bfs())
@@ -89,7 +88,7 @@ def one(case: str) -> None:
 
 
 def best(command: list[str], processors: int, runs: int, **environment: str) -> dict[str, Any]:
-    """The fastest of several runs: processor `cpu` and passing `seconds`, or the process's own."""
+    """Return the least `cpu` and wall-clock `seconds` of `command`, self-reported if it can."""
     found: list[dict[str, Any]] = []
     pin = (
         ["taskset", "-c", ",".join(map(str, range(processors)))] if shutil.which("taskset") else []
@@ -113,13 +112,13 @@ def best(command: list[str], processors: int, runs: int, **environment: str) -> 
 
 
 def children_cpu() -> float:
-    """Processor seconds of all processes that were waited for."""
+    """Return the CPU seconds of all child processes that were waited for."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 
 
 def build_peer(folder: Path) -> dict[str, str]:
-    """The peer's examples as programs that end as soon as the search does; empty where it fails."""
+    """Build the peer's examples so that they exit when the search ends. Return {} on failure."""
     (folder / "src").mkdir()
     (folder / "src/main.rs").write_text("fn main() {}\n")
     needs = [f'{PEER} = "={PEER_VERSION}"', 'env_logger = "0.11"', 'num_cpus = "1"']
@@ -148,7 +147,7 @@ def build_peer(folder: Path) -> dict[str, str]:
         (folder / "src/bin").mkdir()
         for example in EXAMPLES:
             source = (Path(peer["manifest_path"]).parent / f"examples/{example}.rs").read_text()
-            # A report looks for the end once a second; joining first makes the time exact.
+            # `report` polls for the end once a second, so join first to get an exact time.
             source = source.replace(".report(", ".join().report(")
             source = source.replace(
                 "server_count: 3,",
@@ -169,7 +168,7 @@ def build_peer(folder: Path) -> dict[str, str]:
 
 
 def measured(prop: Property, by: Policy, worlds_max: int | None = None) -> tuple[Report, float]:
-    """One search here, and the bytes that its kernel keeps for each world (0: unknown)."""
+    """Search in this process. Return the report and the kernel's bytes per state (0: unknown)."""
     kept: list[Any] = []
     used = kernel()
     original = used.start
@@ -189,7 +188,7 @@ def measured(prop: Property, by: Policy, worlds_max: int | None = None) -> tuple
 
 
 def rows_of(case: str, peers: dict[str, str]) -> list[tuple[str, int, float, float]]:
-    """What was measured of a case: name, processors, processor seconds, seconds."""
+    """Measure `case`, and return rows of (name, CPUs, CPU seconds, wall-clock seconds)."""
     me = [sys.executable, str(Path(__file__).resolve()), "--one", case]
     environment = {"PYTHONPATH": str(ROOT)}
     example, count, servers, _ = CASES[case]
@@ -206,7 +205,7 @@ def rows_of(case: str, peers: dict[str, str]) -> list[tuple[str, int, float, flo
             try:
                 told = best(theirs, cpus, runs, SERVERS=str(servers))
             except subprocess.CalledProcessError as error:
-                # It is killed where a search is more than there is memory for.
+                # The peer is killed if it runs out of memory.
                 print(f"{case}: {PEER} {order} on {cpus} ended with {error.returncode}")
                 continue
             rows.append((f"{PEER} {order}", cpus, told["cpu"], told["seconds"]))
@@ -214,8 +213,8 @@ def rows_of(case: str, peers: dict[str, str]) -> list[tuple[str, int, float, flo
 
 
 def compared(cases: list[str], peers: dict[str, str]) -> None:
-    """Print a table, and how far ahead of the peer's faster way each case and each model is."""
-    # Per number of processors: of each case its model, and the peer's seconds and ours.
+    """Print a table, and our speed-up over the peer's faster order, by case and by model."""
+    # By number of CPUs: each case's model, the peer's seconds, and ours.
     pairs: dict[int, list[tuple[str, float, float]]] = {1: [], 2: []}
     print(
         f"{'case':<15}{'kernel':<16}{'cpus':>5}{'cpu s':>9}{'passed':>9}"
@@ -226,7 +225,7 @@ def compared(cases: list[str], peers: dict[str, str]) -> None:
         for cpus in (1, 2):
             here = [row for row in rows if row[1] == cpus]
             ours = next(row for row in here if row[0] == "native")
-            # On one processor what it was busy, on more what passed.
+            # Compare CPU time on one CPU, and wall-clock time on more.
             by = 2 if cpus == 1 else 3
             for row in here:
                 speed, ratio = CASES[case][3] / row[by], row[by] / ours[by]
@@ -255,7 +254,7 @@ def compared(cases: list[str], peers: dict[str, str]) -> None:
 
 
 def main(cases: list[str], quick: bool) -> None:
-    """Every case beside the peer, and the bytes that its worlds take."""
+    """Compare each of `cases` with the peer, and print its bytes per state."""
     with tempfile.TemporaryDirectory() as folder:
         compared(cases, {} if quick else build_peer(Path(folder)))
     for case in cases:

@@ -1,10 +1,10 @@
-"""What it costs to judge fairness, beside a plain search of the same worlds.
+"""Measures the cost of a liveness check, compared with a plain search of the same states.
 
     python benchmarks/liveness.py [--dials 10]
 
-Ten dials of four positions have 1,048,576 worlds with ten steps each. Where the property holds,
-they form three hot components that are not fair; where it is broken, one of all worlds that is.
-Each row is a process of its own: processor seconds of the whole check, and peak memory.
+Ten dials of four positions have 1,048,576 states with ten steps each. If the property holds, they
+form three hot components that are not fair. If it is violated, all states form one fair component.
+Each row runs in its own process, and shows the CPU time of the whole check and peak memory.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from happysim.kernel.switch import kernel
 
 
 class Dial(Node):
-    """Goes round."""
+    """A counter modulo 4."""
 
     at: int = 0
 
@@ -30,17 +30,17 @@ class Dial(Node):
 
 
 def dials(count: int = 10) -> World:
-    """So many dials that know nothing of each other."""
+    """Return a world of `count` independent dials."""
     return World.of(*(Dial(f"d{number}") for number in range(count)))
 
 
 def comes_round(world: World) -> bool:
-    """Holds only by fairness: the others could turn for ever."""
+    """Holds only with fairness, because the other dials could turn forever."""
     return bool(world["d0"].at == 0)
 
 
 def are_all_last(world: World) -> bool:
-    """True of the farthest world alone, so a cycle behind it needs the whole graph."""
+    """True only in the farthest state, so a cycle after it needs the whole graph."""
     return all(dial.at == 3 for dial in world.nodes())
 
 
@@ -53,7 +53,7 @@ ROWS = {
 
 
 def measure(row: str, count: int) -> str:
-    """One row of the table."""
+    """Measure `row` with `count` dials, and return its line of the table."""
     prop, began = ROWS[row].over(dials, count=count), time.process_time()
     report = explore(prop.scenario, prop, by=bfs())
     seconds = time.process_time() - began

@@ -1,14 +1,14 @@
 """Do the properties notice a change of the protocols? python benchmarks/mutation.py [FILE]...
 
 Changes one operator, constant or statement of a protocol's source at a time, and runs scenarios and
-tests until one fails. A mutant that none of them notices has survived: the change makes no
-difference, or a property is missing. Of each file a sample is drawn, by `--sample` and `--seed`.
-The mistakes of benchmarks/mistakes.toml are always among them.
+tests until one fails. A mutant that none of them catches has survived: either the change makes no
+difference, or a property is missing. `--sample` and `--seed` draw a sample from each file. The bugs
+listed in benchmarks/mistakes.toml are always included.
 
-Each trial is written to a file in `--state` as it ends, and a run goes on from there: what was
-caught is not tried again until its source changes, nor what survived until a check changes.
-Exits with 1 where a survivor has no reason in benchmarks/survivors.toml. docs/verification.md says
-what came of it, and evidence/bench.py how a trial is made.
+Each finished trial is saved in `--state`, and the next run resumes from there. A caught mutant is
+not retried until its source changes, and a survivor not until a check changes. Exits with 1 if a
+survivor has no reason in benchmarks/survivors.toml. docs/verification.md has the results, and
+evidence/bench.py describes a trial.
 """
 
 from __future__ import annotations
@@ -35,23 +35,23 @@ PROTOCOLS = ROOT / "happysim" / "protocols"
 REASONS = ROOT / "benchmarks" / "survivors.toml"
 MISTAKES = ROOT / "benchmarks" / "mistakes.toml"
 TESTS = ("tests/protocols/**/test_*.py", "tests/sim/test_timeout_check.py")
-# For so long a mutant is tried that has a reason to survive.
+# The time limit for a mutant that has a listed reason to survive.
 EXPLAINED_SECONDS = 0.25
 
 
 def files(*patterns: str) -> list[str]:
-    """Paths from the root."""
+    """Return the paths that match `patterns`, relative to the root."""
     found = (path for pattern in patterns for path in ROOT.glob(pattern))
     return sorted(path.relative_to(ROOT).as_posix() for path in found)
 
 
 def reasons() -> dict[str, dict[str, str]]:
-    """Why mutants survive, by file and name."""
+    """Return the reasons why mutants survive, by file and name."""
     return tomllib.loads(REASONS.read_text())
 
 
 def lines_of(commit: str) -> set[str]:
-    """The lines of all protocols in a commit, so that one that was only moved is not new."""
+    """Return all protocol lines in `commit`, so that a moved line does not count as new."""
     command = ["git", "grep", "-h", "-e", "", f"{commit}^{{tree}}", "--", str(PROTOCOLS)]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode:
@@ -60,7 +60,7 @@ def lines_of(commit: str) -> set[str]:
 
 
 def chosen(options: argparse.Namespace) -> list[Candidate]:
-    """The mutants that the command asks for."""
+    """Return the mutants that `options` select."""
     found, explained, listed = [], reasons(), mistakes(MISTAKES, ROOT)
     for file in options.files:
         source = (ROOT / file).read_text()
@@ -76,14 +76,14 @@ def chosen(options: argparse.Namespace) -> list[Candidate]:
 
 
 def is_known(candidate: Candidate, last: Trial | None, checks: str, survivors: bool) -> bool:
-    """True where the last trial of a mutant still counts."""
+    """Return whether the `last` trial of `candidate` is still valid."""
     if last is None or last.source != digest(ROOT / candidate.file):
         return False
     return bool(last.by) or candidate.is_explained or (last.checks == checks and not survivors)
 
 
 def report(candidates: Sequence[Candidate], state: State) -> tuple[str, list[str]]:
-    """A table of files; and the survivors that have no reason, each with its line."""
+    """Return a table of results by file, and the unexplained survivors with their lines."""
     counts: dict[str, Counter[str]] = {}
     wanting = []
     for each in candidates:
@@ -101,7 +101,7 @@ def report(candidates: Sequence[Candidate], state: State) -> tuple[str, list[str
 
 
 def parser() -> argparse.ArgumentParser:
-    """What the command takes."""
+    """Return the parser of the command line."""
     made = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     add = made.add_argument
     add("files", nargs="*", help="default: all of happysim/protocols/")

@@ -1,9 +1,9 @@
-"""What a search costs on Dask, beside the same search in one process.
+"""Measures the cost of a search on Dask, compared with the same search in one process.
 
     python benchmarks/on_dask.py [MANAGERS [WORKERS]]
 
-Two-phase commit, on a cluster on this machine. Times are the processor's, so they say what is
-spent, and which part of it no further worker can take; not how long it lasts.
+It searches two-phase commit on a cluster on this machine. Times are CPU times, so they show the
+total cost and the part that more workers cannot share, but not the elapsed time.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def held_bytes() -> int:
 
 
 def written_bytes() -> int:
-    """By this process so far, as Linux counts it."""
+    """Return the bytes that this process has written so far, as Linux counts them."""
     return int(Path("/proc/self/io").read_text().split()[3])
 
 

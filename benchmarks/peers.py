@@ -1,21 +1,19 @@
-"""One run of the same models on other checkers and on this one: states, seconds, states a second.
+"""Runs the same models on happysim and on other checkers: states, seconds, states per second.
 
 Usage: PYTHONPATH=. python benchmarks/peers.py [managers] [--python PATH] [--tlc PATH] [--full]
        PYTHONPATH=. python benchmarks/peers.py scaling [most worlds [memory ...]]
        PYTHONPATH=. python benchmarks/peers.py threads
 
-First two-phase commit (7 managers by default), one invariant, in every tool; then every model that
-Stateright publishes, in that and here (`--full`: the large ones too; see kernels.py). Every tool
-must find the published number of states. A tool that is not here is reported as absent, and what
-would bring it; `--python` names an interpreter that has the peers which are written in Python, and
-`--tlc` the file tla2tools.jar.
-Seconds are processor seconds, and on 2 processors those that passed. `threads` is the last table of
-`--full` alone: what a second processor gains.
+It first checks one invariant of two-phase commit (7 managers by default) in every tool. Then it
+runs every model that Stateright publishes, in Stateright and in happysim (`--full` adds the large
+ones; see kernels.py). Every tool must find the published number of states. A missing tool is
+reported as absent, with what to install. `--python` names an interpreter that has the peers written
+in Python, and `--tlc` the file tla2tools.jar. Times are CPU time on 1 CPU, and wall-clock time on
+2. `threads` prints only the last table of `--full`: the speed-up from a second CPU.
 
-`scaling` shows how our figures change with the size of a search, from 10^4 worlds to 10^8: worlds a
-second on 1 and 2 processors, bytes a world in memory, and the peak of the process, with each sort
-of memory; "disk" is fingerprints with most of the worlds in files, below the folder for temporary
-files.
+`scaling` shows how our figures change with the size of a search, from 10^4 to 10^8 states. For each
+memory mode it prints states per second on 1 and 2 CPUs, bytes per state, and peak memory. The mode
+"disk" uses fingerprints, with most states in files in the temporary folder.
 """
 
 from __future__ import annotations
@@ -53,15 +51,15 @@ STATES = {
     9: 10_340_352,
     10: 61_515_776,
 }
-# Of dials, so that their number of worlds stands between those of managers: 10^8.
+# This many dials have 10^8 states, which extends the sizes that managers give.
 DIALS = 8
-# On a disk once worlds take a quarter of what they would in memory.
+# Spill to disk at this many bytes per state, a quarter of what they would take in memory.
 BYTES_SPILLED = 4
 Row = tuple[str, int, float | None, str]
 
 
 class Dial(Node):
-    """One of several that turn, each by itself: worlds in any number that is wanted."""
+    """An independent counter modulo 10, so n dials have 10^n states."""
 
     at: int = 0
 
@@ -80,7 +78,7 @@ def dials_turn(world: World) -> bool:
 
 
 def model(managers: int) -> tuple[str, int, Property]:
-    """A search by its number: so many managers, or without a minus so many dials."""
+    """Return the name, states and property of a model. A negative `managers` counts dials."""
     if managers < 0:
         prop = dials_turn.over(dials, name="dials", count=-managers)
         return f"{-managers} dials", 10**-managers, prop
@@ -89,7 +87,7 @@ def model(managers: int) -> tuple[str, int, Property]:
 
 
 def ours(managers: int, memory: str = "exact") -> dict[str, Any]:
-    """One search here: seconds, the bytes that a world takes, and the most memory, in MiB."""
+    """Search in this process. Return the times, the bytes per state and the peak MiB."""
     _, worlds, prop = model(managers)
     with tempfile.TemporaryDirectory() as folder:
         if memory == "disk":
@@ -112,7 +110,7 @@ def ours(managers: int, memory: str = "exact") -> dict[str, Any]:
 
 
 def taken(told: dict[str, Any], cpus: int) -> float:
-    """Processor seconds on one processor, seconds that passed on more."""
+    """Return CPU seconds for one CPU, and wall-clock seconds for more."""
     return float(told["cpu" if cpus == 1 else "seconds"])
 
 
@@ -136,7 +134,7 @@ def stateright(managers: int, built: dict[str, str]) -> Iterator[Row]:
 
 
 def promela(managers: int) -> str:
-    """The raw system: one process, an indivisible step a choice, no loop from a state to itself."""
+    """Return the model in Promela: one process, one atomic step per choice, no self-loops."""
     every = range(managers)
     bad = " && ".join(
         "(" + " || ".join(f"rm[{i}] == {state}" for i in every) + ")"
@@ -182,7 +180,7 @@ def spin(managers: int) -> Iterator[Row]:
         made += [[compiler, "-O2", "-DSAFETY", "-DNOREDUCE", "-o", "pan", "pan.c"]]
         for command in made:
             subprocess.run(command, cwd=folder, check=True, capture_output=True)
-        # Its hash table has about as many places as there are states.
+        # Give its hash table about as many slots as there are states.
         places = f"-w{max(20, STATES[managers].bit_length())}"
         command = [str(Path(folder) / "pan"), "-m1000000", places]
         told = subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
@@ -193,7 +191,7 @@ def spin(managers: int) -> Iterator[Row]:
 
 
 def tlc(managers: int, jar: Path | None) -> Iterator[Row]:
-    """Seconds that pass, those in which Java starts included: it has threads of its own anyway."""
+    """Yield TLC's wall-clock seconds, including Java's start. It always uses several threads."""
     if jar is None or shutil.which("java") is None:
         yield "TLC", 1, None, "Java, and tla2tools.jar; see --tlc"
         return
@@ -215,7 +213,7 @@ def tlc(managers: int, jar: Path | None) -> Iterator[Row]:
 
 
 def in_python(name: str, python: str, managers: int) -> Iterator[Row]:
-    """A peer written in Python: the model as documented, and packed by hand into bits."""
+    """Yield the rows of a Python peer: with an idiomatic model, and with a bit-packed one."""
     has = [python, "-c", f"import {name}"]
     if subprocess.run(has, capture_output=True, check=False).returncode:
         yield name, 1, None, f"pip install {name}, on a Python that it supports; see --python"
@@ -231,7 +229,7 @@ def in_python(name: str, python: str, managers: int) -> Iterator[Row]:
 
 
 def beside_peers(managers: int, python: str, jar: Path | None, full: bool) -> None:
-    """A table of every tool, and one of every model that Stateright publishes."""
+    """Print a table of all tools, and one of all the models that Stateright publishes."""
     states = STATES[managers]
     with tempfile.TemporaryDirectory() as folder:
         built = build_peer(Path(folder))
@@ -256,7 +254,7 @@ def beside_peers(managers: int, python: str, jar: Path | None, full: bool) -> No
 
 
 def second_thread() -> None:
-    """What a second processor gains: where Python has its share, and where it has hardly any."""
+    """Print the speed-up from a second CPU, on searches with much and with little Python time."""
     print(f"{'search':<12}{'worlds':>12}{'1 thread':>10}{'2 threads':>11}{'gain':>6}")
     for number in (9, 10, -7):
         name, states, _ = model(number)
@@ -266,7 +264,7 @@ def second_thread() -> None:
 
 
 def scaling(most: int, memories: Sequence[str]) -> None:
-    """Worlds a second and bytes a world, by size and sort of memory."""
+    """Print states per second and bytes per state, by size and memory mode."""
     print(
         f"{'search':<12}{'worlds':>12}  {'memory':<28}{'cpus':>4}{'seconds':>9}{'of CPU':>8}"
         f"{'worlds/s':>12}{'bytes':>7}{'peak MiB':>10}"

@@ -1,13 +1,12 @@
-"""What reductions save: dead messages, and interchangeable nodes.
+"""Measures the savings of dead-message elimination and of symmetry reduction.
 
     python benchmarks/reductions.py            both tables: some minutes
     python benchmarks/reductions.py --quick    the smaller models
 
-The first table is of `bfs(reduce=True)`: worlds, steps and CPU seconds without and with it, the
-seconds those of all its searches, from empty tables, the least of three. The second one is of
-`World.of(symmetric=...)`: worlds and CPU seconds of the whole search and of the one up to symmetry,
-from empty tables, once each. Every search here runs to its end, so the verdicts are those of the
-whole; the tests compare them.
+The first table is for `bfs(reduce=True)`: states, steps and CPU seconds without and with it. The
+seconds include all its passes, and are the least of three runs. The second table is for
+`World.of(symmetric=...)`: states and CPU seconds without and with symmetry reduction, from one run
+each. Every search starts with empty tables and runs to its end. The tests compare the verdicts.
 """
 
 from __future__ import annotations
@@ -37,12 +36,12 @@ from tests.oracles.models import paxos as by_the_book  # noqa: E402
 from tests.oracles.models import register, two_phase  # noqa: E402
 
 RUNS = 3
-# The reference kernel goes through no more worlds than this, where there is another.
+# If the native kernel is available, the reference kernel runs only models up to this size.
 REFERENCE_MAX = 100_000
 
 
 class Model(NamedTuple):
-    """A scenario; whether the clients' history is in its worlds; whether it is small."""
+    """A scenario, whether its states include the history, and whether `--quick` runs it."""
 
     scenario: Any
     arguments: dict[str, Any]
@@ -76,12 +75,12 @@ MODELS = {
 
 
 def scenario(model: Model) -> Scenario:
-    """The scenario, with tables of its own that are empty."""
+    """Return the scenario of `model` with new, empty tables."""
     return scenario_of(model.scenario, model.arguments)
 
 
 def timed(name: str, model: Model, reduce: bool) -> tuple[float, Report]:
-    """CPU seconds of a search on a kernel, the least of several, and what it found."""
+    """Return the least CPU seconds of several searches on the kernel `name`, and the report."""
     best: list[float] = []
     for _ in range(RUNS):
         made = scenario(model)
@@ -94,7 +93,7 @@ def timed(name: str, model: Model, reduce: bool) -> tuple[float, Report]:
 
 
 def of_kernels(models: dict[str, Model]) -> None:
-    """The first table."""
+    """Print the table for dead-message elimination."""
     names = [*(["native"] if kernel().name == "native" else []), "reference"]
     print("Without dead messages: bfs(reduce=True)\n")
     print(
@@ -115,7 +114,7 @@ def of_kernels(models: dict[str, Model]) -> None:
 
 
 def agree(world: World) -> bool:
-    """No manager has aborted where another has committed."""
+    """No manager has aborted if another has committed."""
     return not {"aborted", "committed"} <= {each.state for each in world.nodes(two_phase.Manager)}
 
 
@@ -126,7 +125,7 @@ def single_leader_per_term(world: World) -> bool:
 
 
 def of_symmetry(quick: bool) -> None:
-    """The second table."""
+    """Print the table for symmetry reduction."""
     print("\nInterchangeable nodes: World.of(symmetric=...)\n")
     print(f"  {'':36} {'worlds':>10} {'CPU s':>7} {'orbits':>8} {'CPU s':>7}")
     rows: list[tuple[str, Any, dict[str, Any], Any, Any]] = [

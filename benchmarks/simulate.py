@@ -2,11 +2,11 @@
 
 Usage: PYTHONPATH=. python benchmarks/simulate.py [--quick]
 
-Every engine runs the same handlers. Runs are taken in turn, three of each, and the fastest counts;
-seconds are of processor time, for the machine may have other work.
-simpy is run as its users write it, with a process for each message that puts it into a Store, and
-inline, without one. The bare heap checks nothing, and is as fast as a loop in Python can be. The
-last parts say what a trace and properties cost, as ratios, and how long an hour takes.
+Every engine runs the same handlers. Each runs three times, interleaved, and the fastest counts.
+Times are CPU times, because the machine may have other load. simpy is run in two styles:
+idiomatically, with one process per message that puts it into a Store, and inline. The bare heap
+checks nothing, and is as fast as a Python loop can be. The last tables show the relative cost of a
+trace and of properties, and the time to simulate an hour.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ MONITORS: tuple[Property, ...] = (
 
 
 def ours(world: Callable[[], object], seconds: float, **options: object) -> Run:
-    """A run of ours."""
+    """Return a function that simulates `world()` for `seconds` in happysim."""
 
     def run() -> tuple[int, int]:
         simulation = Simulation(world(), seed=1, **options)  # type: ignore[arg-type]
@@ -57,7 +57,7 @@ def ours(world: Callable[[], object], seconds: float, **options: object) -> Run:
 
 
 def measured(runs: dict[str, Run], times: int) -> dict[str, tuple[float, int, int]]:
-    """The fastest of several runs of each, taken in turn: seconds, calls, messages."""
+    """Interleave `runs`, and return the fastest of each: seconds, calls, messages."""
     best: dict[str, tuple[float, int, int]] = {}
     for _ in range(times):
         for name, run in runs.items():
@@ -70,7 +70,7 @@ def measured(runs: dict[str, Run], times: int) -> dict[str, tuple[float, int, in
 
 
 def table(title: str, found: dict[str, tuple[float, int, int]], base: str) -> None:
-    """Print a row for each engine; the ratio is ours to it, in messages a second."""
+    """Print a row for each engine, with our speed relative to it in messages per second."""
     print(f"\n{title}")
     print(f"{'engine':34}{'seconds':>9}{'calls/s':>12}{'messages/s':>12}{'ours is':>10}")
     own = found[base][2] / found[base][0]

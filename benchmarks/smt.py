@@ -1,14 +1,14 @@
-"""What smt() takes, beside an exhaustive search: python benchmarks/smt.py [seconds] [word]
+"""Compares smt() with an exhaustive search: python benchmarks/smt.py [seconds] [word]
 
-`seconds` is for one search, `word` a part of the names of the models that are wanted. Each model is
-judged by smt() as it is, then by its solver alone with every representation of moments, and then
-searched breadth first for as long as is allowed. Seconds are of processor time; sizes are local
-states a process, in full and reduced. Then come an invariant and a few margins.
+`seconds` limits each search, and `word` selects the models whose names contain it. Each model is
+checked by the default smt(), then by the solver alone with each clock encoding, and then by a
+breadth-first search up to the limit. Times are CPU times. Sizes are local states per process,
+before and after reduction. An inductive invariant and a few margins follow.
 
     python benchmarks/smt.py 10 refutations [file ...]
 
-refutes every wrong variant, or those of the given files, by a solver and by a search;
-"searched" stands where it is not z3 that found the run, but the search inside of smt().
+finds a counterexample to every broken variant, or to those in the given files, by the solver and by
+a search. "searched" means that the search inside smt() found the run, and not z3.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def tokens(highest: int) -> Callable[[World], bool]:
 
 ROOT = Path(__file__).resolve().parents[1]
 CRASH = Faults(crashes=1)
-# What a solver may do for one refutation, by its own count: some 60 seconds.
+# The solver's resource limit for one counterexample, in its own units: about 60 seconds.
 EFFORT = 600_000_000
 CRASHED = election.single_leader_per_term.over(election.elections_and_a_crash)
 FENCING = lock.the_store_is_written_in_order_of_tokens
@@ -112,7 +112,7 @@ MODELS = [
 
 
 def afresh(prop: Property) -> Property:
-    """The property over a scenario of which nothing is remembered."""
+    """Return `prop` over a new instance of its scenario, with empty caches."""
     return prop.over(prop.scenario.function, **dict(prop.scenario.arguments))
 
 
@@ -122,7 +122,7 @@ def row(*cells: str) -> None:
 
 
 def refutations(seconds: float, *files: str) -> None:
-    """How long the counterexamples of both are; what a solver does not cover is left out."""
+    """Print the counterexample lengths of both, skipping models that the solver cannot encode."""
     print(f"{'wrong variant':64}{'smt':26}{'seconds':9}{'search':14}seconds")
     for path in map(Path, files) if files else (ROOT / each for each in bug_files()):
         module = import_file(path, ROOT)
@@ -182,7 +182,7 @@ def main(seconds: float, word: str = "") -> None:
 
 
 def inductive() -> None:
-    """The invariant of Paxos's proof, beside the solver's search of all runs."""
+    """Time the inductive invariant of Paxos, and the solver's search of all runs."""
     prop = agreement.over(two_ballots)
     for by in (induction(*PAXOS), smt()):
         began = time.process_time()

@@ -1,10 +1,10 @@
-"""What it costs to have happysim installed, and to import it: medians of ten, beside Hypothesis.
+"""Measures the start-up cost of importing happysim and of its pytest plugin, beside Hypothesis.
 
     python benchmarks/startup.py [RUNS]
 
-Milliseconds of processor time, each of a new process; they are what passes on an idle machine. What
-Python, or pytest, takes without the library is subtracted, and the two are run in turn. Byte code
-is written first, as by an installation.
+Figures are milliseconds of CPU time in a new process, and are medians of ten runs. On an idle
+machine they equal wall-clock time. The time of Python or pytest without the library is measured
+alternately, and subtracted. Bytecode is compiled first, as an installation would do.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ IMPORTS = {
     "import hypothesis": "import hypothesis",
     "hypothesis: given, strategies": "from hypothesis import given, strategies",
 }
-# A plugin that is installed and has nothing to do, by what turns it off.
+# The option that disables each plugin. The plugins are installed, but have nothing to do.
 PLUGINS = {"happysim": "no:happysim", "hypothesis": "no:hypothesispytest"}
 
 
 def milliseconds(words: list[str], folder: Path) -> float:
-    """The processor time of a process."""
+    """Return the CPU milliseconds of running Python with the arguments `words` in `folder`."""
     paths = [str(ROOT), os.environ.get("PYTHONPATH", "")]
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, paths))}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -45,7 +45,7 @@ def milliseconds(words: list[str], folder: Path) -> float:
 
 
 def added(words: list[str], without: list[str], folder: Path) -> float:
-    """The median of what one command takes longer than another."""
+    """Return the median extra milliseconds of the command `words` over the command `without`."""
     for each in words, without:
         milliseconds(each, folder)
     return median(milliseconds(words, folder) - milliseconds(without, folder) for _ in range(RUNS))

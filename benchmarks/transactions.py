@@ -1,9 +1,9 @@
-"""What it costs to judge transactions that were isolated, by level and by what their keys hold.
+"""Measures the cost of checking transactions, by isolation level and by the type of their keys.
 
     python benchmarks/transactions.py [TRANSACTIONS]
 
-Processor seconds, and the most memory that the process had until then. One store did the
-transactions one by one, for ten clients whose calls overlap.
+It prints CPU seconds, and the process's peak memory so far. The history comes from a store that
+executes transactions serially, for ten clients whose calls overlap.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""How far scenarios are searched, and what is found: python benchmarks/verification.py [FILE]...
+"""Reports the size and verdicts of each search: python benchmarks/verification.py [FILE]...
 
-Searches every scenario of the repository, or of the files given, as it asks to be searched. Prints
-a table for each file: docs/verification.md says how to read it. All but the seconds is the same on
-every machine; they are processor time, of all cores. Exits with 1 where a property does not fare as
-it should.
+Searches every scenario in the repository, or in the given files, with its declared bounds and
+strategy. Prints a table for each file, which docs/verification.md explains. Everything but the
+seconds, which are CPU time of all cores, is the same on every machine. Exits with 1 if a property
+has an unexpected verdict.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ Row = tuple[str, ...]
 
 
 def title(scenario: Scenario) -> str:
-    """A scenario with its arguments: values as one writes them, classes and functions by name."""
+    """Format `scenario` as a call, with classes and functions by name."""
     given = ", ".join(
         f"{name}={getattr(value, '__qualname__', None) or repr(value)}"
         for name, value in scenario.arguments
@@ -45,7 +45,7 @@ def title(scenario: Scenario) -> str:
 
 
 def surroundings(scenario: Scenario) -> str:
-    """What may go wrong: the budgets of faults, and the network where it is not unordered."""
+    """Format the fault budgets of `scenario`, and its network unless that is unordered."""
     world = next(iter(scenario.worlds.values()))
     faults = world.tables.faults
     budgets = zip(world.faults_left, faults.budgets, strict=True)
@@ -56,7 +56,7 @@ def surroundings(scenario: Scenario) -> str:
 
 
 def bounds(scenario: Scenario) -> str:
-    """What `@bounded` is given, as it is written; nothing where the search has no bound."""
+    """Return the source text of the arguments of `@bounded`, or "" if there is none."""
     source = ast.parse(textwrap.dedent(inspect.getsource(scenario.function))).body[0]
     assert isinstance(source, ast.FunctionDef)
     text = ", ".join(ast.unparse(each) for each in source.decorator_list)
@@ -64,7 +64,7 @@ def bounds(scenario: Scenario) -> str:
 
 
 def row(scenario: Scenario, properties: Sequence[Property]) -> tuple[Row, bool]:
-    """Search a scenario: its row, and whether all of its properties fared as they should."""
+    """Search `scenario`. Return its row, and whether all `properties` passed."""
     began = time.process_time()
     report = explore(scenario, *properties)
     seconds = time.process_time() - began
@@ -83,7 +83,7 @@ def row(scenario: Scenario, properties: Sequence[Property]) -> tuple[Row, bool]:
 
 
 def search(path: Path) -> bool:
-    """Search the scenarios of a file and print its table; True where all is as it should be."""
+    """Search the scenarios in `path` and print their table. Return whether all passed."""
     found = group_by_scenario(list(properties_in(import_file(path.resolve(), ROOT))))
     made = [row(*each) for each in found]
     if made:
@@ -99,7 +99,7 @@ def main() -> int:
         "files", nargs="*", type=Path, help="default: properties/ and tests/models/"
     )
     wanted = parser.parse_args().files or [ROOT / path for path in all_files()]
-    # A process for each file: its searches leave no memory behind.
+    # Use one process per file, so that the memory of its searches is freed.
     with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
         passed = pool.map(search, wanted, chunksize=1)
     return int(not all(passed))

@@ -1,1 +1,1 @@
-"""What `make verify` and `make mutate` share, and mutants of a source file."""
+"""Code shared by `make verify` and `make mutate`, and the mutants of a source file."""

@@ -1,7 +1,7 @@
-"""Where mutants are tried, each in a forked process, by the checks most likely to notice it.
+"""Tests each mutant in a forked process, starting with the checks most likely to catch it.
 
-What earlier runs measured and caught only says which checks come first. A mutant counts as caught
-where, in this run, a check fails with it and passes without it.
+The results of earlier runs only decide the order of the checks. A mutant counts as caught if, in
+this run, a check fails with it and passes without it.
 """
 
 from __future__ import annotations
@@ -23,18 +23,19 @@ from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
 from happysim.front.commands.mutate.mutants import Mutant
 from happysim.spec.coverage.branches import tracing
 
-# All times are processor seconds. A check is traced for so long, and then taken to be so long.
+# All times are CPU seconds. A check is traced for at most `_TRACED_SECONDS`. If it has not finished
+# by then, it is assumed to take `_LONG_SECONDS`.
 _TRACED_SECONDS, _LONG_SECONDS = 0.4, 2.0
 _CHECK_SECONDS_MAX = 120.0
 _RUN_SECONDS_MAX = 86_400.0
-# A check has noticed a mutant with which it takes that many times as long, and a second.
+# A check also catches a mutant if it takes this many times as long, plus one second.
 _SLOWDOWN_MAX = 5
 _IMPORT = "the import"
 
 
 @dataclass(frozen=True)
 class Candidate:
-    """A mutant of a file, and for how long it is tried; `is_explained` where it is to survive."""
+    """A mutant of a file and its time limit. `is_explained` if it is expected to survive."""
 
     file: str
     mutant: Mutant
@@ -43,7 +44,7 @@ class Candidate:
 
 
 class Bench:
-    """Tries mutants of files `below` a folder, by the checks in `paths`, and tells `state`."""
+    """Runs the checks in `paths` on mutants of the files `below`, and records them in `state`."""
 
     checks: Checks
 
@@ -57,7 +58,7 @@ class Bench:
         self.passed: dict[str, float] = {}
 
     def run(self, candidates: Sequence[Candidate]) -> None:
-        """Raises `RuntimeError` where a check fails with nothing changed."""
+        """Test `candidates`. Raises `RuntimeError` if a check fails without any mutant."""
         alone(with_checks, self.root, partial(self._run, candidates))
         self.state.read()
 
@@ -69,7 +70,7 @@ class Bench:
         self._try(left, self._load)
 
     def _in_place(self, candidates: Sequence[Candidate]) -> tuple[list[str], list[Candidate]]:
-        """Collect all, and try changes within functions. Returns all checks, and what is left."""
+        """Test the mutants inside functions. Return all checks' names, and the other mutants."""
         self.names = [name for path in self.paths for name in self.checks.of(path)]
         self._measure([name for name in self.names if name not in self.state.measures])
         functions = functions_of({str(self.root / each.file) for each in candidates})
@@ -87,14 +88,14 @@ class Bench:
         load(".".join(file.relative_to(self.root).with_suffix("").parts), changed, str(file))
         return True
 
-    # -- what checks take --------------------------------------------------------------------------
+    # -- the cost of checks ------------------------------------------------------------------------
 
     def _measure(self, names: Sequence[str]) -> None:
         if names:
             print(f"measuring {len(names):,} checks", flush=True)
         for file in self.below.rglob("*.py"):
             marks_of(file)  # once, for all children
-        gc.freeze()  # A collection in a child would copy all there is.
+        gc.freeze()  # a garbage collection in a child would copy every page
         jobs = (Job(name, self._measured, (name,), _CHECK_SECONDS_MAX) for name in names)
         for ended in apart(jobs, self.processes):
             if ended.fault is not None:
@@ -112,7 +113,7 @@ class Bench:
         return Measure(check, seconds, outcome.is_cut, marks)
 
     def _control(self, check: str) -> float:
-        """How long a check takes with nothing changed. Were it to fail, it would show nothing."""
+        """Return the CPU seconds of `check` without a mutant. Raise if it fails even then."""
         if check not in self.passed:
             job = Job(check, self.checks.run, (check, _CHECK_SECONDS_MAX), 2 * _CHECK_SECONDS_MAX)
             (ended,) = apart(iter([job]), 1)
@@ -126,7 +127,7 @@ class Bench:
     # -- trials ------------------------------------------------------------------------------------
 
     def _ranked(self, candidate: Candidate) -> list[Measure]:
-        """What caught it last; then what is cheap, is named after the file, or caught near it."""
+        """Rank the checks: the last to catch it, then cheap, similarly named or nearby ones."""
         file, mutant = candidate.file, candidate.mutant
         last = self.state.trial(file, mutant.name)
         marks = {marks_of(self.root / file)[line] for line in mutant.lines}
@@ -147,11 +148,11 @@ class Bench:
             elif name in running:
                 costs[name] = cost
             elif file in measure.marks:
-                # It may get there all the same: after its cut, or since it was measured.
+                # It may still reach the mutant, after its cut-off or because code has changed.
                 costs[name] = cost * (1 if not running else 3 if measure.is_cut else 1000)
             elif mutant.on_import and any(each.startswith(folder) for each in measure.marks):
                 costs[name] = 3 * cost
-        # The checks of one file tend to miss the same: each makes the next less promising.
+        # Checks in one file tend to miss the same mutants, so each further one ranks lower.
         seen: Counter[str] = Counter()
         for name in sorted(costs, key=costs.__getitem__):
             seen[path_of(name)] += 1
@@ -161,7 +162,7 @@ class Bench:
     def _attempt(
         self, candidate: Candidate, change: Callable[[Path, str], bool]
     ) -> tuple[str, Outcome] | None:
-        """The check that notices, or an empty text. None where the change cannot be made so."""
+        """Return the catching check (or "") and its outcome; None if `change` cannot apply."""
         file, left = self.root / candidate.file, candidate.seconds
         changed = candidate.mutant.source(file.read_text())
         try:
@@ -187,7 +188,7 @@ class Bench:
     def _try(
         self, candidates: Sequence[Candidate], change: Callable[[Path, str], bool]
     ) -> list[Candidate]:
-        """Returns those that `change` cannot make."""
+        """Test `candidates`, and return those that `change` cannot apply."""
         left, again = [], []
         gc.freeze()
         jobs: Iterator[Job] = (
@@ -204,7 +205,7 @@ class Bench:
                 check, outcome = ended.result
                 usual = self._control(check) if check in self.state.measures else 0.0
                 if outcome.is_cut and outcome.seconds < _SLOWDOWN_MAX * usual:
-                    again.append(candidate)  # The check is longer than was thought.
+                    again.append(candidate)  # The check is slower than estimated.
                 else:
                     self._tell(candidate, check, TIME_RAN_OUT if outcome.is_cut else outcome.wrong)
         return left + (self._try(again, change) if again else [])
@@ -218,7 +219,7 @@ class Bench:
 
 
 def _import_engine() -> None:
-    """What the engine imports at its first use, it would import in each trial."""
+    """Import the engine's lazily loaded modules once, instead of in every trial."""
     package = Path(sys.modules["happysim"].__path__[0])
     for layer in ("content", "model", "step", "worlds", "spec", "search", "sim", "kernel", "trace"):
         for file in sorted((package / layer).glob("[a-z]*.py")):
@@ -226,7 +227,7 @@ def _import_engine() -> None:
 
 
 def alone(work: Callable[..., Any], *arguments: Any) -> Any:
-    """What some work returns, done in a process of its own: this one imports nothing for it."""
+    """Return `work(*arguments)` from a child process, so that this one imports nothing for it."""
     (ended,) = apart(iter([Job(None, work, arguments, _RUN_SECONDS_MAX, quiet=False)]), 1)
     if ended.fault is not None:
         raise RuntimeError(ended.fault)

@@ -1,7 +1,7 @@
-"""Checks: a test, or a scenario with the properties over it.
+"""The checks that mutants are tested with. Each is a test, or a scenario with its properties.
 
-pytest collects a file when one of its checks is first asked for. So a process that is forked before
-that can import it with a change, and one that is forked afterwards has nothing to import.
+pytest collects a file when one of its checks is first requested. So a process that is forked
+earlier can import it with a mutation, and one that is forked later has nothing left to import.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from happysim.sim.policy import Simulated
 from happysim.spec.property import Property, Sort
 
 _MEMORY_MIB = 1500.0
-# Returns what is wrong, or an empty text.
+# Returns the failure message, or "" if the check passes.
 _Run = Callable[[], str]
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """Of one run of a check: its processor time, what was `wrong`, or that it was cut short."""
+    """One run of a check: its CPU time, its failure message, and whether it was cut short."""
 
     seconds: float
     wrong: str = ""
@@ -40,7 +40,7 @@ class Outcome:
 
 
 def path_of(check: str) -> str:
-    """The file of a check, which is named `path::title`."""
+    """Return the file of `check`, which is named `path::title`."""
     return check.partition("::")[0]
 
 
@@ -52,7 +52,7 @@ class Checks:
         self._runs: dict[str, dict[str, _Run]] = {}
 
     def of(self, path: str) -> dict[str, _Run]:
-        """Those of a file, by name. Raises `RuntimeError` where it cannot be imported."""
+        """Return the checks in `path` by name. Raises `RuntimeError` if it cannot be imported."""
         if path not in self._runs:
             failures = self.session.testsfailed
             items = self.session.perform_collect([str(self.root / path)])
@@ -81,10 +81,10 @@ class Checks:
         return "fails" if self.session.testsfailed > failures else ""
 
     def run(self, check: str, seconds: float) -> Outcome:
-        """Run one, for so much processor time at most. After a cut, run none in this process."""
+        """Run `check` for at most `seconds` of CPU. If it is cut short, discard this process."""
         began, wrong, cut = time.process_time(), "", []
         try:
-            # A change of a default may change the title too. Nothing has noticed it by that.
+            # Mutating a default can change a title. That does not count as catching the mutant.
             run = self.of(path_of(check)).get(check, str)
             began = time.process_time()
             with _interrupted_after(seconds) as cut:
@@ -100,7 +100,7 @@ class _Interrupt(KeyboardInterrupt):
 
 @contextlib.contextmanager
 def _interrupted_after(seconds: float) -> Iterator[list[bool]]:
-    """The list holds True once the time is over: what runs may have caught the exception."""
+    """Interrupt the block after `seconds`. The list records that, even if the code catches it."""
     cut: list[bool] = []
 
     def interrupt(number: int, frame: object) -> None:
@@ -123,7 +123,7 @@ class _UntilBroken:
     """A `progress` for `explore`."""
 
     def __call__(self, explored: object) -> None:
-        """How far it is does not matter."""
+        """Ignore the counts."""
 
     def found(self, prop: Property, verdict: object) -> None:
         if prop.sort is not Sort.REACHABLE and not prop.must_break:
@@ -152,7 +152,7 @@ def with_checks(root: Path, work: Callable[[Checks], None]) -> None:
             return True
 
         def pytest_runtestloop(self, session: pytest.Session) -> bool:
-            # That a test fails is enough: its example need not be shrunk.
+            # A failure is enough, so do not shrink its example.
             phases = hypothesis.Phase.explicit, hypothesis.Phase.generate
             hypothesis.settings.register_profile("mutation", hypothesis.settings(phases=phases))
             hypothesis.settings.load_profile("mutation")

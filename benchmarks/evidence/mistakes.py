@@ -1,4 +1,4 @@
-"""Mutants that are written down one by one: mistakes that no change of one operator makes."""
+"""Explicitly listed mutants: bugs that no single change of an operator produces."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from happysim.front.commands.mutate.mutants import Mutant
 
 @dataclass(frozen=True)
 class Mistake(Mutant):
-    """Any text in place of another, under a `title`."""
+    """A mutant that replaces any text by another, described by its `title`."""
 
     title: str = ""
 
     @property
     def name(self) -> str:
-        """What goes wrong."""
+        """The description of the bug."""
         return f"mistake: {self.title}"
 
     def source(self, original: str) -> str:
-        """The whole file, changed."""
+        """Return the `original` source with the replacement applied."""
         return original.replace(self.before, self.after)
 
 
 def mistakes(listed: Path, root: Path) -> dict[str, list[Mistake]]:
-    """Those of a list, by file. Raises `ValueError` for one whose text is not there just once."""
+    """Read the mutants in `listed`, by file. Raises `ValueError` unless each text occurs once."""
     found: dict[str, list[Mistake]] = {}
     for file, changes in tomllib.loads(listed.read_text()).items():
         source = (root / file).read_bytes()

@@ -1,4 +1,4 @@
-"""What a run of mutants leaves in its folder: its trials, and what each check takes and reaches."""
+"""The saved state of mutation testing: the trials, and the cost and coverage of each check."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ class Trial:
 
 @dataclass(frozen=True)
 class Measure:
-    """What a check takes with nothing changed, and the `marks` of the lines that it runs, by file.
+    """A check's CPU time without a mutant, and the `marks` of the lines that it runs, by file.
 
-    Where it `is_cut`, it takes longer and may run more.
+    If `is_cut` is set, the real check takes longer and may run more lines.
     """
 
     check: str
@@ -41,7 +41,7 @@ class Measure:
 
 
 class State:
-    """Trials and measures, each written as it is made. Trials of another `series` are apart."""
+    """Trials and measurements, each saved at once. Each `series` has its own trials."""
 
     def __init__(self, folder: Path, series: str = "all") -> None:
         folder.mkdir(parents=True, exist_ok=True)
@@ -52,22 +52,22 @@ class State:
         self.read()
 
     def read(self) -> None:
-        """Take in what other processes have written."""
+        """Load the records that other processes have written."""
         for each in _rows(self._trials):
             self.trials.setdefault(each["file"], {})[each["mutant"]] = Trial(**each)
         self.measures = {each["check"]: Measure(**each) for each in _rows(self._measures)}
 
     def trial(self, file: str, mutant: str) -> Trial | None:
-        """The last trial of a mutant, perhaps of an older text of its file."""
+        """Return the last trial of `mutant`, which may be of an older version of `file`."""
         return self.trials.get(file, {}).get(mutant)
 
     def add_trial(self, trial: Trial) -> None:
-        """It replaces an earlier one of its mutant."""
+        """Save `trial`, replacing any earlier one of its mutant."""
         self.trials.setdefault(trial.file, {})[trial.mutant] = trial
         _append(self._trials, trial)
 
     def add_measure(self, measure: Measure) -> None:
-        """It replaces an earlier one of its check."""
+        """Save `measure`, replacing any earlier one of its check."""
         self.measures[measure.check] = measure
         _append(self._measures, measure)
 
@@ -82,12 +82,12 @@ def _append(path: Path, row: Trial | Measure) -> None:
 
 
 def digest(*paths: Path) -> str:
-    """A short text that changes where one of these files does."""
+    """Return a short hash of the files at `paths`."""
     return hashlib.sha256(b"\0".join(path.read_bytes() for path in paths)).hexdigest()[:12]
 
 
 @cache
 def marks_of(path: Path) -> list[int]:
-    """For each line number a checksum of that line and the one before: it outlasts most edits."""
+    """Return a checksum of each line and its predecessor. Unlike a number, it survives edits."""
     lines = [b"", *path.read_bytes().splitlines()]
     return [zlib.crc32(lines[at - 1] + line) for at, line in enumerate(lines)]

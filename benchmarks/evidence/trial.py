@@ -1,7 +1,8 @@
-"""Two ways to change a module in this process.
+"""Two ways to mutate a module in this process.
 
-A change inside a function is put into the functions that are there (`swap`), with all checks
-collected before: cheap. Any other is loaded under the module's name (`load`) before they are.
+`swap` patches a change inside a function into the existing function objects. That is cheap, because
+the checks are already collected. `load` reloads the module for any other change, before the checks
+are collected.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ _LOADED_ANEW = ("happysim.protocols", "happysim.suites", "properties", "tests.")
 
 
 def load(module: str, source: str, file: str) -> None:
-    """Make `module` what this source says, for whoever imports it from now on.
+    """Make later imports of `module` use `source`.
 
-    What has imported it, or may have, is loaded again. Raises `ImportError` where it raises.
+    Modules that may have imported it are reloaded. Raises `ImportError` if running `source` raises.
     """
     for name in [each for each in sys.modules if each.startswith(_LOADED_ANEW)]:
         del sys.modules[name]
@@ -37,15 +38,15 @@ def load(module: str, source: str, file: str) -> None:
     importlib.reload(happysim)
 
 
-# -- put into the functions that are there ---------------------------------------------------------
+# -- patching existing functions -------------------------------------------------------------------
 
-# Where a function stands in its module: the names around it, each with its number among equals.
+# A function's position in its module: the enclosing names, each numbered among its namesakes.
 _Place = tuple[tuple[str, int], ...]
 
 
 def functions_of(files: Collection[str]) -> dict[str, list[FunctionType]]:
-    """The functions of source files that exist now, lambdas and what decorators hold included."""
-    gc.unfreeze()  # What is frozen is not listed.
+    """Return the live function objects from `files`, including lambdas and wrapped functions."""
+    gc.unfreeze()  # `gc.get_objects` does not list frozen objects.
     found: dict[str, list[FunctionType]] = {file: [] for file in files}
     for each in gc.get_objects():
         if type(each) is FunctionType and each.__code__.co_filename in found:
@@ -54,9 +55,9 @@ def functions_of(files: Collection[str]) -> dict[str, list[FunctionType]]:
 
 
 def swap(functions: Sequence[FunctionType], source: str, changed: str, file: str) -> bool:
-    """Give the functions of a source file the code that they have in the changed source.
+    """Give `functions` the code that they have in the `changed` version of `source`.
 
-    False where that is not all of the change, or cannot be done; nothing is changed then.
+    Return False, and change nothing, if that is impossible or would not apply the whole change.
     """
     before, after = codes_of(source, file), codes_of(changed, file)
     places: dict[tuple[str, int], list[_Place]] = {}
@@ -79,12 +80,12 @@ def swap(functions: Sequence[FunctionType], source: str, changed: str, file: str
 
 @cache
 def codes_of(source: str, file: str) -> dict[_Place, CodeType]:
-    """The code of every function of a source text."""
+    """Return the code object of every function in `source`."""
     return _codes(compile(source, file, "exec", dont_inherit=True))
 
 
 def _codes(code: CodeType, place: _Place = ()) -> dict[_Place, CodeType]:
-    """Every code within another, at any depth."""
+    """Return every code object nested in `code`, at any depth."""
     found: dict[_Place, CodeType] = {}
     names: dict[str, int] = {}
     for inner in code.co_consts:
@@ -96,7 +97,7 @@ def _codes(code: CodeType, place: _Place = ()) -> dict[_Place, CodeType]:
 
 
 def _says(code: CodeType) -> tuple[Any, ...]:
-    """What a code does, wherever it stands in its file."""
+    """Return a key for the behaviour of `code` that ignores its position in the file."""
     consts = tuple(
         _says(each) if isinstance(each, CodeType) else (type(each), each) for each in code.co_consts
     )

@@ -1,15 +1,15 @@
-"""The same search with nothing remembered: a second way to each answer, and a yardstick of speed.
+"""A naive search without caches: an independent oracle for results, and a baseline for speed.
 
-It takes the protocol classes as they are and does the obvious. A state holds live node objects. A
-step copies the node that acts, runs its handler on the copy, and keeps what the handler sent in a
-list of messages in flight. A set of canonical keys says which states were seen.
+It runs the protocol classes directly. A state holds live node objects. A step copies the node that
+acts, runs its handler on the copy, and appends the sent messages to a list of those in flight. A
+set of canonical keys records the visited states.
 
-It shares no code with the engine's tables, processes, worlds or kernels. Of the rest it uses the
-classes that protocols are written with (Node, Script, Faults, History) and nothing that judges
-whether two states are equal. What a careful programmer would do is done: a step copies one node
-and not all, values that cannot change are shared, and each node's key is made once.
+It shares no code with the engine's tables, processes, worlds or kernels. It uses only the classes
+that protocols are written with (Node, Script, Faults, History), and no code that compares states.
+It has the obvious optimizations: a step copies only one node, immutable values are shared, and each
+node's key is computed once.
 
-A handler that iterates a set sees here the order of a plain set; let it sort.
+A handler that iterates over a set sees the order of a plain set here, so it should sort.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from happysim.worlds.world import World
 
 @dataclass
 class Found:
-    """What a search saw: `worlds`, `steps` (back to known worlds too), and the greatest `depth`.
+    """The counts of a search: `worlds`, `steps` (also to visited states) and greatest `depth`.
 
     `broken` gives the fewest choices to a violation, by property name; for a `reachable` property
     the fewest choices to a witness. A handler that raised is a violation of `no_handler_raises`.
@@ -60,9 +60,9 @@ def start(
     network: Delivery | None = None,
     symmetric: object = (),
 ) -> State:
-    """The state in which these have just started: the arguments are those of `World.of`.
+    """Return the initial state. The arguments are those of `World.of`.
 
-    Every state is visited, whichever nodes are declared interchangeable.
+    `symmetric` is ignored, so every state is visited.
     """
     faults = faults or Faults()
     nodes = [each for each in processes if isinstance(each, Node)]
@@ -97,7 +97,7 @@ def start(
 
 
 def splits(nodes: list[Node], faults: Faults) -> tuple[frozenset[str], ...]:
-    """Each way to cut the nodes in two, once: as the side on which the first node is not."""
+    """Return each partition of `nodes` once, as the side without the first node."""
     names = frozenset(node.name for node in nodes)
     if faults.splits:
         sides = [frozenset(side) for side in faults.splits]
@@ -109,14 +109,14 @@ def splits(nodes: list[Node], faults: Faults) -> tuple[frozenset[str], ...]:
 
 
 def start_of(scenario: Callable[..., Any], **arguments: Any) -> State | Mapping[str, State]:
-    """The first state, or states, of a scenario function that calls `World.of`."""
+    """Return the initial state, or states, of a `scenario` function that calls `World.of`."""
     with mock.patch.object(World, "of", start):
         return scenario(**arguments)  # type: ignore[no-any-return]
 
 
 @dataclass
 class _Search:
-    """One breadth-first search: what was seen, and what waits."""
+    """One breadth-first search, with its visited set and its queue."""
 
     properties: tuple[Property, ...]
     within: Callable[[Any], bool] | None
@@ -140,7 +140,7 @@ class _Search:
                 self.found.broken[each.name] = choices
 
     def visit(self, state: State, depth: int) -> bool:
-        """Take in a state if it is new; False where it lies outside the bounds."""
+        """Visit `state` if it is new. Return False if it is outside the bounds."""
         key = state.key(self.history)
         if key not in self.seen:
             if self.within is not None and not self.within(state):
@@ -152,7 +152,7 @@ class _Search:
         return True
 
     def expand(self, state: State, depth: int, at_limit: bool) -> None:
-        """Take every step that leads on from a state; at the limit of depth only see if it ends."""
+        """Take every step from `state`. At the depth limit, only check for quiescence."""
         ended = True
         for own, after in successors(state):
             ended = ended and not own
@@ -165,7 +165,7 @@ class _Search:
             self.ask(self.of_ends, depth - 1, state)
 
     def take(self, state: State, after: State | Instead, depth: int) -> None:
-        """One step from a state at a depth."""
+        """Count and check the step from `state`, at `depth`, to `after`."""
         if isinstance(after, State):
             if self.visit(after, depth + 1):
                 self.found.steps += 1
@@ -185,11 +185,11 @@ def explore(
     seconds: float | None = None,
     uses_up: bool = False,
 ) -> Found:
-    """Visit every state breadth first, as `happysim.explore` does. The first has depth 1.
+    """Visit every state breadth first, as `happysim.explore` does. `first` has depth 1.
 
-    Each property is judged at every world, step or end that it speaks of, up to the end of the
-    search. With `uses_up`, messages that are ignored are used up. `max_worlds` and `seconds` are
-    looked at between two states.
+    Each property is checked on every state, step or quiescent state that it applies to, until the
+    search ends. With `uses_up`, ignored messages are consumed. `max_worlds` and `seconds` are
+    checked between states.
     """
     starts = first if isinstance(first, Mapping) else {"": first}
     search = _Search(properties, within, history, uses_up, Found(starts=len(starts)))

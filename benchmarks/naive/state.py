@@ -1,4 +1,4 @@
-"""The naive search: what a state is made of, and when two states are equal."""
+"""The states of the naive search, and their equality."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ BUDGETS = (
 
 
 def content(value: Any) -> Any:
-    """A hashable key, equal for equal values of equal types (1, True and 1.0 are three keys)."""
+    """Return a hashable key that compares `value` by value and type: 1, True and 1.0 differ."""
     kind = type(value)
     if kind in _ATOMS:
         return value
@@ -53,7 +53,7 @@ def _content_of_object(kind: Any, value: Any) -> Any:
 
 
 def copied(value: Any) -> Any:
-    """A copy to change; what cannot change is shared. The elements of a set are hashable."""
+    """Return a copy of `value` that shares its immutable parts, and the elements of sets."""
     kind = type(value)
     if kind in _SHARED:
         return value
@@ -67,7 +67,7 @@ def copied(value: Any) -> Any:
 
 
 def _cannot_change(kind: Any, value: Any) -> bool:
-    """True for an enum, and for a tuple, frozen set or frozen dataclass that can be hashed."""
+    """Return whether `value` is an enum, or a hashable tuple, frozenset or frozen dataclass."""
     if isinstance(value, Enum):
         return True
     params = getattr(kind, "__dataclass_params__", None)
@@ -82,7 +82,7 @@ def _cannot_change(kind: Any, value: Any) -> bool:
 
 @dataclass(unsafe_hash=True, slots=True)
 class Packet:
-    """A message in flight. `message` is not compared: `content` stands for it."""
+    """A message in flight. It is compared by `content`, not by `message`."""
 
     source: str
     target: str
@@ -99,7 +99,7 @@ class Disk(NamedTuple):
 
 
 class Local:
-    """One node at one moment. Nobody changes it any more."""
+    """A snapshot of one node. It must not be modified."""
 
     __slots__ = ("disk", "full", "key", "node", "status", "timers")
 
@@ -124,10 +124,10 @@ class View:
 
 
 class Client:
-    """A client script at one moment: the answers it got, and what it asks next, if anything.
+    """A snapshot of a client script: its responses so far, and its next request, if any.
 
-    `calls` counts its calls up to what it asks now, `posted` is what it sent unasked since the
-    answer before.
+    `calls` counts its calls, including the current one. `posted` has the one-way messages that it
+    has sent since its last response.
     """
 
     __slots__ = ("answers", "asks", "calls", "key", "posted", "script", "waiting")
@@ -144,7 +144,7 @@ class Client:
             for answer in answers:
                 self.calls += isinstance(asked, Request)
                 outbox.clear()
-                # One list for all: a bound answer may be used later than it came.
+                # Share one list, because a bound response may be used in a later step.
                 bound = answer.__bind__(outbox) if hasattr(answer, "__bind__") else answer
                 asked = generator.send(bound)
             self.asks = asked
@@ -156,7 +156,7 @@ class Client:
 
 @dataclass(frozen=True)
 class Setup:
-    """What no step changes."""
+    """The part of a state that no step changes."""
 
     names: tuple[str, ...]
     made: dict[str, Node | Script]
@@ -176,7 +176,7 @@ class State:
     budgets: tuple[float, ...]
     cut: frozenset[str] = frozenset()
     history: History = field(default_factory=History)
-    history_key: Any = ()  # the history's content; made anew only where it changes
+    history_key: Any = ()  # the history's key, recomputed only if it changes
 
     def local(self, name: str) -> Any:
         return self.locals[self.setup.names.index(name)]
@@ -193,13 +193,13 @@ class State:
         return self.flight
 
     def key(self, histories: bool) -> Any:
-        """What two states must share to be one."""
+        """Return the key by which states are compared."""
         nodes = tuple([each.key for each in self.locals])
         history = self.history_key if histories else ()
         return nodes, self.flight_key(), self.budgets, self.cut, history
 
     def flight_key(self) -> Any:
-        """What is in flight: a queue for each link, a multiset, or a set."""
+        """Return the messages in flight as a queue for each link, a multiset, or a set."""
         if self.setup.network == "ordered":
             links: dict[tuple[str, str], list[Packet]] = {}
             for packet in self.flight:
@@ -211,7 +211,7 @@ class State:
         return frozenset(Counter(self.flight).items())
 
     def heads(self) -> list[Packet]:
-        """What may arrive next, each message once."""
+        """Return the distinct messages that can arrive next."""
         if self.setup.network == "ordered":
             first: dict[tuple[str, str], Packet] = {}
             for packet in self.flight:
@@ -220,7 +220,7 @@ class State:
         return list(dict.fromkeys(self.flight))
 
     def without(self, packet: Packet) -> tuple[Packet, ...]:
-        """The messages in flight, one copy of `packet` less."""
+        """Return the messages in flight without one copy of `packet`."""
         at = self.flight.index(packet)
         return self.flight[:at] + self.flight[at + 1 :]
 

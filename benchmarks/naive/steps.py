@@ -1,4 +1,4 @@
-"""The naive search: running a handler on a copy of its node, and every step there is."""
+"""The steps of the naive search, which runs each handler on a copy of its node."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from happysim.worlds.history import History
 
 
 class NaiveHost:
-    """What a handler is handed here. `picks` says how to answer each `choose` that has a choice."""
+    """The naive search's `Host`. `picks` has the index for each `choose` with several options."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class NaiveHost:
         self.sent: list[Packet] = []
         self.records: list[tuple[str, Any]] = []
         self.on_sync: Callable[[], None] = lambda: None
-        # What had been sent and recorded at each sync, and what a crash there may leave on disk.
+        # At each sync: the messages and records so far, and the disks that a crash could leave.
         self.syncs: list[tuple[list[Packet], list[tuple[str, Any]], list[Disk]]] = []
 
     def send(self, to: str, message: Any) -> None:
@@ -76,7 +76,7 @@ class NaiveHost:
             assert self._is_posted()
 
     def _is_posted(self) -> bool:
-        """True for a message that a client script sent without awaiting an answer."""
+        """Return whether a client script sent the current message without awaiting a response."""
         packet = self._packet
         return packet is not None and isinstance(self._made[packet.source], Script)
 
@@ -113,7 +113,7 @@ class NaiveHost:
 
 
 def clone(node: Node) -> Node:
-    """A copy of a node that a handler may change."""
+    """Return a copy of `node` that a handler may change."""
     made = object.__new__(type(node))
     for name, value in vars(node).items():
         made.__dict__[name] = copied(value)
@@ -121,7 +121,7 @@ def clone(node: Node) -> Node:
 
 
 def durable(node: Node) -> Disk:
-    """What a node that synced now would have on disk."""
+    """Return the disk that `node` would have if it synced now."""
     kept = {
         name: copied(getattr(node, name))
         for name, keep in zip(node.happysim_fields, node.happysim_durable, strict=True)
@@ -137,7 +137,7 @@ def runs(
     fired: str = "",
     packet: Packet | None = None,
 ) -> Iterator[tuple[Local, NaiveHost] | None]:
-    """Each way a handler may run, once for each way to answer `choose`. None: it raised."""
+    """Yield a run of `call` for each combination of picks, or None for a run that raises."""
     before: Local = state.local(name)
     picks: list[int] = []
     while True:
@@ -158,7 +158,7 @@ def runs(
             yield Local(node, status, frozenset(host.timers), disk, before.full), host
         else:
             yield None
-        # Count on, like an odometer: the last choice that has another answer takes it.
+        # Count like an odometer: advance the last choice that has another option.
         while picks and picks[-1] + 1 == host.widths[len(picks) - 1]:
             picks.pop()
         if not picks:
@@ -169,7 +169,7 @@ def runs(
 def syncing(
     state: State, before: Local, node: Node, host: NaiveHost, saved: list[Node]
 ) -> Callable[[], None]:
-    """What a sync does: it keeps the node as it is, where there is room."""
+    """Return the `sync` of `host`. It saves a copy of `node`, or raises if the disk is full."""
 
     def sync() -> None:
         if before.full:
@@ -182,29 +182,29 @@ def syncing(
 
 
 def disk_after(state: State, before: Local, node: Node, synced: list[Disk]) -> list[Disk]:
-    """Every version that a crash may find on disk, each once, the newest last."""
+    """Return each distinct version that a crash could leave on disk, the newest last."""
     if not state.setup.faults.unsynced_loss:
         return []
     older, now = synced[-1:] or before.disk, durable(node)
     return [*(version for version in older if version.content != now.content), now]
 
 
-# -- what may happen next --------------------------------------------------------------------------
+# -- successors ------------------------------------------------------------------------------------
 
 
 class Instead(Enum):
-    """What a step may end in instead of a state."""
+    """The result of a step that leads to no state."""
 
     RAISED = "its handler raised"
     HELD_BACK = "a partition does not let it happen now"
 
 
-# Whether the protocol does it by itself (it is no fault), and what it leads to.
+# Whether the step is the protocol's own (not a fault), and its result.
 Successor = tuple[bool, State | Instead]
 
 
 def successors(state: State) -> Iterator[Successor]:
-    """Every step that leads on, one by one."""
+    """Yield every step from `state`, except deliveries that are ignored."""
     yield from deliveries(state)
     for at, name in enumerate(state.setup.names):
         local = state.locals[at]
@@ -230,12 +230,12 @@ def deliveries(state: State) -> Iterator[Successor]:
         if not blocked(state, packet):
             yield from made
         elif any(own for own, _ in made):
-            # It may not happen now, but the protocol is not at its end either.
+            # The step is blocked for now, but the state is not quiescent.
             yield True, Instead.HELD_BACK
 
 
 def ignored(state: State) -> Iterator[State]:
-    """Where the delivery of a message changes nothing but that the message is used up."""
+    """Yield the state after each delivery that only consumes its message."""
     if state.setup.network == "ordered":
         return  # There it is a step like any other.
     for packet in state.heads():
@@ -251,7 +251,7 @@ def ignored(state: State) -> Iterator[State]:
 
 
 def is_silent(state: State, packet: Packet, before: Local) -> bool:
-    """True where a node may take a message without doing anything."""
+    """Return whether the node `before` can receive `packet` without any effect."""
     method = before.node.happysim_handlers.messages[type(packet.message)]
 
     def call(node: Node, host: NaiveHost) -> None:
@@ -264,7 +264,7 @@ def is_silent(state: State, packet: Packet, before: Local) -> bool:
 
 
 def handled(state: State, packet: Packet) -> Iterator[Successor]:
-    """The ways to deliver a message to a node."""
+    """Yield the outcomes of delivering `packet` to a node."""
     name, message = packet.target, packet.message
     before: Local = state.local(name)
     method = before.node.happysim_handlers.messages[type(message)]
@@ -287,7 +287,7 @@ def handled(state: State, packet: Packet) -> Iterator[Successor]:
 
 
 def answered(state: State, packet: Packet) -> Iterator[Successor]:
-    """The delivery of an answer to a client script."""
+    """Yield the outcome of delivering the response `packet` to a client script."""
     client: Client = state.local(packet.target)
     response: Response = packet.message
     stays = state.setup.network == "duplicating"
@@ -301,7 +301,7 @@ def answered(state: State, packet: Packet) -> Iterator[Successor]:
 
 
 def blocked(state: State, packet: Packet) -> bool:
-    """True where a partition lies between two nodes; client scripts reach both sides."""
+    """Return whether a partition blocks `packet`. Client scripts reach both sides."""
     if not state.cut:
         return False
     ends = (packet.source, packet.target)
@@ -311,7 +311,7 @@ def blocked(state: State, packet: Packet) -> bool:
 
 
 def own_steps(state: State, name: str, local: Local) -> Iterator[Successor]:
-    """The timers and actions of a node that is up."""
+    """Yield the steps of the timers and actions of a node that is up."""
     handlers = local.node.happysim_handlers
     for timer in local.timers:
         method = handlers.timers[timer]
@@ -339,7 +339,7 @@ def acted(
 
 
 def asked(state: State, name: str, client: Client) -> Iterator[Successor]:
-    """What a client script may do by itself: ask, post, wake, or give up."""
+    """Yield a client script's own step, if any: a call, a post, a wake-up or a timeout."""
     asks = client.asks
     if asks is None:
         return
@@ -363,7 +363,7 @@ def asked(state: State, name: str, client: Client) -> Iterator[Successor]:
 def resumed(
     state: State, name: str, value: Any, flight: tuple[Packet, ...], history: History
 ) -> State | Instead:
-    """The state after a client script has got what it waited for."""
+    """Return the state after the client script `name` is resumed with `value`."""
     client: Client = state.local(name)
     try:
         after = Client(client.script, (*client.answers, value), False)
@@ -380,7 +380,7 @@ def posted(name: str, each: Post | Request) -> Packet:
 def moved(
     state: State, name: str, local: Local, flight: tuple[Packet, ...], host: NaiveHost
 ) -> State:
-    """The state after a handler of `name` has run."""
+    """Return the state after a handler of `name` has run."""
     history = state.history
     for what, value in host.records:
         history = (history.invoke if what == "invoke" else history.complete)(name, value)
@@ -450,7 +450,7 @@ def crashes_and_restarts(state: State) -> Iterator[Successor]:
 
 
 def crashed(state: State, name: str, version: Disk) -> State:
-    """The state in which `name` is down, and its disk holds `version`."""
+    """Return the state in which `name` is down, and its disk holds `version`."""
     made = state.setup.made[name]
     assert isinstance(made, Node)
     node = clone(made)
@@ -465,7 +465,7 @@ def crashed(state: State, name: str, version: Disk) -> State:
 
 
 class Wreck(NamedTuple):
-    """What a crash inside a handler leaves. `is_partial` if it pays `partial_sends`."""
+    """The result of a crash inside a handler. `is_partial` if it uses `partial_sends`."""
 
     version: Disk
     sent: list[Packet]
@@ -505,7 +505,7 @@ def crashes_inside(
 
 
 def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[Wreck]:
-    """Yield what crashes inside one run leave, unless an earlier or a later crash does as well."""
+    """Yield the crashes inside one run, except those that an earlier or later crash repeats."""
     before: Local = state.local(name)
     is_ordered, faults = state.setup.network == "ordered", state.setup.faults
     at_first = [each.content for each in before.disk or [durable(before.node)]]
@@ -528,7 +528,7 @@ def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[W
 
 
 def prefixes(sent: list[Packet]) -> list[list[Packet]]:
-    """Return each selection of `sent` in which every receiver gets its first so many."""
+    """Return each subset of `sent` in which every receiver gets a prefix of its messages."""
     found = []
     for keeps in product([True, False], repeat=len(sent)):
         pairs = list(zip(sent, keeps, strict=True))
@@ -558,7 +558,7 @@ def wrecked(state: State, name: str, flight: tuple[Packet, ...], wreck: Wreck) -
 
 
 def filled(state: State, name: str, full: bool) -> State:
-    """The state in which the disk of `name` is full, or has room again."""
+    """Return the state in which the disk of `name` is `full`, or has room again."""
     was: Local = state.local(name)
     now = Local(was.node, was.status, was.timers, was.disk, full)
     return changed(state, name, now, state.flight)

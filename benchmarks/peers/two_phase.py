@@ -2,11 +2,10 @@
 
     python two_phase.py musil 7          prints: unique states, CPU seconds
 
-Each peer is asked twice. `minicheck` and `musil` have the model that their documentation leads to:
-named fields, tuples and frozen sets; guarded actions, five a manager. The packed
-ones are as fast as the interfaces allow, and nobody's first draft: a state is one integer of bits
-that only ever get set, and a step sets bits. Loops from a state to itself are left out of all four,
-and one invariant is judged in every state.
+Each peer has two models. `minicheck` and `musil` follow their documentation: named fields, tuples
+and frozensets, and five guarded actions per manager. The packed models are optimized as far as the
+interfaces allow: a state is one integer, and a step only sets bits in it. All four omit self-loops,
+and check one invariant in every state.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ Run = Callable[[], int]
 
 
 def minicheck(managers: int) -> Run:
-    """A state is a tuple of fields; a function gives all (label, next state)."""
+    """Build the minicheck model: a state is a tuple, and a function lists (label, next state)."""
     from minicheck import Protocol  # noqa: PLC0415 - one peer at a time is there to be imported
 
     def transitions(state: Any) -> list[tuple[str, Any]]:
@@ -157,7 +156,7 @@ class Bits(NamedTuple):
 
 
 class Packed:
-    """Which bit of a state means what. What else there is to know of a state follows from these."""
+    """The bit layout of a state. All other variables can be derived from these bits."""
 
     def __init__(self, managers: int) -> None:
         self.rows = [
@@ -174,7 +173,7 @@ class Packed:
         return not (state & self.any_committed and state & self.any_aborted)
 
     def steps(self, step: Callable[[str, int], Any]) -> Callable[[int], list[Any]]:
-        """A function from a state to its steps, each made once by `step(label, bits to set)`."""
+        """Return a function that lists a state's steps, each built once by `step(label, bits)`."""
         tm_committed, tm_aborted, all_noted = self.tm_committed, self.tm_aborted, self.all_noted
         tm_commits, tm_aborts = step("tm commits", tm_committed), step("tm aborts", tm_aborted)
         rows = [
@@ -214,7 +213,7 @@ class Packed:
 
 
 def minicheck_packed(managers: int) -> Run:
-    """The state of the packed model, as the one field that a tuple must have."""
+    """Build the packed minicheck model. Its state is a tuple of one integer."""
     from minicheck import Protocol  # noqa: PLC0415
 
     packed = Packed(managers)
@@ -231,7 +230,7 @@ def minicheck_packed(managers: int) -> Run:
 
 
 def musil_packed(managers: int) -> Run:
-    """Guards and steps run without a Python frame: `bool` holds of every state, and none is 0."""
+    """Build the packed musil model. Its guard, `bool`, and its steps need no Python frame."""
     from musil import Action, Model  # noqa: PLC0415
 
     packed = Packed(managers)
@@ -248,7 +247,7 @@ def musil_packed(managers: int) -> Run:
 
 
 def happysim(managers: int) -> Run:
-    """Nodes that exchange messages, run from nothing: no table is filled yet."""
+    """Build our model of nodes that exchange messages. It starts with empty tables."""
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
     from happysim import Scenario, bfs, explore  # noqa: PLC0415
     from tests.oracles.models.two_phase import managers_agree, messages  # noqa: PLC0415

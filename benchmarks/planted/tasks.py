@@ -6,7 +6,7 @@ import asyncio
 
 
 async def batches(fixed: bool) -> None:
-    """A batch is cleared after it was written, with whatever was added in the meantime."""
+    """A batch is cleared after it was written, along with any items added in the meantime."""
     waiting: list[int] = []
     written: set[int] = set()
 

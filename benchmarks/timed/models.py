@@ -62,13 +62,13 @@ class Ponger(Node):
 
 
 def ping_pong() -> World:
-    """Two nodes and one message, for ever on its way."""
+    """Two nodes that bounce one message forever."""
     network = Network("ping-pong", default=Link(constant(LATENCY_S)))
     return World.of(Pinger("pinger"), Ponger("ponger"), network=network)
 
 
 def load(first: int) -> Any:
-    """A client that sets a key about once a second, wherever the leader is."""
+    """A client that sets a key about once a second, following redirects to the leader."""
     at, number = first, 0
     while True:
         number += 1
@@ -81,7 +81,7 @@ def load(first: int) -> Any:
 
 
 def servers(beat: float = 0.05) -> list[RaftNode]:
-    """Five servers of one cluster. Nothing is thrown away: what is judged is the whole log."""
+    """Return five Raft servers. They take no snapshots, so properties see the whole log."""
     patience = (3 * beat, 6 * beat)
     return [
         RaftNode(
@@ -96,7 +96,7 @@ def servers(beat: float = 0.05) -> list[RaftNode]:
 
 
 def cluster(beat: float = 0.05, link: Link = EVEN) -> World:
-    """Five servers of Raft and two clients, by default on the link that every engine has."""
+    """Five Raft servers and two clients, by default on the link that all engines implement."""
     network = Network("cluster-in-time", default=link)
     clients = [Script(f"c{number}", load, number) for number in (0, 1)]
     return World.of(*servers(beat), *clients, network=network)
@@ -108,5 +108,5 @@ def quick() -> World:
 
 
 def steady() -> World:
-    """The same, whose leader beats twice a second."""
+    """The same, with two heartbeats per second."""
     return cluster(0.5, datacenter_network())

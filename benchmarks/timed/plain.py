@@ -1,7 +1,7 @@
-"""The same models on nothing: a heap and a loop, and hosts that do the least that a handler needs.
+"""The same models without a framework: a heap, a loop, and minimal hosts.
 
-The handlers are those of the library, so what differs is what stands between them. Nothing is
-checked here: neither messages nor fields, no faults, no links with loss, no clocks of their own.
+The handlers are the library's own, so only the runtime differs. It validates neither messages nor
+fields, and has no faults, lossy links or per-node clocks.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from happysim.protocols.raft import RaftNode
 
 @dataclass
 class Counts:
-    """What happened: handler calls, and messages that arrived."""
+    """The number of handler calls, and of delivered messages."""
 
     calls: int = 0
     messages: int = 0
 
 
 def ping_pong(seconds: float, latency: float) -> int:
-    """Messages handled in so much virtual time."""
+    """Return the number of messages handled in `seconds` of virtual time."""
     heap: list[tuple[int, int, int, int]] = []
     ticket = count().__next__
     latency_ns, limit = round(latency * 1e9), round(seconds * 1e9)
@@ -41,7 +41,7 @@ def ping_pong(seconds: float, latency: float) -> int:
 
 
 class Host:
-    """The least of a host: it sends, sets timers and answers."""
+    """A minimal host: it sends, sets timers and responds."""
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self.cluster, self.name = cluster, name
@@ -82,7 +82,7 @@ class Host:
 
 
 class Cluster:
-    """Five servers and two clients, over whatever calls `later`."""
+    """Five servers and two clients, on any scheduler that provides `later`."""
 
     def __init__(
         self,
@@ -104,7 +104,7 @@ class Cluster:
         self.later(delay_ns, lambda: self.deliver(to, *letter))
 
     def latency(self) -> int:
-        """Evenly spread, as in every engine."""
+        """Draw a latency in nanoseconds, from the same uniform range as in every engine."""
         low, high = EVEN_S
         return int((low + (high - low) * self.draw()) * 1e9)
 
@@ -154,7 +154,7 @@ class Cluster:
 
 
 def cluster(seconds: float, seed: int) -> Counts:
-    """The servers over a heap and a loop."""
+    """Run the cluster on a heap for `seconds` of virtual time, and return its counts."""
     heap: list[Any] = []
     ticket = count().__next__
     now = 0

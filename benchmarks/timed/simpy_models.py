@@ -11,7 +11,7 @@ from benchmarks.timed import plain
 
 
 def ping_pong(seconds: float, latency: float, *, per_message: bool) -> int:
-    """Messages handled in so much virtual time."""
+    """Return the number of messages handled in `seconds` of virtual time."""
     env = simpy.Environment()
     stores = [simpy.Store(env), simpy.Store(env)]
     count = 0
@@ -39,7 +39,7 @@ def ping_pong(seconds: float, latency: float, *, per_message: bool) -> int:
 
 
 def cluster(seconds: float, seed: int, *, per_message: bool) -> plain.Counts:
-    """The servers of `plain.Cluster`, with simpy to tell the time."""
+    """Run `plain.Cluster` with simpy as its scheduler, and return its counts."""
     env = simpy.Environment()
 
     def now() -> int:

@@ -1,13 +1,12 @@
-"""Dead messages: what is in flight and will never again do anything, left out of worlds.
+"""Dead-message elimination: removes messages that can never have an effect from states.
 
-A message is *dead* for its receiver in a local state if its delivery does nothing there, nor in any
-local state that the receiver can come to from there. On a network without order it stays in flight
-for ever, and every world exists once with it and once without. `ReducedModel` shows a kernel the
-tables of a world without such messages. Two worlds with the same live messages take the same steps
-to worlds with the same live messages, so nothing that depends on local states and the history alone
-can tell them apart. Source of the idea: Bozga, Fernandez and
-Ghirvu, "State space reduction based on live variables analysis", Science of Computer Programming
-47, 2003, who drop dead values of queues that a static analysis finds.
+A message is *dead* in a local state of its receiver if its delivery does nothing there, nor in any
+local state that is reachable from there. On an unordered network it stays in flight forever, so
+every state exists once with it and once without. `ReducedModel` gives a kernel the tables without
+such messages. Two states with the same live messages take the same steps to states with the same
+live messages, so no property of only local states and the history can distinguish them. Source:
+Bozga, Fernandez and Ghirvu, "State space reduction based on live variables analysis", Science of
+Computer Programming 47, 2003, which finds dead values in queues by static analysis.
 
 Why it is sound. Let w be a state of the protocol, and q a state of the reduced search with the same
 local states, history, crashed nodes and partition, and at least w's remaining drops and duplicates.
@@ -22,23 +21,23 @@ This does not cover ordered networks, properties and constraints that read messa
 the remaining fault budget, or step properties if messages may be dropped or duplicated. These are
 rejected.
 
-Here nothing is analysed beforehand. A message that does nothing where it is counts as dead until
-something speaks against it. A search notes each local step that it sees; at its end `learn` looks
-at every message left out, along those steps, and where one would have done something the search is
-made again, with that known. On an unordered or duplicating network a message left out is one that
-was delayed, so what such a search sees is real. The last search has nothing against it.
+We use no static analysis. A message that does nothing in the current local state is assumed to be
+dead. The search records each local step that it sees. At its end, `learn` follows those steps for
+each omitted message. If one would have had an effect, the search is repeated with that knowledge,
+until no assumption is refuted. On an unordered or duplicating network, an omitted message is just a
+delayed one, so every state that any of these searches visits is real.
 
 Other reductions were tried on top of this one, on 15 models of the protocols:
 
-- Leaving out a world where another has the same local states and more in flight (subsumption) is
-  the best next step: 2 to 5 times fewer worlds for most models, none for some. It keeps safety, but
-  not the ends of runs; counts then depend on the order of visits; and each new world must be
-  compared with all that share its local states.
-- Persistent sets (Godefroid 1996) do not pay: 1.0 to 1.4 times fewer worlds, and finding the sets
-  takes longer than the search. Timers may fire at any moment, and any node may then write to any.
-- Leaving out messages that only lead to dead ones does not pay either: 1.0 to 3.1 times fewer
-  worlds, but whether a message is one depends on several processes, so each world has to be asked.
-- Sleep sets save steps, not worlds; `kernel/native/src/sleep_sets.rs` has them, for other searches.
+- Subsumption (skipping a state if another has the same local states and more messages in flight) is
+  the best next step: 2 to 5 times fewer states for most models, no gain for some. It preserves
+  safety but not quiescent states, its counts depend on the order of visits, and each new state must
+  be compared with all that share its local states.
+- Persistent sets (Godefroid 1996) do not pay: 1.0 to 1.4 times fewer states, and finding the sets
+  takes longer than the search. Timers may fire at any moment, and any node may then send to any.
+- Omitting messages that lead only to dead ones does not pay either: 1.0 to 3.1 times fewer states,
+  but that condition depends on several processes, so it must be tested in each state.
+- Sleep sets save steps, not states; `kernel/native/src/sleep_sets.rs` has them, for other searches.
 """
 
 from __future__ import annotations
@@ -59,29 +58,29 @@ _Pair = tuple[int, int]
 
 
 class ReducedModel:
-    """A kernel's Model: the worlds of some tables, without the messages that are dead."""
+    """A kernel's `Model` over `tables`, with the dead messages removed from every state."""
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
         self.searches = 0
         self._learnt = [_Learnt(tables, slot) for slot in range(len(tables.processes))]
-        # What is asked of a kernel's model and is the same here.
+        # The methods of `Model` that the reduction does not change.
         self.state, self.pay, self.record = tables.state, tables.pay, tables.record
         self.ledger_moves, self.blocked = tables.ledger_moves, tables.blocked
 
     def begin(self) -> None:
-        """A search begins. While it lasts, what counts as dead does not change."""
+        """Start a search. The set of messages assumed dead does not change until it ends."""
         self.searches += 1
         for learnt in self._learnt:
             learnt.begin()
 
     def learn(self) -> bool:
-        """Whether nothing speaks against what was left out; if something does, it is known now."""
+        """Return whether all omitted messages were dead. Record the others for the next search."""
         settled = [learnt.learn() for learnt in self._learnt]
         return all(settled)
 
     def numbers(self, numbers: Numbers) -> Numbers:
-        """A world without its dead messages."""
+        """Return the world `numbers` without its dead messages."""
         cells, rest = numbers[:-2], numbers[-2:]
         return (*(self._reduced(slot, cell) for slot, cell in enumerate(cells)), *rest)
 
@@ -117,16 +116,16 @@ class ReducedModel:
         """See `Model.put`."""
         return self._reduced(slot, self.tables.put(slot, cell, batch))
 
-    # -- for a kernel that keeps inboxes and cells itself ----------------------------------------
+    # -- for a kernel that manages inboxes and cells itself --------------------------------------
 
     @property
     def kernel_view(self) -> ReducedView:
-        """The same, as local transitions."""
+        """The same model, as local transitions."""
         return ReducedView(self.tables, self._learnt)
 
 
 class ReducedView(KernelView):
-    """Local transitions, noted as a kernel asks for them; and which messages it is to leave out."""
+    """Records the local transitions that a kernel asks for, and says which messages to omit."""
 
     forgetful = True
 
@@ -139,7 +138,7 @@ class ReducedView(KernelView):
         return self.learnt[slot].forgets(state, envelope)
 
     def receives(self, slot: int, state: int) -> bool:
-        """See `contract.KernelView.receives`. It is asked of each local state that is expanded."""
+        """See `contract.KernelView.receives`. It is called for each expanded local state."""
         self.learnt[slot].expanded.add(state)
         return super().receives(slot, state)
 
@@ -157,28 +156,28 @@ class ReducedView(KernelView):
 
 
 class _Learnt:
-    """What searches have seen of one process, and which messages they may leave out."""
+    """The local steps of one process seen so far, and the messages that may be omitted."""
 
     def __init__(self, tables: Tables, slot: int) -> None:
         self.tables, self.slot = tables, slot
-        # Local states whose steps were looked at, and where these lead.
+        # The expanded local states, and their successors.
         self.expanded: set[int] = set()
         self.steps: defaultdict[int, set[int]] = defaultdict(set)
-        # Where a message does something; and from where that can be come to, as known so far.
+        # The known pairs in which the message has an effect, and those that can reach such a pair.
         self.wakes: set[_Pair] = set()
         self.live: set[_Pair] = set()
-        # Which messages this search leaves out, as far as it has asked.
+        # The answers of `forgets` in the current search.
         self.known: dict[_Pair, bool] = {}
 
     def begin(self) -> None:
         self.known.clear()
 
     def note(self, state: int, after: Iterable[int]) -> None:
-        """Steps lead from a local state to these; -1 is a handler that raised."""
+        """Record the states `after` as successors of `state`. -1 means that a handler raised."""
         self.steps[state].update(each for each in after if each not in (-1, state))
 
     def forgets(self, state: int, envelope: int) -> bool:
-        """True where a message counts as dead; the same throughout a search."""
+        """Return whether `envelope` is assumed dead in `state`. This is fixed during a search."""
         pair = state, envelope
         known = self.known.get(pair)
         if known is None:
@@ -186,7 +185,7 @@ class _Learnt:
         return known
 
     def does(self, pair: _Pair) -> bool:
-        """True where the delivery of a message is a step."""
+        """Return whether delivering the message of `pair` in its local state is a step."""
         tables, (state, envelope) = self.tables, pair
         if pair in self.wakes:
             return True
@@ -195,17 +194,17 @@ class _Learnt:
                 tables.delivery_effects(self.slot, state, envelope)
             )
         except HappysimError:
-            # In a state that no world may have. Where one has, the search will meet the error.
+            # This pair may be unreachable. If it is reachable, the search reports the error.
             does = True
         if does:
             self.wakes.add(pair)
         return does
 
     def learn(self) -> bool:
-        """Whether all that was left out is dead, by all steps seen so far.
+        """Return whether every omitted message is dead, according to the steps seen so far.
 
-        A local state that was never expanded is one of no world that leads on; what a message would
-        do there says nothing.
+        A local state that was never expanded belongs to no state that the search continued from, so
+        a message's effect there is irrelevant.
         """
         left_out = [pair for pair, out in self.known.items() if out]
         for envelope, states in _by_envelope(left_out).items():
@@ -229,7 +228,7 @@ def _by_envelope(pairs: Iterable[_Pair]) -> dict[int, set[int]]:
 
 
 def _reached(states: set[int], steps: dict[int, Any]) -> set[int]:
-    """These local states, and all to which steps lead from them."""
+    """Return `states` and all local states that are reachable from them by `steps`."""
     found, todo = set(states), list(states)
     while todo:
         for after in steps.get(todo.pop(), ()):

@@ -1,4 +1,4 @@
-"""A search whose worlds lie with the workers of an executor; see `cluster/search.py`."""
+"""An exhaustive search whose states are stored on workers; see `cluster/search.py`."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from happysim.search.exhaustive import Exhaustive
 
 
 class Distributed(Exhaustive):
-    """It visits worlds, and knows the ways to them, within `on`."""
+    """A distributed search. It can visit states and return paths only inside `on`."""
 
     @contextmanager
     def on(self, executor: Any, disk: str | None) -> Iterator[None]:
-        """With these workers, and files below `disk`. Raises `ScenarioError` where it cannot."""
+        """Search on `executor`, with files below `disk`. Raises `ScenarioError` if unsupported."""
         if self.symmetry is not None:
             raise ScenarioError(
                 "bfs(executor=...): symmetry reduction works only on one machine; write "
@@ -42,6 +42,6 @@ class Distributed(Exhaustive):
         return self._kernel
 
     def visit_again(self, plan: Plan, last: int) -> Exploration:
-        """No second search is needed: the way to each world is in the files."""
+        """Return the finished search, because the path to each state is already in its files."""
         assert self._kernel.found is not None
         return self._kernel.found

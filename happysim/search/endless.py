@@ -1,10 +1,10 @@
-"""Runs that go on for ever: a way from a world back to it, by steps that no fault is among.
+"""Finds a run that never becomes quiescent: a cycle of states without faults.
 
-A property of worlds at rest says nothing of such runs, so its verdict names one.
+A `quiescent` property says nothing about such runs, so its verdict shows one.
 
-On a way round each process comes back to the local state that it was in, and each message that is
-taken is sent again. Local steps are few, so those that cannot be on any way round are soon told:
-in most protocols that come to rest, all of them. Where some are left, worlds are looked at.
+In a cycle, each process returns to its local state, and each delivered message is sent again. There
+are few local steps, so those that cannot be in any cycle are quickly eliminated. In most
+terminating protocols that is all of them. Global states are searched only if some remain.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from happysim.model.choice import Choice
 from happysim.worlds.rows import FREE, IGNORED, Effect, Move
 from happysim.worlds.tables import Tables
 
-# Looked at in plain Python after a search, which is not to take much longer for it.
+# The most states to search. This runs in Python after the main search, and must add little time.
 _WORLDS_MAX = 1_000
 
-# By process: for each local state a number, which others share that one can come back from.
+# For each process: the strongly connected component of each local state.
 Places = list[list[int]]
 
 
 def places_round(tables: Tables, histories: bool) -> Places:
-    """Which local states steps may lead round in, after a search; empty: no step is on a way round.
+    """Return the components of local states that a cycle can stay in, or [] if there is no cycle.
 
-    With `histories`, a step that is recorded never leads back.
+    Call it after a search. With `histories`, a step that extends the history cannot be in a cycle.
     """
     found: Places = [[] for _ in tables.processes]
     left = [
@@ -47,7 +47,7 @@ def places_round(tables: Tables, histories: bool) -> Places:
                 for _, batch in effect.sends:
                     sent.update(tables.batches.values[batch])
         before_this = sum(map(len, left))
-        if tables.network.kind != "duplicating":  # there a message can be taken again and again
+        if tables.network.kind != "duplicating":  # there, a message can be delivered repeatedly
             left = [[each for each in steps if each[1] < 0 or each[1] in sent] for steps in left]
         if not any(left):
             return []
@@ -66,11 +66,11 @@ def way_round(
     histories: bool,
     is_outside: Callable[[Numbers], bool],
 ) -> list[Choice]:
-    """The steps of one way that leads back to where it began. `places` None: it may lie anywhere.
+    """Return the steps of one cycle within `places`, or anywhere if `places` is None.
 
-    Empty where there is none, or none was found among the first worlds.
+    The result is empty if no cycle is found in the first `_WORLDS_MAX` states.
     """
-    # Depth first along steps that may lead round. Where others lead is looked at later.
+    # Search depth first along steps that may be in a cycle. Queue the targets of the others.
     waiting, met = list(starts), set[Numbers]()
     while waiting:
         start = waiting.pop()
@@ -103,7 +103,7 @@ def way_round(
 def _steps(
     model: Model, numbers: Numbers, places: Places | None, histories: bool
 ) -> Iterator[tuple[Choice | None, Numbers]]:
-    """Each step from a world, and what it leads to; without its choice if it is on no way round."""
+    """Yield each step from `numbers` and its target. The choice is None if it is in no cycle."""
     *cells, ledger, history = numbers
     for slot, cell in enumerate(cells):
         free, other = model.moves(slot, cell)

@@ -1,4 +1,4 @@
-"""Paths: from the numbers of worlds, which are what a kernel knows of them, to the choices."""
+"""Converts a kernel's path, which is a list of numbered states, to a schedule of choices."""
 
 from __future__ import annotations
 
@@ -19,12 +19,11 @@ def choices_along(
     histories: bool,
     shown: Callable[[Numbers], Numbers] = lambda numbers: numbers,
 ) -> list[Choice]:
-    """The choices that lead along a path of worlds, given by their numbers.
+    """Return the choices that lead from `start` along `path`, a list of numbered states.
 
-    `shown` is what a kernel was shown of a world, where that was not all of it: its steps are those
-    of what it was shown, and in the whole world they are the same. Where nodes are
-    interchangeable a step of the path may be one up to a permutation of them: what is returned
-    leads from `start` through worlds that are all images of those of the path.
+    `shown` maps a state to the reduced state that the kernel saw. The steps of a reduced state are
+    also steps of the full one. With symmetry reduction, a step of `path` may hold only up to a
+    permutation, so the choices lead through symmetric images of the states of `path`.
     """
     end = None if histories else -1
     symmetry = start.tables.symmetry
@@ -53,7 +52,7 @@ def choices_along(
 
 
 def _bare(world: World, shown: Callable[[Numbers], Numbers]) -> World:
-    """A world as a kernel was shown it. A message left out here would be in the way later on."""
+    """Return `world` as the kernel saw it, so that omitted messages do not affect later steps."""
     cells = shown(world.numbers)[:-2]
     return World(world.tables, cells, world.ledger, world.history_number)
 
@@ -61,7 +60,7 @@ def _bare(world: World, shown: Callable[[Numbers], Numbers]) -> World:
 def _swaps_to(
     symmetry: Symmetry, numbers: Numbers, wanted: Collection[Numbers], end: int | None
 ) -> tuple[list[int], Numbers]:
-    """Swaps that turn a world into one of those wanted, and which; none, where there are none."""
+    """Return the swaps that map `numbers` into `wanted`, and the image; no swaps if impossible."""
     met: dict[Numbers, list[int]] = {numbers: []}
     waiting = deque([numbers])
     while waiting:
@@ -77,7 +76,7 @@ def _swaps_to(
 
 
 def raising_here(world: World, wanted: Choice) -> Choice:
-    """That choice, whose handler raises; or where it is not enabled, another that raises here."""
+    """Return the raising choice `wanted` if it is enabled, or else another that raises."""
     if find(world, wanted) is not None:
         return wanted
     moves = ((choice, move) for choice, _, move in world.enabled() if isinstance(move, Move))

@@ -1,4 +1,4 @@
-"""Judges of one property along one run: of its worlds, its steps, its end, or all of it in turn."""
+"""Checkers of one property along one run: on its states, its steps or its end, or by a monitor."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.view_class import ComparedByState
 from happysim.worlds.world import World
 
-# A copy of what a monitor remembers takes as long as a few choices.
+# Steps between snapshots of a monitor. A snapshot takes as long as a few steps.
 KEPT_EVERY = 16
 _IMMUTABLE = (Name, Call, History, World, ComparedByState)
 
@@ -33,12 +33,12 @@ def snapshot_of(monitor: Any) -> Snapshot:
 
 
 def moves_a_process(choice: Choice) -> bool:
-    """False for what befalls the network alone, of which a monitor does not hear."""
+    """Return whether monitors see `choice`. They do not see faults of the network alone."""
     return bool(choice.node) and choice.kind not in (Kind.DROP, Kind.DUPLICATE)
 
 
 class RunJudge:
-    """Judges one property along one run; this one judges nothing."""
+    """Checks one property along one run. This base class accepts every run."""
 
     def first(self, world: World) -> str | None:
         return None
@@ -83,7 +83,7 @@ class _StepJudge(RunJudge):
 
 @dataclass
 class _LastJudge(RunJudge):
-    """Demands of a run what must have become true by its end."""
+    """Checks a property only in the last state of a run."""
 
     prop: Property
 
@@ -115,9 +115,9 @@ class _MonitorJudge(RunJudge):
 
 
 class ResumableMonitor(RunJudge):
-    """A monitor along a run, of which copies are kept: by the number of choices it has seen.
+    """Runs a monitor, and keeps snapshots of it in `kept`, by the number of steps it has seen.
 
-    It may begin with such a copy, which stays as it is.
+    It can start from such a snapshot, `watch`, which it does not modify.
     """
 
     def __init__(self, prop: Property, seen: int = 0, watch: Snapshot | None = None) -> None:
@@ -140,7 +140,7 @@ class ResumableMonitor(RunJudge):
 
 
 def judge_of(prop: Property | None) -> RunJudge:
-    """Who judges a property along one run; without a property, nobody has anything to say."""
+    """Return the checker of `prop` along one run. Without a property, it accepts every run."""
     if prop is None:
         return RunJudge()
     if prop.sort is Sort.NO_RAISE:

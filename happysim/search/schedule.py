@@ -1,4 +1,4 @@
-"""A schedule, followed choice by choice while one property is judged."""
+"""Replays a schedule step by step, and checks one property along it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.timed_world import at_time
 from happysim.worlds.world import World
 
-# Sorts of properties that may read what is in flight, or are judged at rest.
+# The sorts of properties that may read messages in flight, or are checked in quiescent states.
 _SEES_MESSAGES = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT)
 _NUMBER = re.compile(r"\d+")
 
@@ -54,12 +54,12 @@ class Run:
         return "\n    ".join([title, *map(str, self.schedule)])
 
     def _repr_pretty_(self, printer: Any, cycle: bool) -> None:
-        """What Hypothesis and IPython print, which else go through the fields of a dataclass."""
+        """Print the `repr` in Hypothesis and IPython, which would otherwise list every field."""
         printer.text(repr(self))
 
 
 def first_world(scenario: Scenario, start: str) -> World:
-    """The scenario's world of that name. Raises `ScenarioError` where there is none."""
+    """Return the initial state named `start`. Raises `ScenarioError` if there is none."""
     worlds = scenario.worlds
     if start not in worlds:
         known = ", ".join(map(repr, worlds))
@@ -77,14 +77,14 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
     within: Callable[[World], bool] | None = None,
     judge: RunJudge | None = None,
 ) -> Run:
-    """Take the choices of a schedule in turn, until the property is broken (or reached).
+    """Replay `schedule` from `world` until `prop` is violated or reached, and return the run.
 
-    What exists in time only is passed over, and so is a delivery that changes nothing where it does
-    not matter that it uses its message up, unless it has a time: see `_left_in_flight`. Any other
-    choice that is not enabled raises `ScheduleError`, or is left out where `skip_missing`. So is
-    one that leads to a world for which `within` is False, as in a search within that bound. With
-    `similar`, another of its sort is taken in its place, where there is one: see `stand_in`.
-    `judge` is what judges the property, where it has seen a part of the run already.
+    Steps that exist only in a simulation are skipped. So is an ignored delivery without a
+    timestamp, if it does not matter whether it consumes its message; see `_left_in_flight`. Any
+    other choice that is not enabled, or that leads to a state where `within` is False, raises
+    `ScheduleError`. With `skip_missing` it is skipped instead. With `similar`, a choice that is not
+    enabled is replaced by a similar one if possible; see `stand_in`. Pass `judge` to continue with
+    a checker that has already seen the start of the run.
     """
     taken: list[Choice] = []
     schedule = list(schedule)
@@ -111,7 +111,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
             raise ScheduleError(f"step {number}: {not_enabled(wanted, world)}")
         choice, slot, move = found
         if is_ignored(move) and number in left_in_flight:
-            # What happened in time is kept in full: the message may have set a timer anew.
+            # Keep every step of a simulation, because the message may have reset a timer.
             timed = [parsed] if parsed is not None and parsed.at is not None else []
             taken += timed
             worlds += [world] * len(timed)
@@ -140,11 +140,11 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
 def _left_in_flight(
     world: World, schedule: Sequence[Choice | str], prop: Property | None
 ) -> Collection[int]:
-    """The numbers of those choices that leave their message in flight, if it is ignored.
+    """Return the numbers of the steps that leave their message in flight if it is ignored.
 
-    These are all where the property reads no messages in flight, and no world at rest. On a
-    duplicating network a message is used up when it arrives for the last time. A monitor hears
-    of every delivery of a search.
+    That is every step if the property reads neither messages in flight nor quiescent states. On a
+    duplicating network, a message is consumed by its last delivery. A monitor sees every delivery
+    of a search.
     """
     is_watched = prop is not None and prop.sort is Sort.MONITOR and not prop.scenario.loose
     if is_watched and (world.tables.network.kind != "duplicating" or _is_whole(world, schedule)):
@@ -158,7 +158,7 @@ def _left_in_flight(
 
 
 def _is_whole(world: World, schedule: Sequence[Choice | str]) -> bool:
-    """True where each choice can be taken although ignored messages are used up."""
+    """Return whether all of `schedule` can be taken even if ignored messages are consumed."""
     try:
         world.after(*schedule)
     except (ScheduleError, HandlerRaised, NoClock):
@@ -167,15 +167,15 @@ def _is_whole(world: World, schedule: Sequence[Choice | str]) -> bool:
 
 
 def stand_in(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
-    """An enabled choice of the same sort as one that is not, as `lookup.find` returns it; or None.
+    """Return an enabled choice similar to `wanted`, in the form of `lookup.find`, or None.
 
-    For a delivery, that of a message of the same class from the same sender: the one whose text has
-    most in common with it from the left, the last of these in order of content. For a request, the
-    one that its client makes now. For a crash or a restart, one in which the like befalls the
-    disk: as nearly as many writes lost as can be.
+    For a delivery, that is a message of the same class from the same sender. The one whose text has
+    the longest common prefix wins, and the last in value order breaks ties. For a request, it is
+    the client's current request. For a crash or a restart, it is the same kind of disk fault with
+    the closest number of lost writes.
 
-    Source of the idea: Scott et al., *Minimizing faulty executions of distributed systems*, NSDI
-    2016: once an early step is left out, later messages differ in content and yet play their part.
+    Source: Scott et al., *Minimizing faulty executions of distributed systems*, NSDI 2016. After an
+    early step is deleted, later messages have other values but still play the same role.
     """
     if wanted.kind is Kind.DELIVER and wanted.node in world.tables.slot_of:
         sort = message_class(wanted.what)
@@ -198,7 +198,7 @@ def stand_in(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | N
 
 
 def _other_fault(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
-    """A crash or a restart in which the like befalls the disk, with other numbers."""
+    """Return a crash or a restart with the same kind of disk fault as `wanted`, or None."""
     slot = world.tables.slot_of.get(wanted.node, -1)
     texts = world.tables.fault_texts(slot, world.cells[slot], wanted.kind) if slot >= 0 else ()
     like = [text for text in texts if _word_and_budget(text) == _word_and_budget(wanted.what)]
@@ -212,7 +212,7 @@ def _word_and_budget(what: str) -> tuple[str, str]:
 
 
 def _likest(texts: Sequence[str], wanted: str) -> str:
-    """The text whose numbers are nearest to those of what is wanted; the first of several."""
+    """Return the first of `texts` whose numbers are closest to those in `wanted`."""
     numbers = [int(each) for each in _NUMBER.findall(wanted)]
 
     def distance(text: str) -> int:
@@ -228,6 +228,6 @@ def message_class(what: str) -> str:
 
 
 def _common(one: str, other: str) -> int:
-    """How many characters two texts have in common from the left."""
+    """Return the length of the common prefix of `one` and `other`."""
     pairs = zip(one, other, strict=False)
     return next((at for at, (a, b) in enumerate(pairs) if a != b), min(len(one), len(other)))

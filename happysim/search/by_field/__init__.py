@@ -1,5 +1,6 @@
 """The exhaustive search of a model in one node, over states that are one number for each field.
 
-`search` decides if it applies and drives the kernel of `kernel/by_field.py`. `model` answers that
-kernel, `states` converts between its states and worlds, and `checks` evaluates properties.
+`search` decides if it applies and drives the kernel of `kernel/by_field.py`. `model` gives that
+kernel its transitions, `states` converts between its states and worlds, and `checks` evaluates
+properties.
 """

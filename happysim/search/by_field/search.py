@@ -52,7 +52,7 @@ class OneNodeSearch:
     """A `Search` with the results of `start_ordinary(plan, progress)`, for a model in one node.
 
     It begins as the ordinary search, and starts over by fields once that has more than `SMALL`
-    states. If it then meets what it does not cover, it starts over as the ordinary search.
+    states. If it then finds an unsupported feature, it starts over as the ordinary search.
     """
 
     def __init__(
@@ -94,7 +94,7 @@ class OneNodeSearch:
         return self._search.finish()
 
     def _restarted(self) -> Plan:
-        """Take back what was found, and return the plan with the time that is left."""
+        """Discard the findings, and return the plan with the remaining time."""
         self._judge.reopen(self._findings)
         seconds = self._plan.seconds
         left = seconds and max(1e-9, seconds - (time.perf_counter() - self._began))

@@ -15,7 +15,7 @@ from happysim.worlds.tables import Tables
 
 
 class NotCovered(BaseException):
-    """The search by fields met something that it does not cover, and the ordinary one takes over.
+    """The search by fields found an unsupported feature, so the ordinary search takes over.
 
     It is not an `Exception`, so that no property swallows it.
     """

@@ -44,7 +44,7 @@ class LacksCrashPoints(CheckpointError):
 
 @dataclass(frozen=True)
 class SearchIdentity:
-    """What a checkpoint is of: it goes on with this search, and with no other."""
+    """Identifies the search of a checkpoint. No other search can resume from it."""
 
     scenario: Scenario
     properties: Sequence[Property]
@@ -54,7 +54,7 @@ class SearchIdentity:
     history: bool
 
     def as_data(self) -> dict[str, Any]:
-        """What must be the same, in words."""
+        """Return the settings that must match, as JSON data with readable keys."""
         worlds = self.scenario.worlds
         tables = next(iter(worlds.values())).tables
         lossy = ", ".join(sorted(tables.faults.droppable))
@@ -72,14 +72,14 @@ class SearchIdentity:
 
 @dataclass
 class Checkpointer:
-    """What a kernel asks when it writes a checkpoint; see `contract.Checkpointer`."""
+    """The callbacks that a kernel uses to write a checkpoint; see `contract.Checkpointer`."""
 
     path: str
     every: float
     search: SearchIdentity
     judge: PropertyJudge
     tables: Tables
-    # Why the last one could not be written; empty where it was.
+    # Why the last checkpoint could not be written, or empty if it was.
     trouble: str = ""
     modules: dict[str, str] = field(default_factory=lambda: digests_of_modules({}))
     _digests: list[str] = field(default_factory=list)
@@ -88,7 +88,7 @@ class Checkpointer:
         self._identity = self.search.as_data()
 
     def head(self, worlds: int) -> bytes:
-        """All that is known on this side, for a search that has met so many worlds."""
+        """Return the Python side's state as JSON, for a search that has visited `worlds` states."""
         journal = self.tables.journal
         for entry in journal[len(self._digests) :]:
             self._digests.append(digest_of(self.tables, entry))
@@ -110,13 +110,13 @@ class Checkpointer:
         return json.dumps(head).encode()
 
     def written(self, trouble: str) -> None:
-        """One was written, or could not be."""
+        """Record the result of a write: `trouble` is the error, or empty on success."""
         self.trouble = trouble
 
 
 @dataclass(frozen=True)
 class Checkpoint:
-    """A checkpoint that was read: its head, and where the kernel's part begins."""
+    """A checkpoint that was read: its header, and the offset of the kernel's part."""
 
     path: str
     head: dict[str, Any]
@@ -129,14 +129,14 @@ class Checkpoint:
 
     @property
     def uses_up(self) -> bool:
-        """Whether messages that are ignored were used up; version 1 left them in flight."""
+        """Whether ignored messages were consumed. Version 1 left them in flight."""
         return bool(self.head.get("uses_up"))
 
     def restore(self, to: Checkpointer) -> None:
-        """Make the tables and the judge of a search what they were.
+        """Restore the tables and the checker of the search `to` from this checkpoint.
 
-        Raises `CheckpointError` where the checkpoint is of another search, or where the code does
-        something else by now.
+        Raises `CheckpointError` if the checkpoint belongs to another search, or if the code now
+        behaves differently.
         """
         try:
             self._compare(to)
@@ -149,7 +149,7 @@ class Checkpoint:
             raise CheckpointError(f"{self.path}: {error}") from None
 
     def _compare(self, to: Checkpointer) -> None:
-        """Raise `CheckpointError` for the first thing in which the two searches differ."""
+        """Raise `CheckpointError` for the first setting in which the two searches differ."""
         theirs, ours = dict(self.head["search"]), to.search.as_data()
         if "files" in theirs:
             _compare_files(theirs.pop("files"), to.modules)
@@ -157,7 +157,7 @@ class Checkpoint:
         if theirs.keys() != ours.keys():
             raise CheckpointError("its header does not identify the search")
         for what, value in ours.items():
-            # As text, since the order of the first worlds counts too.
+            # Compare as text, because the order of the initial states matters too.
             if json.dumps(theirs[what]) != json.dumps(value):
                 raise CheckpointError(
                     f"it belongs to another search; {what}: {_short(theirs[what])}, "
@@ -178,10 +178,10 @@ class Checkpoint:
 
 
 def _compare_files(theirs: dict[str, str], ours: dict[str, str]) -> None:
-    """For version 1: raise `CheckpointError` where a module of the user's has changed.
+    """For version 1: raise `CheckpointError` if one of the user's modules has changed.
 
-    There, what happysim makes for a property, as `linearizable` does, stands under the name of the
-    user's module, with the digest of happysim's.
+    Version 1 lists a property that happysim generates, such as `linearizable`, under the name of
+    the user's module but with the digest of happysim's module.
     """
     own = {digest for name, digest in theirs.items() if name.partition(".")[0] == "happysim"}
     for name, digest in theirs.items():

@@ -16,21 +16,21 @@ from typing import Any, BinaryIO
 from happysim.errors import CheckpointError
 
 _KIND = b"happysim checkpoint "
-# Written is the last of them; each is as long as the others.
+# The supported version lines, which all have the same length. The last one is written.
 FIRST_LINES = (_KIND + b"1\n", _KIND + b"2\n")
 _FIRST_BYTES = len(FIRST_LINES[0])
 _LENGTH_BYTES, _CHECKSUM_BYTES, _BLOCK_BYTES = 8, 4, 1 << 20
 
 
 def check_writable(path: str) -> None:
-    """Raise `CheckpointError` where no checkpoint can be written; leave what is there as it is.
+    """Raise `CheckpointError` if no checkpoint can be written at `path`. Keep any existing one.
 
-    A search asks before it begins: the first one may be written after hours.
+    A search calls this before it starts, because it may write its first checkpoint hours later.
     """
     why, place = "", Path(path)
     try:
         place = place.resolve()
-        # The kernel writes this file, and gives it the other name when it is whole.
+        # The kernel writes this file, and renames it when it is complete.
         part = place.with_name(f"{place.name}.part")
         if place.exists() and not place.is_file():
             why = "a folder has that name" if place.is_dir() else "that is not a regular file"
@@ -42,7 +42,7 @@ def check_writable(path: str) -> None:
             _try_to_write(part)
     except OSError as error:
         why = error.strerror or str(error)
-    except (RuntimeError, ValueError) as error:  # links in a ring; a zero in the name
+    except (RuntimeError, ValueError) as error:  # a symlink loop, or a NUL in the name
         why = str(error)
     if why:
         raise CheckpointError(
@@ -52,7 +52,7 @@ def check_writable(path: str) -> None:
 
 
 def _try_to_write(part: Path) -> None:
-    """Write as much as shows that the disk has room, and take it away again."""
+    """Write a block to `part` to check that the disk has room, and delete it again."""
     try:
         with part.open("wb") as file:
             file.write(bytes(_BLOCK_BYTES))
@@ -66,7 +66,7 @@ def _try_to_write(part: Path) -> None:
 def read_head(path: str) -> tuple[dict[str, Any], int]:
     """Verify the checkpoint at `path`, and return its head and the offset of the kernel's part.
 
-    Raises `CheckpointError` for a file that is none, is of another version, or is damaged.
+    Raises `CheckpointError` if the file is not a checkpoint, has an unknown version, or is damaged.
     """
     try:
         with Path(path).open("rb") as file:
@@ -103,7 +103,7 @@ def _read(path: str, file: BinaryIO) -> tuple[dict[str, Any], int]:
 
 
 def _checksum(file: BinaryIO, length: int) -> bytes:
-    """The checksum over so many bytes from the start, as it stands in a file."""
+    """Return the CRC-32 of the first `length` bytes of `file`, encoded as in a checkpoint."""
     file.seek(0)
     made = 0
     while length > 0:

@@ -10,9 +10,9 @@ from pathlib import Path
 
 
 def digests_of_modules(known: Mapping[str, str]) -> dict[str, str]:
-    """A digest of the file of each module that is loaded, but for those of Python itself.
+    """Return a digest of the file of each loaded module, except for the standard library.
 
-    A file that is `known` is not read again: it may have changed since it was loaded.
+    A module in `known` is not read again, because its file may have changed since it was loaded.
     """
     found = dict(known)
     for name, module in list(sys.modules.items()):
@@ -22,16 +22,16 @@ def digests_of_modules(known: Mapping[str, str]) -> dict[str, str]:
         try:
             found[name] = _digest_of_file(path, getattr(module, "__spec__", None))
         except OSError:
-            continue  # It lies in an archive, say. No checkpoint has it, so all is judged again.
+            continue  # it may be in an archive; without its digest, everything is checked again
     return found
 
 
-# By path: the import that loaded a file, what the system said of the file, and its digest.
+# Maps a path to the import spec that loaded the file, its `stat` values, and its digest.
 _digests_of_files: dict[str, tuple[object, tuple[int, ...], str]] = {}
 
 
 def _digest_of_file(path: str, spec: object) -> str:
-    """The digest of a module's file, which is read again where it was written or imported again."""
+    """Return the digest of `path`. It is cached until the file is modified or imported again."""
     status = os.stat(path)  # noqa: PTH116 - a `Path` takes longer than the call
     stamp = status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
     known = _digests_of_files.get(path)

@@ -20,10 +20,10 @@ from happysim.search.guided.stepper import Position
 
 # A fault costs as much as this many steps, so states with budget left are preferred.
 _FAULT_COST = 3
-# Clients have few requests, so one that changes nothing, as a refused one does, is mostly wasted.
+# Clients have few requests, so one that changes nothing, such as a rejected one, is mostly wasted.
 _IDLE_CALL_COST = 100
-# An abstraction may hide what matters, such as which server leads. So after this many uses, an
-# entry takes another state that costs at most this much more than its cheapest.
+# An abstraction may hide something relevant, such as which server is the leader. So after this many
+# uses, an entry takes another state that costs at most this much more than its cheapest.
 _TURN, _SLACK = 2.0, 6
 # An entry is used in inverse proportion to a power of 1 + cost / _COST_SCALE.
 _COST_SCALE = 50

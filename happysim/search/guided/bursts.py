@@ -19,10 +19,10 @@ _HOPS_MIN, _HOPS_SPREAD, _DELIVERIES = 2, 8, 12
 _DRAIN_STEPS = 100
 
 # Probabilities for a run: it begins at an initial state; it continues the burst in which its state
-# was archived; it uses up the messages that are ignored, if the properties can tell.
+# was archived; it consumes ignored messages, if the properties can observe that.
 _FROM_START, _RESUME, _USE_UP = 0.02, 0.6, 0.7
 # For a burst: it begins with a crash or a restart (three times as likely while a node is down), a
-# partition or a heal (much less likely if no property can tell), or an old message.
+# partition or a heal (much less likely if no property can observe it), or an old message.
 _CRASH, _PARTITION, _UNSEEN_PARTITION, _OLD_MESSAGE = 0.1, 0.15, 0.002, 0.18
 # It picks the kind of trigger before the node; it follows each chain of messages to its end.
 _BY_KIND, _DEPTH_FIRST = 0.5, 0.5

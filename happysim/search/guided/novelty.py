@@ -128,7 +128,7 @@ class Novelty:
                 self._observe_suspects(held if is_changed else step.delayed, index)
 
     def _context(self, at: Position) -> tuple[int, int, int]:
-        """Return what matters of a state beside its nodes."""
+        """Return the relevant parts of a state other than its nodes."""
         stepper = self.stepper
         return at.history * stepper.reads_history, at.memory, at.ledger * stepper.reads_ledger
 

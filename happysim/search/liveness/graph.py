@@ -1,16 +1,18 @@
-"""The explored graph, and the fair runs in it that stay hot for ever. Over integers only.
+"""Fair-cycle detection by strongly connected components, on a state graph of integers.
 
-A world is *hot* where what should happen is not the case. A run *waits* from a hot world that is
-`ASKED` for as long as its worlds are hot. Each step has a label, and a cycle *starves* a label that
-is owed if it never takes it although it could somewhere, and the label is strong or is offered in
-each of its worlds. A counterexample waits for ever: it ends where nothing is owed, or goes round a
-cycle that starves nothing. A step that sets timers anew has a *variant* of its label: to take it
-counts as taking these timers too.
+A state is *hot* if the goal does not hold in it. A run *waits* from a hot state that is marked
+`ASKED`, for as long as its states stay hot. Each step has a label, and a label is *owed* if
+fairness applies to it. A cycle *starves* an owed label if it never takes it although it could in
+some state, and the label is strongly fair or is offered in every state of the cycle. A
+counterexample waits forever: it ends in a state where nothing is owed, or repeats a cycle that
+starves no label. A step that resets timers has a *variant* of its label, and taking it counts as
+taking those timers too.
 
 If a tour of a whole strongly connected component starves a label, so does each cycle in it through
-a world where that label can be taken. So these worlds are left out, and the rest is split again.
+a state where that label can be taken. So these states are removed, and the rest is split into
+components again.
 
-The native library has a twin, `graph.rs`, which finds the same paths.
+`graph.rs` in the native library is the same algorithm, and finds the same paths.
 """
 
 from __future__ import annotations
@@ -26,16 +28,16 @@ from happysim.content.components import components
 HOT, ASKED = 1, 2
 # Flags of a label.
 OWED, STRONG, FAULT, PATIENT = 1, 2, 4, 8
-# In place of a world. A step beyond the bounds can be taken, so it is owed, but no counterexample
-# takes it. One that is held is offered, and cannot be taken yet: a patient timer.
+# Special targets. A step `BEYOND` the bounds is enabled, so it is owed, but no counterexample takes
+# it. A `HELD` step is a patient timer: it is offered, but cannot be taken yet.
 BEYOND, HELD = 2**32 - 1, 2**32 - 2
 
-# Steps, each by its world and its place among the steps of that.
+# Each step is a state and the index of the step among those of that state.
 Path = list[tuple[int, int]]
 
 
 class Debts:
-    """The labels that a cycle starves, of which worlds and steps are added one by one."""
+    """Computes the labels that a cycle starves, as its states and steps are added."""
 
     def __init__(self, flags: Sequence[int]) -> None:
         self.flags = flags
@@ -44,7 +46,7 @@ class Debts:
         self._constant: set[int] | None = None
 
     def visit(self, steps: Sequence[tuple[int, int]]) -> None:
-        """Add a world by its steps: where each leads, and its label."""
+        """Add a state, given as the target and the label of each of its `steps`."""
         offered = {label for _, label in steps}
         self._constant = offered if self._constant is None else self._constant & offered
         self._possible.update([label for to, label in steps if to != HELD])
@@ -61,9 +63,9 @@ class Graph:
     def __init__(self) -> None:
         self._marks, self._flags = bytearray(), bytearray()
         self._first, self._to, self._labels = array("Q", [0]), array("I"), array("I")
-        # Of each label: that of which it is a variant, or itself; then the timers it sets anew.
+        # For each label: its base (or itself), then the labels of the timers that it resets.
         self._paid: list[tuple[int, ...]] = []
-        # Those that lead to a world.
+        # The number of steps whose target is a state.
         self.steps = 0
 
     @property
@@ -80,7 +82,7 @@ class Graph:
         return len(self._flags) - 1
 
     def add_variant(self, base: int, renews: Sequence[int]) -> int:
-        """A label for those steps of `base` that set the timers of some labels anew."""
+        """Add a label for the steps of `base` that reset the timers with the labels `renews`."""
         variant = self.add_label(self._flags[base])
         self._paid[variant] = base, *renews
         return variant
@@ -90,7 +92,7 @@ class Graph:
         return len(self._marks) - 1
 
     def add_steps(self, steps: Sequence[tuple[int, int]]) -> None:
-        """Expand the next world: where each of its steps leads, and its label."""
+        """Expand the next state, given the target and the label of each of its `steps`."""
         for to, label in steps:
             self._to.append(to)
             self._labels.append(label)
@@ -98,18 +100,19 @@ class Graph:
         self._first.append(len(self._to))
 
     def count(self, mark: int) -> int:
-        """How many worlds have a mark."""
+        """Return how many states have `mark`."""
         return sum(bool(marks & mark) for marks in self._marks)
 
     def path(self, starts: int, world: int) -> tuple[int, Path] | None:
-        """One of the first `starts` worlds, and a shortest path from there to a world."""
+        """Return one of the first `starts` states, and a shortest path from it to `world`."""
         found = self._nearest(starts, False, lambda here, _: here == world)
         return None if found is None else found[:2]
 
     def lasso(self, starts: int, anew: bool) -> tuple[int, Path, Path] | None:
-        """A counterexample with a shortest stem: its first world, stem and cycle; empty at an end.
+        """Return a counterexample with a shortest stem, as (initial state, stem, cycle), or None.
 
-        With `anew` a run is asked in its first world, and after each fault.
+        The cycle is empty if the run can stop. With `anew`, a run is also asked to reach the goal
+        in its initial state and after each fault.
         """
         fair = self._fair_components()
         found = self._nearest(
@@ -127,7 +130,7 @@ class Graph:
         return list(zip(self._to[span], self._labels[span], strict=True))
 
     def _offered(self, world: int) -> list[tuple[int, int]]:
-        """As `_of`, with the base of each variant."""
+        """Like `_of`, but replace each variant by its base label."""
         return [(to, self._paid[label][0]) for to, label in self._of(world)]
 
     def _due(self, world: int) -> list[int]:
@@ -138,7 +141,7 @@ class Graph:
         return world < self.expanded and not self._due(world)
 
     def _fair_components(self) -> dict[int, set[int]]:
-        """Of each hot world on a fair cycle of hot worlds: all that share one with it."""
+        """Map each state on a fair cycle of hot states to its fair component."""
         fair: dict[int, set[int]] = {}
         waiting = [[world for world in range(self.expanded) if self._marks[world] & HOT]]
         while waiting:
@@ -155,7 +158,7 @@ class Graph:
         return fair
 
     def _split(self, worlds: list[int]) -> Iterable[set[int]]:
-        """The strongly connected components of some worlds that have a cycle."""
+        """Return the strongly connected components of `worlds` that contain a cycle."""
         places = {world: at for at, world in enumerate(worlds)}
         after = [[places[to] for to, _ in self._of(world) if to in places] for world in worlds]
         numbers = components(after)
@@ -168,7 +171,7 @@ class Graph:
     def _nearest(
         self, starts: int, anew: bool, is_goal: Callable[[int, bool], bool]
     ) -> tuple[int, Path, int] | None:
-        """Breadth first over worlds, each with whether the run waits: start, path and goal."""
+        """Search (state, is waiting) pairs breadth first. Return the start, path and goal."""
 
         def state(world: int, asked: object) -> tuple[int, bool]:
             marks = self._marks[world]
@@ -193,7 +196,7 @@ class Graph:
         return None
 
     def _cycle(self, entry: int, component: set[int]) -> Path:
-        """A fair cycle: on to the nearest step that pays a debt until none is left, and home."""
+        """Build a fair cycle: go to the nearest step that serves a starved label, then return."""
         path, here, debts = Path(), entry, Debts(self._flags)
         debts.visit(self._offered(entry))
         while (starved := debts.starved()) or here != entry:
@@ -211,7 +214,7 @@ class Graph:
         return any(each in starved for each in self._paid[label]) or not offered.issuperset(weak)
 
     def _way(self, start: int, component: set[int], is_wanted: Callable[[int, int], bool]) -> Path:
-        """A shortest path within a component whose last step is a wanted one."""
+        """Return a shortest path from `start` within `component` that ends in a wanted step."""
         before, queue = {start: (start, 0)}, deque([start])
         while True:
             here = queue.popleft()

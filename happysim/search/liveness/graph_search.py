@@ -1,7 +1,7 @@
-"""An exhaustive search for a property of runs: the graph grows, and is judged each time it has.
+"""Exhaustive search for a liveness property or a monitor, which checks the graph as it grows.
 
-So a cycle near the start is found although there is no end of worlds. A cycle of a part of the
-graph is one of the whole; only `Holds` needs all of it.
+So it finds a cycle near the start even if the state space is infinite. A cycle in part of the graph
+is a cycle in the whole graph; only `Holds` needs all of it.
 """
 
 from __future__ import annotations
@@ -19,26 +19,26 @@ from happysim.search.runs.sampler import HEAD_START, Sampler
 from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
-# Worlds that are expanded between two looks at the budgets.
+# States expanded between two checks of the limits.
 _WORLDS_A_TICK = 256
-# The graph is judged at so many worlds, and then each time it has grown by this factor.
+# The graph is checked at this many states, and then each time it has grown by this factor.
 _FIRST_JUDGED, _GROWTH = 1024, 4
-# Where random runs take turns with it, they get a step for so many worlds.
+# Interleaved random runs get one step for this many states.
 _WORLDS_A_RANDOM_STEP = 64
-# Where messages can pile up they get so many more: early, and before a verdict within bounds.
+# Their extra steps if messages can pile up: once early, and once before a bounded verdict.
 _STEPS_FOR_PILES = 2000
 # The work of guided runs that takes about as long as one state with a monitor.
 _WORK_A_STATE = 6
-# The native library numbers a world and one bit in 32.
+# The native library packs a state's number and one flag into 32 bits.
 _WORLDS_MAX = 2**31 - 1
 
 _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave differently"
 
 
 class GraphSearch:
-    """With `random`, runs of that policy look for cycles that are far away meanwhile.
+    """Grows and checks the graph. With `random`, interleaved runs look for distant cycles.
 
-    With `guided`, so do its runs for deep violations of a monitor, once the graph is large.
+    With `guided`, guided runs look for deep violations of a monitor once the graph is large.
     """
 
     def __init__(
@@ -49,15 +49,15 @@ class GraphSearch:
         self.mark = HEAD_START
         self.space, self.graph, self.exploration = search.space, search.graph, search.exploration
         self.explorer = explorer_of(self.space, self.graph)
-        # Which of the scenario's first states each first world of the graph is.
+        # Maps each initial state of the graph to its index in `search.firsts`.
         self.starts: dict[int, int] = {}
         for at, (_, state) in enumerate(search.firsts):
             self.starts.setdefault(self.explorer.start(state), at)
-        # What speaks against the view.
+        # The evidence that the view is unsound, if there is any.
         self.doubt = ""
 
     def run(self) -> None:
-        """Search until there is a counterexample, no world is left, or a budget is used up."""
+        """Search until a counterexample is found, no state is left, or a limit is reached."""
         self._grow()
         if not self.search.found and self.exploration.stopped != "memory":
             self._judge()
@@ -115,12 +115,12 @@ class GraphSearch:
             steps -= 1 + self.search.random_run(self.random, needs_proof=True)
 
     def _look_for_piles(self) -> None:
-        """A run in which messages pile up is no cycle of the graph, and leaves every bound."""
+        """Use random runs to find growing piles, which form no cycle and leave every bound."""
         if self.space.has_piles and self.search.prop.is_of_liveness and not self.search.found:
             self._run_at_random(_STEPS_FOR_PILES)
 
     def _note_single_steps(self) -> None:
-        """Note that a monitor has objected, or a handler has raised."""
+        """Record a violation of the monitor, or an exception in a handler, if there was one."""
         objected, raising = self.explorer.objected, self.explorer.raising
         if objected is not None and (found := self._walk_to(objected)):
             self.search.note_objection(*found, shortest=self.space.view is None)
@@ -147,7 +147,7 @@ class GraphSearch:
         return path and self._walk(*path)
 
     def _walk(self, start: int, path: Path) -> tuple[str, Walk] | None:
-        """The name of a first world, and the run along a path; None where a view has misled."""
+        """Return the initial state's name and the run along `path`; None if the view is unsound."""
         space, (name, first) = self.space, self.search.firsts[self.starts[start]]
         walk = Walk(space.unbounded(), first)
         for world, place in path:
@@ -164,7 +164,7 @@ class GraphSearch:
         return name, walk
 
     def verdict(self) -> Verdict:
-        """The verdict where no counterexample was found."""
+        """Return the verdict for the case that no counterexample was found."""
         prop, done = self.search.prop, self.exploration
         limits = [f"depth {self.search.bounds.max_depth}"] * done.depth_limited
         bounds = " and ".join(limits + ["the state constraint"] * done.outside)

@@ -1,15 +1,15 @@
-"""Labels: which steps of different worlds are the same to fairness, and what is owed to each.
+"""Fairness labels: which steps count as the same action, and which fairness each one gets.
 
-A label is a choice without what its handler draws: one message on one link, one timer or action of
-one node, with its values of `over`. So nothing is assumed of `host.choose`. Under a view, where
-contents differ from round to round, it is a class of messages on one link, and a timer whatever
-data it carries.
+A label is a choice without its handler's picks: one message on one link, or one timer or action of
+one node, with its values of `over`. So `host.choose` is not assumed to be fair. With a view, values
+differ from round to round, so a label is a class of messages on one link, or a timer regardless of
+its data. A label is *owed* if weak or strong fairness applies to it.
 
 An outcome of an action that changes nothing is a stuttering step. As with `WF_vars` in TLA+, it
 neither makes the action enabled nor counts as taking it, so it gets an optional label.
 
-A step that sets a timer anew pays what is owed to that timer: heartbeats can put an election off
-for ever. Only a `strongly_fair` that names the timer says that it fires all the same.
+A step that resets a timer satisfies that timer's fairness, because heartbeats can postpone an
+election forever. The timer must still fire only if a `strongly_fair` rule names it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from happysim.worlds.rows import FAIL, IGNORED, Move
 from happysim.worlds.tables import Tables
 
 _FLAGS = {"weakly_fair": OWED, "strongly_fair": OWED | STRONG, "unfair": 0}
-# Of a node that has failed, and can do nothing but crash.
+# The name in the label of a failing node's crash, which is its only possible step.
 _FAILED = "(failed)"
 
 
@@ -54,9 +54,9 @@ class Label(NamedTuple):
 
 
 class Labels:
-    """The labels of one property by number, which is theirs in `graph` too.
+    """Numbers the labels of one property. `graph` uses the same numbers.
 
-    Raises `PropertyError` for a rule that names what the scenario does not have.
+    Raises `PropertyError` if a fairness rule names something that the scenario does not have.
     """
 
     def __init__(self, tables: Tables, prop: Property, graph: Graph | None = None) -> None:
@@ -69,7 +69,7 @@ class Labels:
         self._patience: dict[int, Fairness] = {}
         self._renewals = Renewals(tables)
         self._variants: dict[tuple[int, ...], int] = {}
-        # Timers that are owed although they are set anew.
+        # The timers that must fire even if they keep being reset.
         self._insistent: set[int] = set()
         self._timers = [
             sorted(_declared(tables, at)[0] - {ANY_TIMER}, key=len)
@@ -79,9 +79,9 @@ class Labels:
             _check(rule, tables, prop.name)
 
     def of(self, choice: Choice, move: Move | int | None = None, is_optional: bool = False) -> int:
-        """The label of an enabled choice."""
+        """Return the label of the enabled `choice`."""
         if choice.crashing:
-            # It is a fault: it neither is owed nor pays what is owed to the handler's event.
+            # This is a fault. It is not owed, and does not count as taking the handler's event.
             choice, is_optional = Choice(Kind.CRASH, choice.node), False
         fails = isinstance(move, Move) and move.cost == FAIL
         if choice.kind is Kind.FIRE and isinstance(move, Move) and move.cost > IGNORED:
@@ -118,12 +118,12 @@ class Labels:
         return not self._renewals.of(slot, cell, move)
 
     def put_off(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
-        """The timers that need not fire for now, because a move from a cell sets them anew."""
+        """Return the timers that need not fire yet, because `move` from `cell` resets them."""
         timers = self._renewals.of(slot, cell, move)
         return timers and tuple(each for each in timers if self.of(each) not in self._insistent)
 
     def variant(self, label: int, put_off: tuple[Choice, ...]) -> int:
-        """The label in a graph of a step that puts some timers off."""
+        """Return the graph's label for a step with `label` that resets the timers `put_off`."""
         if not put_off:
             return label
         key = label, *sorted({*map(self.of, put_off)})
@@ -154,7 +154,7 @@ class Labels:
         return [self.of(choice, after) for after, choice in faults]
 
     def waits_for(self, timer: int, other: int) -> bool:
-        """True where a patient timer does not fire while another step is enabled."""
+        """Return whether the patient `timer` cannot fire while the step `other` is enabled."""
         step, node, awaits = (
             self.values[other],
             self.values[timer].node,
@@ -165,7 +165,7 @@ class Labels:
         return awaits is None or step.source == node or (step.node == node and step.name in awaits)
 
     def awaits(self, timer: int, message: str) -> bool:
-        """True where a patient timer waits for a message of that text to its node."""
+        """Return whether the patient `timer` waits for a message with this text to its node."""
         return _class_of(message) in (self._patience[timer].awaits or ())
 
     def _name(self, choice: Choice) -> str:
@@ -202,7 +202,7 @@ def _class_of(message: str) -> str:
 
 
 def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
-    """The names of the timers, the actions and the classes of messages of a process."""
+    """Return the names of the timers, the actions and the message classes of process `slot`."""
     process = tables.processes[slot]
     if not isinstance(process, NodeProcess):
         return {"timeout", "sleep"}, set(), {"answer"}
@@ -216,7 +216,7 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
 
 
 def _check(rule: Fairness, tables: Tables, name: str) -> None:
-    """A misspelt rule would fit no step, and a verdict would rest on other fairness than meant."""
+    """Reject unknown names in `rule`, because a misspelt rule would silently match no step."""
     if tables.externals:
         return  # Their timers are not known until they are set.
     steps, classes = set(tables.names), set[str]()

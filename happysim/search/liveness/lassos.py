@@ -1,4 +1,4 @@
-"""Lassos, followed again and shrunk."""
+"""Replays and shrinks lassos, the counterexamples to liveness properties."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
 
 _T = TypeVar("_T")
-# A step takes about so many times as long here as in a run in which nothing is owed.
+# A step takes about this many times as long here as in a run without fairness tracking.
 _EFFORT_A_STEP = 20
-# Of lassos no longer than this, any two choices are left out together.
+# In lassos of up to this length, shrinking also tries to delete every pair of choices.
 _SHORT = 24
 
 
 def run_of(verdict: Broken | Holds) -> Run:
-    """The run of a verdict that has a schedule."""
+    """Replay the schedule of `verdict`, and return the run."""
     world, schedule = first_world(verdict.of.scenario, verdict.start), verdict.schedule or ()
     if isinstance(verdict, Broken) and verdict.cycle is not None:
         return _run(world, Lasso(schedule, verdict.reason, verdict.cycle, verdict.hot))
@@ -36,10 +36,10 @@ def run_of(verdict: Broken | Holds) -> Run:
 def follow_lasso(
     world: World, schedule: Sequence[Choice | str], prop: Property, cycle: int, hot: int = 0
 ) -> Run:
-    """What a lasso does now. Choices that cannot be taken are left out.
+    """Replay a lasso on the current code, skipping the choices that are not enabled.
 
-    Where it is no counterexample as it stands, the run goes on, round its cycle and then fairly: a
-    mistake that is still there may take other steps now.
+    If it is no longer a counterexample, the run continues round its cycle and then fairly, because
+    the bug may still exist but need other steps.
     """
 
     def again(space: Space) -> Run:
@@ -69,7 +69,7 @@ def stuttering_step(
 
 
 def lasso_of(run: Run, prop: Property) -> Run | None:
-    """A run as a lasso that breaks a property, if it ends in one."""
+    """Return `run` as a lasso that violates `prop`, or None if it does not end in one."""
     world = run.worlds[0]
 
     def look(space: Space) -> Run | None:
@@ -82,11 +82,11 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
     try:
         return _in_space(prop, world, None, look)
     except NoClock:
-        return None  # It takes a clock to say what else could happen.
+        return None  # Listing the other enabled steps would need a clock.
 
 
 def shrink_lasso(broken: Broken, effort_max: int, deadline: Deadline) -> Broken:
-    """The verdict with fewer faults, or fewer choices, or a shorter cycle; see `shrink`."""
+    """Return `broken` with fewer faults, fewer choices or a shorter cycle; see `shrink`."""
     world = first_world(broken.of.scenario, broken.start)
 
     def shrunk(space: Space) -> Broken:
@@ -98,7 +98,7 @@ def shrink_lasso(broken: Broken, effort_max: int, deadline: Deadline) -> Broken:
 
 
 class _Shrinker:
-    """Leaves choices out of stem and cycle, and takes the first lasso that closes in the rest."""
+    """Deletes choices from the stem and the cycle, and takes the first lasso in the remainder."""
 
     def __init__(self, space: Space, world: World, broken: Broken) -> None:
         self.space, self.first, self.steps = space, space.first(world), 0
@@ -110,7 +110,7 @@ class _Shrinker:
         self.best = found
 
     def run(self, steps_max: int, deadline: Deadline) -> bool:
-        """Shrink until nothing can be left out; False where the steps ran out before."""
+        """Shrink until nothing can be deleted. Return False if the steps or the time ran out."""
         while True:
             for gone in self.candidates():
                 if self.steps >= steps_max or deadline.has_passed():
@@ -121,7 +121,7 @@ class _Shrinker:
                 return True
 
     def candidates(self) -> Iterator[Sequence[int]]:
-        """Places to leave out: faults, a process, runs of choices from long to short, pairs."""
+        """Yield indexes to delete: all faults, one process, spans from long to short, pairs."""
         schedule, count = self.best.schedule, len(self.best.schedule)
         yield [at for at, choice in enumerate(schedule) if choice.is_fault]
         for name in self.space.tables.names:
@@ -138,7 +138,7 @@ class _Shrinker:
         best, walk = self.best, Walk(self.space, self.first)
         kept = [(at, choice) for at, choice in enumerate(best.schedule) if at not in gone]
         cycle = [choice for at, choice in kept if at >= len(best.schedule) - best.cycle]
-        # Twice round: what is left may close at another place.
+        # Go round the cycle twice, because the remaining steps may close at another state.
         found = walk.along([*(choice for _, choice in kept), *cycle])
         if found is None:
             found = walk.go_on_fairly(best.hot or max(1, len(best.schedule) - len(walk.taken)))
@@ -160,7 +160,7 @@ def _in_space(
     within: Callable[[World], bool] | None,
     work: Callable[[Space], _T],
 ) -> _T:
-    """Work without the clients' history, in which no cycle of calls closes, unless it is read."""
+    """Call `work` without the history, which keeps cycles of calls open, unless it is read."""
     with world.tables.using_up(True):
         try:
             return work(Space(prop, world.tables, within, history=False))

@@ -1,4 +1,4 @@
-"""What a monitor remembers, as a value: a search goes on from one memory in many ways."""
+"""The state of a monitor as an immutable value, so that a search can branch from it."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ from happysim.worlds.world import World
 
 
 class Memory:
-    """A monitor after some steps, never changed again; `wrong` is what it said against the last."""
+    """An immutable monitor state. `wrong` is its message if the last step violated it."""
 
     def __init__(self, prop: Property, monitor: Any, wrong: str | None = None) -> None:
         self.prop, self.monitor, self.wrong = prop, monitor, wrong
 
     def after(self, world: World, names: Iterable[str]) -> Memory:
-        """The memory once these processes have moved. Raises `PropertyError`."""
+        """Return the state after the processes `names` have moved. Raises `PropertyError`."""
         monitor = self._copy()
         said = (self.prop.ask(monitor, world, name) for name in names)
         return Memory(self.prop, monitor, next((each for each in said if each is not None), None))
 
     @cached_property
     def hot(self) -> str | None:
-        """What the monitor waits for, perhaps an empty text; None where it is cold."""
+        """What the monitor is waiting for, which may be "", or None if it is not hot."""
         if not self.prop.is_of_liveness:
             return None
         try:
@@ -71,7 +71,7 @@ class Memory:
 
 
 def shared_by(monitor: Any) -> dict[str, str]:
-    """The containers in the class of a monitor, as text: all its copies have the same ones."""
+    """Return the `repr` of each container in a monitor's class, which all its copies share."""
     attributes = (each for base in getattr(monitor, "__mro__", ()) for each in vars(base).items())
     return {
         name: repr(value)

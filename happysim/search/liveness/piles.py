@@ -1,8 +1,8 @@
-"""Piles: copies of messages that cannot arrive, for their receiver is down or cut off.
+"""Piles: copies of messages that cannot arrive because their receiver is down or partitioned.
 
-Who retries to such a node never comes back to a world, since the pile grows. But only a fault, or
-the end of one, can tell how large a pile is. So steps without these that lead back to the same
-world but for its piles can repeat for ever.
+A process that keeps retrying to such a node never returns to the same state, because the pile
+grows. But the size of a pile matters only to a fault, a restart or a heal. So other steps that lead
+back to the same state, apart from its piles, can repeat forever.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from happysim.worlds.world import World
 
 
 def can_pile_up(tables: Tables) -> bool:
-    """True where some world may have a pile."""
+    """Return whether some state of `tables` can have a pile."""
     faults = tables.faults
     is_cut = faults.crashes or faults.fills or faults.partitions
     return bool(is_cut) and tables.network.kind != "duplicating"
 
 
 def but_for_piles(world: World) -> Hashable:
-    """Equal for worlds that differ only in how many copies of each message are in their piles."""
+    """Return a key for `world` that ignores the number of copies of each message in a pile."""
     tables, cells = world.tables, []
     for slot, cell in enumerate(world.cells):
         state, inbox = tables.cells[slot].values[cell]

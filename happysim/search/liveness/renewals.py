@@ -1,6 +1,6 @@
-"""Which timers a step sets anew: no world shows that, for they are set before it and after it.
+"""Finds the timers that a step resets. States do not show this: the timer is set in both.
 
-Other searches have no use for it, so the tables do not keep it, and the handler runs once more.
+Only liveness needs this, so the tables do not store it, and the handler is run once more.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ _OF_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT)
 
 
 class Renewals:
-    """A timer that is cancelled counts too, where another of its name is set afterwards."""
+    """Caches the resets of each step. Replacing a timer by another of its name counts as one."""
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
-        # Of a local state and an event: by what the handler chose.
+        # For each local state and event: the timers reset, by the handler's picks.
         self._known: dict[tuple[int, int, Kind, str, str], dict[str, tuple[Choice, ...]]] = {}
 
     def of(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
-        """The choices to fire those timers which a move from a cell sets anew."""
+        """Return the choices that fire the timers which `move` from `cell` resets."""
         tables, choice = self.tables, move.choice
         state = tables.state(slot, cell)
         before = tables.states[slot].values[state]

@@ -1,4 +1,4 @@
-"""One search for one property of runs: its budgets, what it has found, and its random runs."""
+"""One search for a liveness property or a monitor: its limits, findings and random runs."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ from happysim.worlds.program_forms import confirm
 
 
 class RunSearch(JudgedSearch):
-    """`found` holds the counterexamples so far: to the property, and of a handler that raised."""
+    """`found` holds the counterexamples so far, to the property and to `no_handler_raises`."""
 
     def __init__(
         self, scenario: Scenario, prop: Property, bounds: Bounds, progress: Progress | None
     ) -> None:
-        # A message that came too early and was ignored is gone: it does not come again later.
+        # A message that arrives too early and is ignored must be consumed, not redelivered later.
         super().__init__(scenario, [prop], replace(bounds, uses_up=True))
         self.prop, self.no_raise = self.properties
         if prop.is_of_liveness or prop.liveness.rules:
@@ -54,7 +54,7 @@ class RunSearch(JudgedSearch):
         self.marks_in_runs = 0
 
     def goes_on(self) -> bool:
-        """Say how far the search is; False once it has its answer, or a budget is used up."""
+        """Report progress. Return False once the search has a result or has reached a limit."""
         exploration, bounds = self.exploration, self.bounds
         if self.progress is not None:
             self.progress(exploration)
@@ -73,17 +73,17 @@ class RunSearch(JudgedSearch):
         )
 
     def note_objection(self, start: str, walk: Walk, shortest: bool = False) -> None:
-        """A monitor has objected to the last step of a run."""
+        """Record that the last step of `walk` violates the monitor."""
         finding = Finding(0, walk.states[-1].wrong or "")
         self.found[self.prop] = self.verdict(self.prop, finding, walk.schedule, start, shortest)
 
     def note_raise(self, start: str, walk: Walk, offer: Offer) -> None:
-        """The handler of a step after a run raises."""
+        """Record that the handler of `offer`, a step after `walk`, raises."""
         finding, schedule = Finding(0, offer.raised or ""), (*walk.schedule, offer.choice)
         self.found[self.no_raise] = self.verdict(self.no_raise, finding, schedule, start)
 
     def random_run(self, policy: RandomRuns, *, needs_proof: bool) -> int:
-        """Make the next run of a policy, and go on fairly where it ends hot; its steps."""
+        """Make the next run of `policy`, extended fairly if it ends hot. Return its length."""
         random = Random(policy.seed, f"run {self.runs}")
         self.runs += 1
         start, first = self.firsts[random.below(len(self.firsts))]
@@ -126,7 +126,7 @@ class RunSearch(JudgedSearch):
         return [vacuous(f"{prop.name} is vacuous: {lack}{scope}", lack, prop.name)]
 
     def _step(self, start: str, walk: Walk, picker: Picker) -> bool:
-        """Take a step that stays inside the bounds; False where the run is over."""
+        """Take a step that stays inside the bounds. Return False if the run is over."""
         if walk.states[-1].wrong is not None or (self.space.ends_when_good and walk.since is None):
             return False
         offers = [offer for offer in walk.offers[-1] if not offer.is_held]
@@ -150,7 +150,7 @@ class RunSearch(JudgedSearch):
                 )
 
     def conclude(self, otherwise: Verdict, *warnings: str) -> Report:
-        """The report; `otherwise` is the verdict where there is no counterexample."""
+        """Return the report. `otherwise` is the verdict if there is no counterexample."""
         self.check_monitor_class()
         questions = self.space.inside, self.space.good, self.space.asks
         if self.exploration.stopped != "interrupt":

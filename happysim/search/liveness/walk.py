@@ -1,10 +1,10 @@
-"""One run as a property of liveness sees it, and whether it can go on waiting for ever.
+"""One run of a liveness check, and the test of whether it ends in a fair cycle.
 
-Every counterexample passes through here, whoever found it: the graph, a random run, the shrinker,
-or a trace. So none rests on more than its own steps. A replay checks again that the cycle closes,
-is fair and never reaches the goal. If it no longer closes, the run continues fairly, in case it
-closes elsewhere. A cycle that closes only modulo a view is reported after the protocol has gone
-round it `ROUNDS` (32) more times without starving a message.
+Every counterexample is validated here, whether it comes from the graph, a random run, the shrinker
+or a trace. So each depends only on its own steps. A replay checks again that the cycle closes, is
+fair and never reaches the goal. If it no longer closes, the run continues fairly, in case it closes
+elsewhere. A cycle that closes only modulo a view is reported after the protocol has gone round it
+`ROUNDS` (32) more times without starving a message.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, Debts
 from happysim.search.liveness.space import Offer, Space, State
 
-# A cycle that closes under a view only is believed once it has been run so many times.
+# A cycle that closes only modulo a view is accepted after this many repetitions.
 ROUNDS = 32
-# Fair steps for which a run is followed to see whether it cools down.
+# The number of fair steps for which a hot run is extended, to see if it reaches the goal.
 HOT_STEPS = 1000
-# Of these, every so manieth is what has been owed for longest; the others prefer messages.
+# One in this many of them takes the step that has been owed longest. The others prefer messages.
 _FAIR_EVERY = 16
 
-# A run that has been in one good state this often, without a bad one between, is left alone.
+# A run is abandoned after it returns to a good state this often with no bad state in between.
 _RETURNS = 4
 
 _REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
@@ -47,7 +47,7 @@ class Walk:
         self.states: list[State] = []
         self.offers: list[list[Offer]] = []
         self.taken: list[Offer] = []
-        # From which state on it has been waiting, and where each key has stood since.
+        # The index of the state since which the run waits, and the indexes of each key since then.
         self.since: int | None = None
         self._places: dict[Hashable, list[int]] = {}
         self._keys: list[Hashable] = []
@@ -70,17 +70,17 @@ class Walk:
         return after is not None
 
     def raising(self) -> Offer | None:
-        """A step that can come next, and whose handler raises."""
+        """Return an enabled step whose handler raises, or None."""
         offers = (each for each in self.offers[-1] if not each.is_held)
         return next((each for each in offers if each.raised is not None), None)
 
     def choose(self, choice: Choice | str) -> bool:
-        """Take the step of a choice, if it can be taken."""
+        """Take `choice` if possible, and return whether it was taken."""
         text = str(choice)
         return any(self.take(offer) for offer in self.offers[-1] if str(offer.choice) == text)
 
     def take_like(self, other: Offer, key: Hashable) -> bool:
-        """Take a step with the label of another to a state of that key, if there is one."""
+        """Take a step with the label of `other` to a state with `key`. Return False if none."""
         label = self.space.variant(other)
         for offer in self.offers[-1]:
             if self.space.variant(offer) == label and offer.raised is None:
@@ -90,7 +90,7 @@ class Walk:
         return False
 
     def lasso(self, cycle: int) -> Lasso | None:
-        """The run, if its last `cycle` steps can repeat for ever, fairly, while it waits."""
+        """Return the run as a lasso if it waits in a fair cycle of its last `cycle` steps."""
         begin = len(self.taken) - cycle
         if not self._closes(begin):
             return None
@@ -123,7 +123,7 @@ class Walk:
         return debts.starved()
 
     def closed(self) -> Lasso | None:
-        """A lasso that ends here: without a cycle, or with one of the shortest or the longest."""
+        """Return a lasso that ends here, or None. Try the shortest cycles and the longest."""
         if self.since is None:
             return None
         places = self._places[self._keys[-1]]
@@ -131,18 +131,18 @@ class Walk:
         return next(filter(None, (self.lasso(len(self.taken) - at) for at in begins)), None)
 
     def along(self, schedule: Iterable[Choice | str]) -> Lasso | None:
-        """Take those of some choices that can be taken, up to the first lasso."""
+        """Take the enabled choices of `schedule` until a lasso closes, and return it or None."""
         found = (self.closed() for choice in schedule if self.choose(choice))
         return self.closed() or next(filter(None, found), None)
 
     def go_on_fairly(self, steps: int) -> Lasso | None:
-        """While the run waits, take steps that are owed: up to a lasso, or so many steps.
+        """While the run waits, take up to `steps` fair steps, and return a lasso if one closes.
 
-        Where it still waits after those, it is the run before them, marked `hot`.
+        If it still waits after them, return the run without those steps, marked `hot`.
         """
         flags, random = self.space.labels.flags, Random(0, "draws")
         stem, lacks, owed_since = self.schedule, self.space.lacks(self.states[-1]), dict[int, int]()
-        # What must stay true gets as many steps again in which to become false.
+        # An "eventually always" property gets as many steps again in which to become false.
         for step in range(steps * (1 + self.space.stays)):
             if self.since is None or self.states[-1].wrong is not None or self._has_settled():
                 return None
@@ -154,7 +154,7 @@ class Walk:
             due = [each for each in owed if not each.is_held]
             if not due:
                 return None
-            # At random among equals: in lockstep, rivals that chance soon parts would tie for ever.
+            # Break ties at random. In a fixed order, competing nodes could stay tied forever.
             random.shuffle(due)
             offer = min(due, key=lambda each: owed_since.setdefault(each.label, step))
             if step % _FAIR_EVERY:
@@ -194,7 +194,7 @@ class Walk:
         self.offers.append(self.space.offers(state))
 
     def _can_repeat(self, begin: int) -> bool:
-        """True where the steps since a state with the key of the last can be taken for ever."""
+        """Return whether the steps from `begin`, which close a cycle of keys, can repeat."""
         space = self.space
         if space.view:
             return self._repeats(begin)
@@ -203,12 +203,12 @@ class Walk:
         if any(offer.choice.is_fault for offer in self.taken[begin:]):
             return False
         if space.is_monitor:
-            return self._repeats(begin)  # What it reads is not known.
+            return self._repeats(begin)  # A monitor's reads are not known.
         reads = (read for state in self.states[begin:] for read in space.good(state.world).reads)
         return all(read[1] not in ("inbox", "all") for read in reads)
 
     def _repeats(self, begin: int) -> bool:
-        """True where a cycle of keys really goes on, and leaves no single message waiting."""
+        """Return whether the cycle of keys from `begin` really repeats, and starves no message."""
         space = self.space.unbounded()
         again = Walk(space, self.states[-1])
         steps = [*zip(self.taken[begin:], self._keys[begin + 1 :], strict=True)] * ROUNDS
@@ -220,7 +220,7 @@ class Walk:
         return set.intersection(*owed) <= {*map(self._owed, again.taken), *put_off}
 
     def _put_off(self, begin: int) -> dict[int, int]:
-        """The labels of the timers that are set anew from a state on, each with such a step."""
+        """Map the label of each timer reset after state `begin` to a step that resets it."""
         steps = enumerate(self.taken[begin:], begin + 1)
         return {self.space.labels.of(timer): at for at, offer in steps for timer in offer.put_off}
 
@@ -232,7 +232,7 @@ class Walk:
         )
 
     def _owed(self, offer: Offer) -> tuple[int, str] | None:
-        """A step that is owed now, with the content that its label leaves out."""
+        """Return the label of `offer` and the text that the label omits, or None if not owed."""
         labels, choice = self.space.labels, offer.choice
         is_exact = self.space.tracks_fresh or choice.kind is Kind.ACT
         label = offer.label if is_exact else labels.of(choice, offer.move)
@@ -262,7 +262,7 @@ class Walk:
         return "; ".join(dict.fromkeys(parts))
 
     def _stays(self, label: int, is_held: bool, begin: int) -> bool:
-        """True where a label is offered in this way in each state from one on."""
+        """Return whether every state from `begin` on offers `label` with this `is_held`."""
         return all(
             any((each.label, each.is_held) == (label, is_held) for each in offers)
             for offers in self.offers[begin:]

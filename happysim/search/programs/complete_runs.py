@@ -44,7 +44,7 @@ _WORTHWHILE_SECONDS, _WORTHWHILE_WITH_SERVERS = 1.0, 8.0
 
 
 class _Batch(NamedTuple):
-    """What the runs from the number `first` on know. `longest` is in steps of a `Mix`."""
+    """The inputs of the runs from number `first` on. `longest` is in steps of a `Mix`."""
 
     first: int
     profile: Profile

@@ -31,7 +31,7 @@ _WORD, _GOLDEN = 1 << 64, 0x9E3779B97F4A7C15
 
 @dataclass
 class Profile:
-    """The most that any one run has had of each thing. The order of the keys is deterministic."""
+    """The maximum of each count over single runs. The order of the keys is deterministic."""
 
     steps: int = 0
     # Events by site; lines before which a thread could be preempted; offers by type of fault.

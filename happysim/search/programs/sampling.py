@@ -115,7 +115,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
 
 
 def _without_holds(report: Report) -> Report:
-    """A cycle is looked for with the first values of draws only, so nothing is known to hold."""
+    """Turn `Holds` into `Unknown`, because the cycle search tries only some values of draws."""
     verdicts = dict(report.verdicts)
     for prop, verdict in verdicts.items():
         if isinstance(verdict, Holds) and verdict.schedule is None:

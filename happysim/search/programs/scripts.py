@@ -1,7 +1,7 @@
 """The choices of a live run by strand, so that a shrinker can edit them and run them again.
 
-A schedule names each step by a text that depends on all earlier steps. A script only says who goes
-next, so it still means something after a fault is removed, or after steps have changed places.
+A schedule names each step by a text that depends on all earlier steps. A script only says which
+strand goes next, so it stays meaningful after a fault is removed or steps are reordered.
 """
 
 from __future__ import annotations
@@ -77,5 +77,5 @@ _USUAL_FIRST = OfferKind.EVENT, OfferKind.REPAIR, OfferKind.TIMER, OfferKind.FAU
 
 
 def _role(offer: Offer) -> Hashable:
-    """A fault must hit the same thing, but any event of a strand can stand for another."""
+    """Return the key that matches `offer`: exact for a fault, and by strand for other events."""
     return offer.key if offer.kind is OfferKind.FAULT else (offer.kind, offer.strand)

@@ -1,4 +1,4 @@
-"""A search that asks only whether a handler or a program raises: it ends where one does."""
+"""A search that checks only whether a handler or a program raises, and ends if one does."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from happysim.spec.verdict import Verdict
 
 
 def until_raised(scenario: ScenarioLike, **options: Any) -> tuple[Verdict, Report]:
-    """The verdict, with the notes of its report; options as for `explore`."""
+    """Return the verdict with the report's notes, and the report. `options` go to `explore`."""
     subject = scenario_of(scenario)
     prop = no_handler_raises(subject)
     report = explore(subject, prop, **options)

@@ -1,7 +1,7 @@
-"""The random runs of a portfolio: one endless series, in which each way has equal work.
+"""The portfolio's random runs: one endless series, in which each strategy gets equal work.
 
-Work is counted in what a search spends on one world. It is estimated from the runs alone, not from
-a clock or from what the tables know already, so the series is the same everywhere.
+A unit of work is about what a search spends on one state. It is estimated from the runs alone, not
+from a clock or from the tables' caches, so the series is the same on every machine.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ _WAYS: dict[str, Callable[..., RandomRuns]] = {
 }
 _IN_TIME = "swarm"
 
-# The work of a handler call on frozen values; that of a step, or of an event in time, is 1.
+# The work of a handler call on frozen values. A step or a simulated event counts as 1.
 _CALL = 4
-# Of a step in a run that came to no new local state. Where there are few, the search may well end,
-# so such runs count for more than they cost, and take little from it.
+# The work of a step in a run that found no new local state. With few local states the exhaustive
+# search is likely to finish, so such runs are overcharged to leave it more time.
 _STALE_STEP = 32
-# Runs that still come to new local states after so many calls may never come to an end of them.
+# If runs still find new local states after this many calls, there may be infinitely many.
 _MANY_CALLS = 1500
-# The shortest runs, how often their length is doubled, and how much longer those in time are.
+# The length of the shortest runs, how often it is doubled, and the factor for simulated runs.
 _STEPS, _DOUBLINGS, _LONGER_IN_TIME = 25, 4, 40
 
 
@@ -61,15 +61,15 @@ class MixedRuns:
         self._swarms: dict[str, Any] = {}
         nodes = [each for each in search.tables.processes if isinstance(each, NodeProcess)]
         has_timers = any(each.kind.happysim_handlers.timers for each in nodes)
-        # A run in time would soon leave any bound.
+        # A simulated run would soon leave any bound.
         self._wants_time = has_timers and search.bounds.within is None
-        # A run of programs in time is no run of their search.
+        # A simulated run of programs is not a run of their search.
         self._wants_time &= not search.tables.has_programs
         self._wants_time &= search.tables.network.kind != "causal"
 
     @property
     def runs(self) -> int:
-        """How many were made."""
+        """The number of runs so far."""
         return sum(self._runs.values())
 
     @property
@@ -79,12 +79,12 @@ class MixedRuns:
 
     @property
     def explored(self) -> Exploration:
-        """The measure of the runs without time."""
+        """The counts of the untimed runs."""
         return Exploration(self._walks.worlds, self._walks.steps, self._walks.depth, stopped="done")
 
     @property
     def _event_work(self) -> int:
-        """Runs in time know no local states, so the others tell whether there are few."""
+        """The work of a simulated event, based on the untimed runs' count of local states."""
         are_many = self._walks.calls >= _MANY_CALLS and 4 * self._stale_runs < self.runs
         return 1 if are_many else _STALE_STEP
 
@@ -99,7 +99,7 @@ class MixedRuns:
         return self.search.report(self.explored, {})
 
     def run(self) -> None:
-        """Make the next run, in the way that has had least."""
+        """Make the next run, with the strategy that has had the least work."""
         way = min(self._spent, key=self._spent.__getitem__)
         number = self._runs[way]
         work = self._run_in_time(number) if way == _IN_TIME else self._walk(way, number)
@@ -109,8 +109,8 @@ class MixedRuns:
         self._runs[way] += 1
         self._spent[way] += work
         self.work += work
-        # Time is for going far, so it joins in once some run has not ended by itself, and another
-        # way has had as much as its first run takes.
+        # Simulations serve to go deep. They join in once some run has hit its length limit, and
+        # another strategy has had as much work as the first simulation takes.
         is_due = self._spent[way] >= self._event_work * _LONGER_IN_TIME * _STEPS
         if self._wants_time and is_due and self._walks.depth > _STEPS:
             self._wants_time, self._spent[_IN_TIME] = False, min(self._spent.values())
@@ -118,7 +118,7 @@ class MixedRuns:
     def _walk(self, way: str, number: int) -> int:
         walks, search = self._walks, self.search
         steps, calls = walks.steps, walks.calls
-        # In long runs of the others messages pile up, and each step costs more than the last.
+        # In long runs of the other strategies, messages pile up and make each step slower.
         length = _length(number) if way == "delays" else min(_length(number), 4 * _STEPS)
         with search.looking():
             walks.run(number, _WAYS[way](self.seed, steps=length))
@@ -131,9 +131,9 @@ class MixedRuns:
         return steps + _CALL * calls if calls else _STALE_STEP * steps
 
     def _run_in_time(self, number: int) -> int | None:
-        """What it finds counts only where its choices do the same without time, within the budgets.
+        """Make a simulated run and return its work, or None if the scenario cannot be simulated.
 
-        None where the scenario does not run in time: it was written to be searched.
+        A violation counts only if an untimed replay within the fault budgets reproduces it.
         """
         from happysim.sim.declared_swarm import DeclaredSwarm  # noqa: PLC0415 - seldom needed
 
@@ -162,9 +162,9 @@ class MixedRuns:
 
 
 def _length(number: int) -> int:
-    """Of the run of that number: twice as long is half as frequent.
+    """Return the length of run `number`. Runs that are twice as long are half as frequent.
 
-    Two in a row are as long, for every other run uses up the messages that are ignored.
+    Runs come in pairs of equal length, because only every second run consumes ignored messages.
     """
     pair = number // 2 + 1
     return _STEPS * min(pair & -pair, 1 << _DOUBLINGS)

@@ -1,6 +1,6 @@
-"""Random runs: what all policies that draw them have in common.
+"""The base class of the strategies that make random runs.
 
-A policy of this kind says how the choices of one run are picked, and nothing else: see `Uniform`.
+A subclass only defines how the choices of one run are picked; see `Uniform`.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ from happysim.spec.verdict import Unknown, Verdict
 _RUNS_A_TICK = 16
 _WORD = (1 << 64) - 1
 
-# By property: the first world of the run that broke or reached it, by name, and the run.
+# For each property that a run violated or reached: the initial state's name, and the schedule.
 Schedules = dict[Property, tuple[str, tuple[Choice, ...]]]
 
 
 class RandomRuns:
-    """A policy that makes `runs` runs of at most `steps` choices each, as it draws them."""
+    """A strategy that makes `runs` random runs of at most `steps` steps each."""
 
     seed: int
     runs: int
@@ -56,16 +56,16 @@ class RandomRuns:
         return LivenessSearch(is_exhaustive=False, runs=self)
 
     def picker(self, random: Random, steps: int) -> Picker:
-        """What picks the choices of one run of at most so many steps, by this stream alone."""
+        """Return the picker for one run of at most `steps` steps. It may use only `random`."""
         raise NotImplementedError
 
     def guide(self, random: Random) -> Guide | None:
-        """Return what schedules one live run of programs, or None to use `picker` for them too."""
+        """Return the scheduler for one live run of programs, or None to use `picker` for them."""
         return None
 
     @property
     def native_picker(self) -> tuple[str, int] | None:
-        """Name and depth of what picks the same in the native library; None where nothing does."""
+        """The name and depth of the equivalent native picker, or None if there is none."""
         return None
 
     @also_of_runs
@@ -103,7 +103,7 @@ class RandomRuns:
         return replace(search.report(exploration, verdicts), runs=exploration.waiting)
 
     def walks(self, search: JudgedSearch, schedules: Schedules) -> Walks:
-        """What makes the runs of this policy, and notes the schedules of what it finds."""
+        """Return the walker that makes this strategy's runs and adds findings to `schedules`."""
         names, worlds, judge = list(search.starts), list(search.starts.values()), search.judge
 
         def note(start: int, schedule: list[Choice]) -> None:
@@ -136,7 +136,7 @@ class RandomRuns:
 
 
 def _undecided(prop: Property, exploration: Exploration) -> Unknown:
-    """The verdict on a property of which the runs have found nothing."""
+    """Return the verdict on a property that no run violated or reached."""
     said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
     result = f"{said} in {exploration.waiting:,} random runs"
     return Unknown(prop, reason=after_runs(result, exploration.stopped))
@@ -145,7 +145,7 @@ def _undecided(prop: Property, exploration: Exploration) -> Unknown:
 def _make_runs(
     walks: Walks, policy: RandomRuns, bounds: Bounds, progress: Progress | None
 ) -> Exploration:
-    """Make runs until every property is decided or a bound is met; `waiting` says how many."""
+    """Make runs until all is decided or a limit is reached. The result's `waiting` counts them."""
     found = Exploration()
     began = time.perf_counter()
 
@@ -168,13 +168,13 @@ def _make_runs(
     except KeyboardInterrupt:
         found.stopped = "interrupt"
     count()
-    # Runs are a sample: they are never all the worlds there are.
+    # Random runs are a sample, so they never count as complete.
     found.stopped = found.stopped or "runs"
     return found
 
 
 def seed_words(seed: int) -> list[int]:
-    """A seed as `Random` takes it in: words of 64 bits, the lowest first."""
+    """Split `seed` into 64-bit words, least significant first, as `Random` does."""
     words, rest = [seed & _WORD], seed >> 64
     while rest not in (0, -1):
         words.append(rest & _WORD)
@@ -183,13 +183,13 @@ def seed_words(seed: int) -> list[int]:
 
 
 def check_seed(policy: str, seed: object) -> None:
-    """Raise `ScenarioError` for a seed that is no whole number."""
+    """Raise `ScenarioError` if `seed` is not an integer."""
     if not isinstance(seed, int):
         raise ScenarioError(f"{policy}(seed={seed!r}): give a whole number")
 
 
 def check_counts(policy: str, **counts: object) -> None:
-    """Raise `ScenarioError` for what is no whole number of at least 1."""
+    """Raise `ScenarioError` if one of `counts` is not an integer of at least 1."""
     for name, count in counts.items():
         if not isinstance(count, int) or count < 1:
             raise ScenarioError(f"{policy}({name}={count}): give a whole number of at least 1")

@@ -1,6 +1,6 @@
-"""Random runs: the walker that specifies them.
+"""The reference implementation of random walks.
 
-The native library has one that makes the same runs, choice by choice, for the policies it knows.
+The native library makes exactly the same runs for the strategies that it implements.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from happysim.search.judged_search import JudgedSearch
 from happysim.worlds.rows import Move, is_ignored
 from happysim.worlds.world import World
 
-# A choice that is enabled, the slot of its process (or -1), and what it does there.
+# An enabled choice, the slot of its process (or -1), and its move or next ledger.
 Enabled = tuple[Choice, int, Move | int]
 
 
@@ -25,13 +25,13 @@ class Picker:
     """Picks the choices of one run."""
 
     def pick(self, enabled: Sequence[Enabled]) -> int:
-        """The place of the next choice among those enabled."""
+        """Return the index of the next choice in `enabled`."""
         raise NotImplementedError
 
     def took(self, step: Enabled, steps: int) -> None:
-        """The run took this choice, as its `steps`-th: for a picker that wants to know.
+        """Notify the picker that the run took `step` as its step number `steps`.
 
-        A choice that was picked is not taken where it leads out of the bounds.
+        A picked choice is not taken if it leaves the bounds.
         """
 
 
@@ -45,10 +45,10 @@ class Drawing(Protocol):
 
 
 class Walks(Protocol):
-    """Random runs, and how far they are.
+    """Makes random runs, and counts their states and steps.
 
-    `calls` estimates the handler calls that they would take on empty tables: one for each local
-    state that they were in, and one for each message that waited there at the first time.
+    `calls` estimates the handler calls that they would need with empty tables: one for each local
+    state visited, and one for each message that was deliverable at its first visit.
     """
 
     @property
@@ -63,11 +63,11 @@ class Walks(Protocol):
     def stopped(self) -> str | None: ...
 
     def run(self, number: int, policy: Drawing) -> None:
-        """Make the run of that number, as a policy draws it."""
+        """Make run `number` with the picker of `policy`."""
 
 
 class PlainWalks:
-    """The walker in Python. A world is judged anew only if its local states are."""
+    """The Python walker. It checks a state again only if its local states are new."""
 
     def __init__(
         self,
@@ -86,13 +86,13 @@ class PlainWalks:
         self.schedule: list[Choice] = []
 
     def conclude(self, bits: int) -> None:
-        """Keep the schedule of what the judge has just found."""
+        """Record the schedule of any new finding, and stop if `bits` has `DONE`."""
         self.note(self.start, self.schedule)
         if bits & DONE:
             self.stopped = "done"
 
     def arrive(self, world: World) -> bool:
-        """Judge a world; False where it lies outside the bounds."""
+        """Check `world`. Return False if it is outside the bounds or the limit on states."""
         if self.worlds == self.max_worlds:
             self.stopped = self.stopped or "worlds"
             return False
@@ -120,10 +120,10 @@ class PlainWalks:
         return 1 + len([*self.judge.tables.network.heads(inbox)])
 
     def run(self, number: int, policy: Drawing) -> None:
-        """See `Walks.run`. Each run has a stream of its own: none depends on another's length.
+        """See `Walks.run`. Each run has its own random stream, so runs are independent.
 
-        In every other run messages that are ignored stay in flight. Where they can be used up at
-        any moment, few are left when they would do something.
+        In every second run, ignored messages stay in flight. If they could always be consumed, few
+        would remain until they have an effect.
         """
         random = Random(self.seed, f"run {number}")
         self.start = random.below(len(self.starts))
@@ -176,7 +176,7 @@ class PlainWalks:
 
 
 def choices_at(world: World, places: Sequence[int]) -> list[Choice]:
-    """The choices of a run, each given by its place among those enabled."""
+    """Return the choices of a run from `world`, given their indexes among the enabled ones."""
     found = []
     for place in places:
         enabled: list[Any] = list(world.enabled())

@@ -31,21 +31,21 @@ _FIRST_WORLDS, _REACH = 128, 2
 
 
 def measure(schedule: tuple[Choice, ...]) -> Measure:
-    """Faults, choices, and switches between nodes: what shrinking makes smaller, in that order."""
+    """Return (faults, steps, switches between nodes), which shrinking minimizes in that order."""
     nodes = [choice.node for choice in schedule if choice.node]
     switches = sum(here != there for here, there in pairwise(nodes))
     return sum(choice.is_fault for choice in schedule), len(schedule), switches
 
 
 def _is_of_one_run(prop: Property, world: World) -> bool:
-    """True where an exhaustive search could not tell."""
+    """Return whether an exhaustive search cannot be used to find a shorter violation of `prop`."""
     # The assertions of a program are its properties.
     is_asserted = world.tables.has_programs and not prop.scenario.loose
     return prop.sort is Sort.MONITOR or (prop.sort is Sort.NO_RAISE and not is_asserted)
 
 
 def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scenario:
-    """A scenario in which faults cost nothing, held to as many of each kind as a schedule has."""
+    """Return `scenario` with any unlimited fault budgets reduced to those `schedule` uses."""
     if not scenario.loose:
         return scenario
     first = next(iter(scenario.worlds.values())).tables
@@ -53,7 +53,7 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
     for choice in schedule:
         for name in choice.budgets:
             used[name] += 1
-    # How much one lie may take depends on how many may be told.
+    # The budget for lies also limits how many syncs one lie can undo.
     used["lies"] *= LIES_KEPT
     tables = with_faults(first, replace(first.faults, **used))
     worlds = {name: renumber(world, tables, True) for name, world in scenario.worlds.items()}
@@ -105,13 +105,13 @@ def shortest(
             if report.stopped != "worlds" or most >= worlds or _REACH * report.depth < depth:
                 break
     except NoClock:
-        # A handler reads its clock: only a run in time says what it finds there.
+        # A handler reads its clock, so only a simulation can run it.
         return best
     found = report[best.of]
     exhausted = report.stopped is None and not world.tables.gap
     raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
     if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
-        # A step that raises leads to no world, so the search also meets those of as many choices.
+        # A raising step leads to no state, so the search also finds such runs of equal length.
         is_same_failure = site_of(raised[0].reason) == site_of(best.reason)
         if measure(nearest)[:2] < measure(schedule)[:2] and is_same_failure:
             return replace(best, schedule=nearest, reason=raised[0].reason, shortest=True)
@@ -125,6 +125,6 @@ def shortest(
     if isinstance(found, Broken) and found.schedule is not None:
         if measure(found.schedule) >= measure(schedule):
             return best
-        # A breadth-first search finds a shortest one; another way says whether it did.
+        # A breadth-first search finds a shortest one. Other strategies report whether they did.
         return replace(found, shortest=found.shortest or report[best.of].broken)
     return replace(best, shortest=exhausted)

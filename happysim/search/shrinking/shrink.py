@@ -1,17 +1,16 @@
-"""Shrinking: from a schedule that breaks a property to a small one.
+"""Shrinks a schedule that violates a property, by delta debugging.
 
-The schedule is the single truth of a run, so shrinking edits schedules alone. A candidate is
-replayed from the scenario's world. Choices that are no longer enabled, or that lead outside the
-bound that the search kept to, are left out, and the run ends at the first violation. What was
-really taken is the candidate's schedule, so each candidate that breaks the property is a
-counterexample as it stands.
+A schedule fully determines a run, so shrinking edits only schedules. Each candidate is replayed
+from the initial state. Choices that are no longer enabled, or that leave the search's bound, are
+skipped, and the run ends at the first violation. The steps actually taken become the candidate's
+schedule, so each candidate that violates the property is a valid counterexample.
 
-Why it ends, and always in the same place: candidates are tried in a fixed order, and one is kept
-only if its measure (faults, choices, delayed messages, switches between nodes) is smaller in that
-order. The measure is a tuple of whole numbers, so it cannot fall for ever.
+Shrinking is deterministic, because candidates are tried in a fixed order. It terminates, because
+one is kept only if its measure (faults, choices, delayed messages, switches between nodes) is
+lexicographically smaller, and a tuple of natural numbers cannot decrease forever.
 
-The result is 1-minimal: leaving out any single choice, and whatever that disables, breaks nothing.
-If it is too deep to be proved shortest, `local_search.py` then tries larger changes.
+The result is 1-minimal: deleting any one choice, with those that this disables, removes the
+violation. If it is too deep to be proved shortest, `local_search.py` then tries larger changes.
 """
 
 from __future__ import annotations
@@ -39,23 +38,23 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.world import World
 
-# Schedules no longer than this are short enough for the passes that leave out what is gone.
+# Up to this length, choices that are no longer enabled are skipped instead of replaced.
 _LONG = 40
-# Those that are longer lose whole processes first.
+# Above this length, shrinking first tries to delete whole processes.
 _VERY_LONG = 200
 # Shorter schedules have little to gain from a local search.
 _DEEP = 15
 _PARTS = 32
 _COARSE = 8
-# How many choices are replayed for no more than another order.
+# The most steps to replay just for reordering.
 _REORDERING_MAX = 40_000
 _EFFORT_MAX = 2_000_000
-# How many steps are taken for fewer delayed messages: in other orders, and in other runs.
+# The most steps to spend on reducing delayed messages: by reordering, and by searching.
 _DELAYS_BY_ORDER, _DELAYS_BY_SEARCH = 4_000, 1_000
 
 
 class _SpentError(Exception):
-    """As many choices have been replayed as there may be."""
+    """The limit on replayed steps or on time has been reached."""
 
 
 def _delayed(run: Run) -> int:
@@ -183,23 +182,23 @@ class _Shrinker:
         self.world: World = first_world(broken.of.scenario, broken.start)
         self.progress = progress
         self.tried: set[tuple[Choice, ...]] = set()
-        # Choices replayed, so far and at the most.
+        # The steps replayed so far, and their limit.
         self.effort, self.effort_max = 0, effort_max
-        self.reordering = 0  # so many of them for no more than another order
+        self.reordering = 0  # the part of the effort spent on reordering
         self.hastening_left = _DELAYS_BY_ORDER
         self.hastened: set[tuple[Choice, ...]] = set()
-        # Whether choices that are gone have others of their sort take their place.
+        # Whether a choice that is no longer enabled is replaced by a similar one.
         self.similar = False
-        # One that leads to an error of ours must go on to, and any other must not.
+        # A candidate must end in a happysim error if and only if the original does.
         self.errors = broken.of.scenario.errors or {}
         self.is_error = broken.reason in self.errors
         assert broken.schedule is not None
-        # A run in time ends when its time is over, and knows no other bound.
+        # A simulation is bounded only by its duration.
         in_time = broken.of.scenario.loose
         self.within = broken.within or (None if in_time else broken.of.scenario.bounds.within)
-        # Once a choice is left out, the times of a simulation are true no more.
+        # Deleting a choice invalidates the timestamps of a simulation.
         untimed = [replace(each, at=None) for each in broken.schedule if not each.kind.is_timed]
-        # What a monitor remembers of the best after so many choices.
+        # Snapshots of the monitor along the best run, by the number of steps.
         self.kept: dict[int, Any] = {}
         judge = self.judge(0)
         self.best = self.follow(self.world, untimed, judge)
@@ -214,7 +213,7 @@ class _Shrinker:
     def follow(
         self, world: World, schedule: Sequence[Choice], judge: ResumableMonitor | None
     ) -> Run:
-        """What a candidate does, inside the bound that the search kept to."""
+        """Replay `schedule` from `world`, within the bound of the original search."""
         run = follow(
             world,
             schedule,
@@ -228,9 +227,9 @@ class _Shrinker:
         return run
 
     def judge(self, same: int) -> ResumableMonitor | None:
-        """What judges a candidate that shares so many first choices with the best.
+        """Return the monitor for a candidate that shares its first `same` steps with the best.
 
-        A monitor remembers the run, so it begins where a copy of it was kept, perhaps sooner.
+        It resumes from the latest snapshot at or before that step. Other properties need none.
         """
         if self.prop.sort is not Sort.MONITOR:
             return None
@@ -268,16 +267,16 @@ class _Shrinker:
             self.shorten()
             passes = [self.delete_faults, self.simplify_crashes, self.delete, *passes[1:]]
         elif len(self.best.schedule) > _VERY_LONG:
-            passes.pop()  # To reorder takes quadratic time, and only the last steps are drawn.
+            passes.pop()  # reordering is quadratic, and only the last steps are drawn
         while any(each() for each in passes):
             pass
 
     def shorten(self) -> None:
-        """Get a schedule down fast that is long although runs of choices have been left out.
+        """Quickly shorten a schedule that stays long when spans of choices are simply deleted.
 
-        What follows on a step that was left out differs in content: a term, an index. So here
-        choices that are gone are replaced by others of their sort. Each try replays what is left,
-        so whole processes come first, then long runs of choices: one in 32, not one by one.
+        Deleting a step changes the values in later messages, such as a term or an index. So here,
+        disabled choices are replaced by similar ones. Each attempt replays the rest of the run, so
+        this deletes whole processes first, then spans of at least 1/32 of the schedule.
         """
         self.delete_faults()
         if len(self.best.schedule) > _VERY_LONG:
@@ -293,7 +292,7 @@ class _Shrinker:
         self.tried.clear()
 
     def delete_processes(self) -> bool:
-        """Leave out all that a process does, and all that it sends."""
+        """Try to delete each process's steps, along with the deliveries of its messages."""
         schedule = self.best.schedule
         names = sorted({name for choice in schedule for name in (choice.node, choice.source)})
         improved = [self.delete_process(name) for name in names if name]
@@ -306,7 +305,7 @@ class _Shrinker:
     # -- passes ----------------------------------------------------------------------------------
 
     def delete_faults(self) -> bool:
-        """Leave out faults: all, then ever fewer at a time."""
+        """Try to delete faults: all at once, then in ever smaller groups."""
         improved = False
         size = sum(choice.is_fault for choice in self.best.schedule)
         while size:
@@ -335,7 +334,7 @@ class _Shrinker:
         )
 
     def delete(self, least: int = 1) -> bool:
-        """Leave out runs of choices, long ones first, the last ones first."""
+        """Try to delete spans of at least `least` choices, longest first and from the end."""
         improved = False
         size = len(self.best.schedule) // 2 or 1
         while size >= least:
@@ -354,7 +353,7 @@ class _Shrinker:
         return improved
 
     def hasten(self) -> bool:
-        """Delay fewer messages: by moving one choice, or else in another run that is as short."""
+        """Try to delay fewer messages, by moving one choice or finding another run as short."""
         best, stop = self.best, self.effort + self.hastening_left
         if best.schedule in self.hastened or not _delayed(best):
             return False
@@ -377,7 +376,7 @@ class _Shrinker:
     def reorder(self) -> bool:
         """Move choices next to others of the same node, so that the run is easier to read.
 
-        Of a long run nobody reads every line, so there is an end to it.
+        The effort is limited, because a long run is not read line by line anyway.
         """
         improved = False
         while self.reordering < _REORDERING_MAX:
@@ -390,7 +389,7 @@ class _Shrinker:
         return improved
 
     def move(self, here: int) -> bool:
-        """Move one choice to where that leaves fewer switches between nodes."""
+        """Try to move the choice at `here` so that there are fewer switches between nodes."""
         for there in self.places(here):
             schedule = list(self.best.schedule)
             schedule.insert(there, schedule.pop(here))
@@ -399,20 +398,20 @@ class _Shrinker:
         return False
 
     def places(self, here: int) -> Iterator[int]:
-        """Right behind an earlier choice of the same node, or right before a later one.
+        """Yield the positions just after an earlier, or just before a later, step of that node.
 
-        Only a run as planned can be expected, so what would leave no fewer switches is no place.
+        A position is skipped unless it would reduce the switches if the run went as planned.
         """
         nodes = [choice.node for choice in self.best.schedule]
         if here >= len(nodes) or not nodes[here]:
             return
         node = nodes.pop(here)
-        # The nodes before and behind each place.
+        # The nodes before and after each position.
         before = [*accumulate(["", *nodes], _last)]
         behind = [*accumulate(["", *reversed(nodes)], _last)][::-1]
 
         def switches(place: int) -> int:
-            """How many more there are with the choice at that place than without it."""
+            """Return how many switches the choice adds if it is inserted at `place`."""
             one, other = before[place], behind[place]
             known = sum(each not in ("", node) for each in (one, other))
             return known - ("" not in (one, other) and one != other)
@@ -425,13 +424,13 @@ class _Shrinker:
     # -- one candidate ---------------------------------------------------------------------------
 
     def attempt(self, same: int, schedule: list[Choice]) -> bool:
-        """Replay a candidate that shares `same` first choices with the best; keep it if better."""
+        """Replay `schedule`, whose first `same` steps are the best's. Keep it if it is better."""
         if tuple(schedule) in self.tried:
             return False
         if self.effort >= self.effort_max or self.deadline.has_passed():
             raise _SpentError
         self.tried.add(tuple(schedule))
-        # The prefix breaks nothing, or the best would be shorter; start behind it.
+        # Start after the common prefix. It has no violation, or the best run would be shorter.
         judge = self.judge(same)
         same = same if judge is None else judge.seen
         tail = self.follow(self.best.worlds[same], schedule[same:], judge)

@@ -1,4 +1,4 @@
-"""Breadth first: every world, nearest ones first; in memory or on disk, at once or in parts."""
+"""The breadth-first strategy: exhaustive, in memory or on disk, optionally with checkpoints."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 # Seconds from one checkpoint to the next.
 EVERY = 600.0
-# Of the memory for a search, what is kept of worlds goes to the disk from here on, if there is one.
+# With `disk`, states spill to it once they take this share of the memory limit.
 _SHARE_TO_SPILL = 0.5
 
 
 @dataclass(frozen=True)
 class Bfs:
-    """Exhaustive, nearest worlds first; see `bfs`."""
+    """Exhaustive breadth-first search; see `bfs`."""
 
     memory: Memory = "exact"
     disk: str | None = None
@@ -95,7 +95,7 @@ class Bfs:
             needs_history = isinstance(error, HistoryNotKept)
             if saved is None or (needs_history and bounds.history is not None):
                 raise  # The restart loop of `explore` handles it.
-            # The states of the checkpoint lack something that matters here, so it is of no use.
+            # The checkpoint's states lack something that this search needs, so start over.
             whole = replace(bounds, history=True) if needs_history else bounds
             report = replace(self, resume=None).explore(scenario, properties, whole, progress)
             if not isinstance(error, LacksCrashPoints):
@@ -141,7 +141,7 @@ class Bfs:
         return search.report(exploration, verdicts, warnings)
 
     def _checkpointer(self, search: Exhaustive, path: str) -> Checkpointer:
-        """Who writes checkpoints of a search. Raises `ScenarioError` where there are none of it."""
+        """Return the checkpoint writer for `search`. Raises `ScenarioError` if unsupported."""
         if search.symmetry is not None:
             raise ScenarioError(
                 "bfs(checkpoint=...): symmetry reduction does not support checkpoints; write "
@@ -164,7 +164,7 @@ class Bfs:
 
 
 def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:
-    """The plan with a folder for worlds. Raises `ScenarioError` where none can be made there."""
+    """Return `plan` with the folder `disk` for states. Raises `ScenarioError` if unwritable."""
     try:
         Path(disk).mkdir(parents=True, exist_ok=True)
         with TemporaryFile(dir=disk):

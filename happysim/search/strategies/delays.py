@@ -1,11 +1,11 @@
-"""Delays: runs as on a good network, but for a few messages that are held back for long.
+"""Randomized delay-bounded scheduling: a healthy network, except for a few long delays.
 
-Where any choice is as likely as any other, timers ring so often that a protocol seldom gets far,
-and no message stays on its way for long. Many mistakes need both: an answer of long ago that comes
-after much has gone well.
+If all choices are equally likely, timers fire so often that a protocol seldom makes progress, and
+no message stays in flight for long. Many bugs need both: a stale reply that arrives after a long
+healthy run.
 
-**Source** of the idea: Emmi, Qadeer and Rakamarić, "Delay-bounded scheduling", POPL 2011. Here the
-delays are drawn, not enumerated.
+**Source**: Emmi, Qadeer and Rakamarić, "Delay-bounded scheduling", POPL 2011. Here the delays are
+drawn at random, not enumerated.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
 from happysim.worlds.rows import Move
 
-# One time in so many a fault may come in the place of a timer, an action or a request.
+# One time in this many, a fault may be picked instead of a timer, an action or a request.
 _FAULTS_RARITY = 4
 
 # The receiver of a message, its sender, and its text.
@@ -30,7 +30,7 @@ _Message = tuple[int, int, str]
 
 @dataclass(frozen=True)
 class Delays(RandomRuns):
-    """Random runs in which messages arrive in order of age, but for at most `depth` of them."""
+    """Random runs in which messages arrive oldest first, except for at most `depth` of them."""
 
     seed: int
     runs: int
@@ -51,11 +51,11 @@ class Delays(RandomRuns):
 
 
 class _Oldest(Picker):
-    """A message is due at the step at which it can first be delivered; if held back, later."""
+    """Picks the earliest due message. One is due once it is deliverable, unless it is delayed."""
 
     def __init__(self, random: Random, depth: int, steps: int) -> None:
         self.random, self.holds_left, self.steps = random, depth, steps
-        # One message in so many is held back; one step in so many does not wait for messages.
+        # One message in `holds_rarity` is delayed. One step in `haste_rarity` skips due messages.
         self.holds_rarity = 2 << random.below(4)
         self.haste_rarity = 4 << random.below(4)
         self.now = 0
@@ -95,7 +95,7 @@ class _Oldest(Picker):
 
 
 def _delivered(step: Enabled) -> _Message | None:
-    """The message that a step delivers, unless it is ignored."""
+    """Return the message that `step` delivers, or None if there is none or it is ignored."""
     choice, slot, move = step
     if isinstance(move, Move) and move.source >= 0 and not move.cost:
         return slot, move.source, choice.what

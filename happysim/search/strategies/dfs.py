@@ -1,4 +1,4 @@
-"""Depth first: every world, newest ones first; at once, or to depth 1, 2, 3 and so on in turn."""
+"""The depth-first strategy: exhaustive, optionally with iterative deepening."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from happysim.spec.verdict import Verdict
 
 @dataclass(frozen=True)
 class Dfs:
-    """Exhaustive, newest worlds first; where `deepening`, to depth 1, 2, 3 and so on in turn."""
+    """Exhaustive depth-first search; see `dfs`."""
 
     memory: Memory = "exact"
     deepening: bool = False
@@ -51,7 +51,7 @@ class Dfs:
 
 
 def _deepening(search: Exhaustive, plan: Plan) -> tuple[Exploration, dict[Property, Verdict]]:
-    """Search to depth 1, 2, 3 and so on, until nothing is left out or a bound is met."""
+    """Search to depth 1, 2, 3 and so on, until nothing is cut off or a limit is reached."""
     began, depth = time.perf_counter(), 0
     decided: dict[Property, Verdict] = {}
     while True:

@@ -1,7 +1,9 @@
-"""Probabilistic concurrency testing: few changes of priority find what uniform chance does not.
+"""Probabilistic concurrency testing (PCT): random priorities with a few change points.
+
+It finds bugs that uniformly random choices miss.
 
 **Source**: Burckhardt, Kothari, Musuvathi and Nagarakatte, "A randomized scheduler with
-probabilistic guarantees of finding bugs", ASPLOS 2010. Its threads are *strands* here.
+probabilistic guarantees of finding bugs", ASPLOS 2010. Its threads are called *strands* here.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ class Pct(RandomRuns):
 
 
 def strand(slot: int, move: Move | int) -> Strand:
-    """What has one priority: a link, a node's own steps, a kind of fault of a node, the network."""
+    """Return the strand of `move`: a link, a node's own steps or kind of fault, or the network."""
     if not isinstance(move, Move):
         return 3, 0, 0
     if move.source >= 0:
@@ -56,8 +58,8 @@ def strand(slot: int, move: Move | int) -> Strand:
 class Priorities(Picker):
     """The priorities of one run. A strand draws its own when it is first enabled.
 
-    At the i-th of `depth - 1` steps, drawn at the start, the strand that has just moved falls below
-    all others, to priority `depth - i`. Of several choices of a strand each is equally likely.
+    At the i-th of `depth - 1` change points, which are drawn at the start, the strand that has just
+    moved drops below all others, to priority `depth - i`. A strand's choices are equally likely.
     """
 
     def __init__(self, random: Random, depth: int, steps: int) -> None:

@@ -54,7 +54,7 @@ _BY_FIELD = 32
 
 @dataclass(frozen=True)
 class Portfolio(Bfs):
-    """A search with other runs in between; see `portfolio`. To a property of runs it is `Bfs`."""
+    """BFS interleaved with runs; see `portfolio`. Liveness and monitors use a graph search."""
 
     seconds: float | None = None
     seed: int = 1
@@ -110,7 +110,7 @@ class Portfolio(Bfs):
         return interleaving.joined(self._run(search, saved, interleaving.visit))
 
     def limited(self, bounds: Bounds) -> Bounds:
-        """The bounds, with no more time than the portfolio has."""
+        """Return `bounds` with at most the portfolio's own time limit."""
         if self.seconds is None:
             return bounds
         return replace(bounds, seconds=min(self.seconds, bounds.seconds or math.inf))
@@ -297,9 +297,9 @@ class _Interleaving:
 def _with_what_was_covered(
     verdict: Unknown, report: Report, bounds: Bounds, samplers: Sequence[Sampler]
 ) -> Unknown:
-    """The verdict of a search that a budget has ended."""
-    # The first world has depth 1, and the deepest level was only begun. Whether a world is at rest
-    # shows one level later, when its steps are looked for.
+    """Add the depth and the runs that were covered to the `verdict` of a stopped search."""
+    # An initial state has depth 1, and the deepest level is incomplete. Quiescence is detected one
+    # level later, when a state is expanded.
     choices = report.depth - 2 - (verdict.of.sort is Sort.QUIESCENT)
     if not samplers and (choices < 1 or report.stopped != "seconds"):
         return verdict

@@ -1,4 +1,4 @@
-"""Replay: one run, of which every choice is given."""
+"""The replay strategy: one run that follows a given schedule."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Unknown, Verdict
 
-# A step of a program in a simulation, where it is another node than in a search.
+# Matches a step of a program in a simulation, which uses another node class than a search.
 _IN_TIME = re.compile(r"fire \S+ next .* reading -?\d+")
 
 
 @dataclass(frozen=True)
 class Replay:
-    """One run: the given choices, by their text, from the first world of that name."""
+    """One run: the choices with the texts `schedule`, from the initial state named `start`."""
 
     schedule: tuple[str, ...]
     start: str | None = None

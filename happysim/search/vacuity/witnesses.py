@@ -35,7 +35,7 @@ class Witnesses:
         }
 
     def hidden_from(self, progress: Any) -> Any:
-        """Return a `progress` callback that is not told of the companions."""
+        """Return a `progress` callback that is not notified of the companions."""
         is_told = self.companions and hasattr(progress, "found")
         return _Filtered(progress, self.companions) if is_told else progress
 
