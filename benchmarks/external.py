@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import runpy
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -34,6 +35,9 @@ def measure(title: str, prop: Property) -> tuple[Verdict, float]:
 
 
 def main() -> int:
+    if shutil.which("go") is None:
+        print("skipped: this needs Go, to build the adapter for etcd's Raft")
+        return 0
     subprocess.run(["go", "build", "-buildvcs=false"], cwd=EXAMPLES / "etcd_raft", check=True)
     example = runpy.run_path(str(EXAMPLES / "check_etcd_raft.py"))
     bug, seconds = measure("send before persist, one crash", example["votes_twice"])

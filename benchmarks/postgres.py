@@ -27,7 +27,10 @@ from psycopg2.errors import SerializationFailure
 from servers import cpu_seconds
 
 from happysim import World, check, postgres_server, program, quiescent
+from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.cluster import find_postgres
+from happysim.programs.servers.postgres.engine import Postgres
+from happysim.programs.servers.preload import unsupported
 
 WORKERS = ("ann", "bob")
 
@@ -184,6 +187,10 @@ def main() -> None:
             measure(by_frontrun)
     else:
         launcher = Path(sys.executable).with_name("frontrun")
+        needs = "" if launcher.exists() else "this needs frontrun: pip install 'frontrun[sql]'"
+        if why := unsupported() or missing(Postgres) or needs:
+            print(f"skipped: {why}")
+            return
         ours = rows_of(sys.executable, __file__, "happysim")
         theirs = rows_of(launcher, sys.executable, __file__, "frontrun")
         print(f"{'seconds: CPU (wall-clock)':26}{'happysim':>16}{'frontrun':>16}")

@@ -235,7 +235,9 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter
     )
-    parser.add_argument("part", choices=["speed", "find", "hold", "saved"])
+    parser.add_argument(
+        "part", nargs="?", default="speed", choices=["speed", "find", "hold", "saved"]
+    )
     parser.add_argument("folder", nargs="?", type=Path)
     parser.add_argument("--only", nargs="+", metavar="CASE")
     parser.add_argument("--overlaps", type=int, default=1)

@@ -67,11 +67,14 @@ def measured(function: Callable[[], Any]) -> tuple[Any, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("folder", type=Path)
+    parser.add_argument("folder", nargs="?", type=Path)
     parser.add_argument("names", nargs="*")
     parser.add_argument("--only", default="", help='such as "main() bug"')
     parser.add_argument("--seconds", type=float, default=60, help="the limit for each check")
     options = parser.parse_args()
+    if options.folder is None:
+        print("skipped: this needs a FOLDER of programs, which the repository does not have")
+        return
     sys.path.insert(0, str(options.folder))
     for name in options.names or sorted(each.stem for each in options.folder.glob("*.py")):
         kind = ENGINES.get(PREFIXES.get(name.partition("_")[0], ""))

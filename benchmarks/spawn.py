@@ -295,7 +295,7 @@ def main() -> bool:
         asyncio.run(serve(sys.argv[2], sys.argv[3], int(sys.argv[4]), sys.argv[5:]))
         return True
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("what", choices=["writes", "kills", "damage"])
+    parser.add_argument("what", nargs="?", default="writes", choices=["writes", "kills", "damage"])
     parser.add_argument("--writes", type=int, default=3_000, help="writes at each size")
     parser.add_argument("--keys", type=int, nargs="+", help="measure these sizes instead")
     parser.add_argument("--baseline", help="the folder of another checkout")
