@@ -58,12 +58,21 @@ def setup(app: Sphinx) -> None:
     """Register the extension."""
     app.connect("builder-inited", lambda app: write_pages(Path(app.srcdir) / "reference"))
     app.connect("autodoc-skip-member", is_internal)
+    app.connect("autodoc-process-signature", without_private_constructor)
 
 
 def is_internal(app: Sphinx, kind: str, name: str, member: object, *rest: object) -> bool | None:
     """Hide the members that only the engine calls. None leaves the decision to autodoc."""
     is_engine = (inspect.getdoc(member) or "").startswith("For the engine")
     return is_engine or name.startswith("happysim_") or None
+
+
+def without_private_constructor(
+    app: Sphinx, kind: str, name: str, member: object, *rest: object
+) -> tuple[str, str] | None:
+    """Hide the parameters of a class that users receive but never construct."""
+    is_private = any(member is each for each in (happysim.World, happysim.Host, happysim.Report))
+    return ("", "") if is_private else None
 
 
 def write_pages(folder: Path) -> None:

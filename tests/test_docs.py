@@ -5,6 +5,7 @@ its ```console blocks do not run. A comment on the line before a block changes t
 
 - `<!-- no-run -->`: a python block is compiled only;
 - `<!-- file: name.py -->`: a block, of any language, is written to that file instead;
+- `<!-- patch: name.py -->`: a diff block changes that file; a line `@@` separates its hunks;
 - `<!-- run -->`: in a console block each line `$ happysim ...`, `$ pytest ...` or `$ python ...`
   runs, and must print what follows it, where `...` stands for any text.
 """
@@ -19,7 +20,7 @@ import subprocess
 import sys
 import traceback
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, fields, replace
 from itertools import pairwise
 from pathlib import Path
 from types import ModuleType
@@ -27,7 +28,9 @@ from types import ModuleType
 import pytest
 from markdown_it import MarkdownIt
 
+from happysim import Faults, Host
 from happysim.programs.servers.machine import missing
+from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.preload import unsupported
 from happysim.programs.servers.redis.engine import Redis
 from tests.support.commands import Command, commands
@@ -35,6 +38,7 @@ from tests.support.commands import Command, commands
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 LINES_MAX = 300
+SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 
 # What a long search prints while it runs depends on the speed of the machine.
 PATIENT_PYTEST = """
@@ -116,6 +120,8 @@ def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> None:
         match block.language, block.comment.partition(":")[::2]:
             case _, ("file", name):
                 write_file(block, folder, name.strip())
+            case "diff", ("patch", name):
+                patch_file(block, folder, name.strip())
             case "python", ("", ""):
                 run_python(block, namespace)
             case "python", ("no-run", ""):
@@ -124,11 +130,12 @@ def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> None:
                 run_console(block, folder)
             case "console", ("", ""):
                 pass
-            case (("python" | "console"), _):
+            case (("python" | "console" | "diff"), _):
                 fail(
                     block,
                     f"does not know <!-- {block.comment} -->; write `no-run` or `file: name` above"
-                    " a python block, `run` above a console block, or leave an empty line between",
+                    " a python block, `run` above a console block, `patch: name` above a diff, or"
+                    " leave an empty line between",
                 )
 
 
@@ -140,6 +147,18 @@ def write_file(block: Block, folder: Path, name: str) -> None:
         run_python(block, None)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(block.text, encoding="utf-8")
+
+
+def patch_file(block: Block, folder: Path, name: str) -> None:
+    """Apply the hunks of a diff block to a file that the page has written."""
+    text = (folder / name).read_text(encoding="utf-8")
+    for hunk in block.text.split("@@\n"):
+        lines = [line or " " for line in hunk.splitlines()]
+        old, new = ("".join(f"{each[1:]}\n" for each in lines if each[0] != sign) for sign in "+-")
+        if text.count(old) != 1:
+            fail(block, f"must match {name} once, but matches it {text.count(old)} times:\n{old}")
+        text = text.replace(old, new)
+    write_file(replace(block, text=text), folder, name)
 
 
 def run_python(block: Block, namespace: dict[str, object] | None) -> None:
@@ -209,7 +228,7 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
 def test_the_examples_of_a_page_run(
     page: Path, tmp_path: Path, namespace: dict[str, object]
 ) -> None:
-    if page.name == "servers.md" and (why := unsupported() or missing(Redis)):
+    if page.name in SERVERS and (why := unsupported() or missing(SERVERS[page.name])):
         pytest.skip(why)
     run_page(page, tmp_path, namespace)
 
@@ -235,6 +254,20 @@ def test_each_term_of_the_glossary_is_on_the_page_that_it_links_to() -> None:
         words = " ".join((ROOT / "docs" / page).read_text(encoding="utf-8").lower().split())
         for term in terms.lower().split(", "):
             assert term in words, f"{page} does not mention {term!r}"
+
+
+@pytest.mark.parametrize(
+    ("page", "prefix", "names"),
+    [
+        ("nodes.md", "host.", {name for name in dir(Host) if not name.startswith("_")}),
+        ("faults.md", "", {field.name for field in fields(Faults)}),
+    ],
+    ids=["Host", "Faults"],
+)
+def test_a_table_has_every_public_member(page: str, prefix: str, names: set[str]) -> None:
+    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    cells = " ".join(re.findall(r"^\| (`.*?) \|", text, re.MULTILINE))
+    assert set(re.findall(rf"`{re.escape(prefix)}(\w+)", cells)) == names
 
 
 # A file as comments and pages name it: in backquotes, or with its folder.
@@ -305,11 +338,16 @@ raise SystemExit
    from sub.lock import TERM
    assert Vote(TERM) == Vote(7)
    ```
+<!-- patch: sub/lock.py -->
+```diff
+-TERM = 7
++TERM = 8
+```
 <!-- run -->
 ```console
 $ python -c "import sub.lock; print('took 3.1 s  '); print(sub.lock.TERM)"
 took ... s
-7
+8
 $ python -c ""
 $ python -c "print(1)"
 1
@@ -323,7 +361,7 @@ $ happysim unheard-of
 def test_sound_examples_pass(page: Path, tmp_path: Path, namespace: dict[str, object]) -> None:
     page.write_text(SOUND, encoding="utf-8")
     run_page(page, tmp_path, namespace)
-    assert (tmp_path / "sub" / "lock.py").read_text() == "TERM = 7\n"
+    assert (tmp_path / "sub" / "lock.py").read_text() == "TERM = 8\n"
 
 
 @pytest.mark.parametrize(
@@ -353,6 +391,11 @@ def test_sound_examples_pass(page: Path, tmp_path: Path, namespace: dict[str, ob
         pytest.param("<!-- run -->\n```console\n$ rm x\n```", ["cannot run 'rm'"], id="program"),
         pytest.param("<!-- run -->\n```console\nhappysim\n```", ["has nothing to run"], id="no $"),
         pytest.param("<!-- rnu -->\n```console\n$ rm x\n```", ["<!-- rnu -->"], id="comment"),
+        pytest.param(
+            "<!-- file: x -->\n```text\na\n```\n<!-- patch: x -->\n```diff\n-b\n```",
+            ["must match x once, but matches it 0 times"],
+            id="patch",
+        ),
         pytest.param("<!-- file: ../x -->\n```text\n```", ["cannot write '../x'"], id="outside"),
     ],
 )
