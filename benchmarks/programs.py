@@ -1,12 +1,13 @@
-"""Programs of asyncio beside plain asyncio, simloop, simloom and detangle, by processor time.
+"""Compares asyncio programs under happysim, plain asyncio, simloop, simloom and detangle.
 
     python benchmarks/programs.py speed           round trips over streams, and tiny runs a second
     python benchmarks/programs.py find FOLDER     runs until each case is found, words that explain
     python benchmarks/programs.py hold FOLDER     the verdict on each repaired case
     python benchmarks/programs.py saved FOLDER    saved failures, after tasks were added, and fixed
 
-A case is a file with `async def main(fixed=False)`; those of `FOLDER/must_hold` have no mistake.
-Peers that are not installed are left out: `pip install simloop simloom detangle`, on Python 3.13.
+Times are CPU times. A case is a file with `async def main(fixed=False)`; those in
+`FOLDER/must_hold` have no bug. Peers that are not installed are skipped. To get them, run
+`pip install simloop simloom detangle` on Python 3.13.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ async def tiny():
 
 
 def in_simloom(main):
-    """It has a network only for a function that takes its world."""
+    """Wrap `main` for simloom, which simulates a network only if the function takes its world."""
 
     async def taking(world):
         await main()
@@ -72,7 +73,7 @@ def in_simloom(main):
 
 
 def in_simloop(main):
-    """Its network takes no time by default, and knows the own host by another name."""
+    """Wrap `main` for simloop, whose network has no default latency and another local host name."""
 
     async def late():
         net = asyncio.get_running_loop().net
@@ -84,7 +85,7 @@ def in_simloop(main):
 
 
 def runners(main):
-    """By name: what makes the run of a seed, and raises if that fails."""
+    """Map each tool to a function that runs `main` with a seed, and raises if the run fails."""
 
     def simloop(seed):
         if report := PEERS["simloop"].explore(in_simloop(main), [seed]):
@@ -129,7 +130,7 @@ def first_failure(run):
 
 
 def explanation(name, main, seed):
-    """What a peer says of a failure, once it has shrunk it."""
+    """Return the report of the peer `name` on a failure, after it has shrunk it."""
     peer = PEERS[name]
     random.seed(seed)
     if name == "simloop":
@@ -162,7 +163,7 @@ def find(case, options):
     if verdict.broken and not verdict.shortest:
         said += f" [bfs() alone: {searched(case.main, False, options, bfs())[1]}]"
     cells = []
-    gc.freeze()  # Some peers collect after each run: not what the search has left.
+    gc.freeze()  # some peers collect garbage after each run; exclude the search's objects
     for name, run in runners(case.main).items():
         seed, error = first_failure(run)
         if not isinstance(error, AssertionError):

@@ -82,7 +82,7 @@ def reserved_addresses() -> Iterator[dict[str, str]]:
             held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             held.bind(("127.0.0.1", 0))
             found[name] = f"127.0.0.1:{held.getsockname()[1]}"
-        if sys.platform != "linux":  # which alone lets a server bind a reserved port
+        if sys.platform != "linux":  # only Linux lets a server bind a reserved port
             stack.close()
         yield found
 

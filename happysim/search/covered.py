@@ -1,8 +1,8 @@
-"""What happened in a search, read off its tables when it has ended.
+"""Computes the coverage of a finished search from its tables.
 
-The tables hold each local step that was possible in some world, so "never" is exact, and what did
-happen includes the steps that would have left a bound. For branches lines are traced, but only
-while a node runs: what properties call does not count.
+The tables hold every local step that was enabled in some state, so "never" is exact, and steps that
+would leave a bound count as covered. Branch coverage traces lines, but only while a node runs, so
+code that properties call does not count.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _RUNNING = ("run", "events")
 
 
 def handlers_run(tables: Tables) -> dict[str, bool]:
-    """Whether each handler ever ran, as "Server.grant"; but for those that ship with happysim."""
+    """Map each of the user's handlers, such as "Server.grant", to whether it ever ran."""
     found: dict[str, bool] = {}
     for _, process in node_classes(tables):
         declared = process.kind.happysim_handlers
@@ -48,7 +48,7 @@ def handlers_run(tables: Tables) -> dict[str, bool]:
 
 
 def coverage_of(tables: Tables, traced: dict[str, Arcs]) -> Coverage:
-    """The coverage of the search that has filled these tables, while `tracing_handlers`."""
+    """Return the coverage of the search that filled `tables` inside `tracing_handlers`."""
     made = Coverage(dict(_faults(tables)))
     for slot, process in node_classes(tables):
         made |= Coverage(dict(_declared(tables, slot, process)))
@@ -63,10 +63,10 @@ def _faults(tables: Tables) -> Lacks:
 
 
 def _declared(tables: Tables, slot: int, process: NodeProcess) -> Lacks:
-    """The messages, timers and actions of one class of one node."""
+    """Yield the coverage goals for the messages, timers and actions of one class of a node."""
     node: Any = tables.processes[slot]
     states, envelopes = tables.states[slot].values, tables.envelopes.values
-    # Frozen, a message begins with its class.
+    # A frozen message begins with its class.
     sent = {each.message[0] for each in envelopes if each.target == slot}
     delivered, heeded, fired = set(), set(), set()
     for state, envelope, effect in tables.free_effects(slot):
@@ -110,11 +110,11 @@ def tracing_handlers(
     nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]
     try:
         for node in nodes:
-            # Put in front of the methods, so that other searches pay nothing for it.
+            # Shadow the methods on the instance, so that other searches are not slowed down.
             vars(node).update(
                 {name: partial(traced_call, getattr(node, name)) for name in _RUNNING}
             )
-            # As a rule it has started when its world was made. If not, the search meets the error.
+            # `on_start` usually ran before tracing began. If it fails, the search reports it.
             with suppress(ProtocolError):
                 node.run(node.initial(), Event("start"))
         yield

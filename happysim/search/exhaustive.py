@@ -1,4 +1,4 @@
-"""Exhaustive search: every world there is. What breadth first and depth first have in common."""
+"""Exhaustive search: the code that breadth-first and depth-first search share."""
 
 from __future__ import annotations
 
@@ -36,19 +36,19 @@ from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
-# What is kept of each world that was met; see `bfs`.
+# What is stored for each visited state; see `bfs`.
 Memory = Literal["exact", "fingerprint", "fingerprint without traces"]
 
-# Seconds that a kernel, which looks at the budgets now and then, is given to end by itself.
+# Seconds that a kernel, which checks its limits periodically, gets to stop by itself.
 _PATIENCE = 1.0
-# Tables only grow, and looking for cycles in them takes a third of a short search.
+# The tables only grow, and garbage collection in them would take a third of a short search.
 OBJECTS_A_COLLECTION = 200_000
-# Where no budget is given, a search ends here rather than bring the machine down.
+# The default memory limit, as a share of the machine's memory.
 SHARE_OF_MEMORY = 0.7
 
 NEEDS_END = "; if the state space is infinite, bound it with @bounded(within=...) or max_depth"
 
-# Steps that a note shows of a run without end.
+# The number of steps that a note shows of a run that never becomes quiescent.
 _SHOWN = 4
 
 # Causes of a stop that depend on the machine or the user. No further work follows them.
@@ -56,7 +56,7 @@ BROKEN_OFF = ("seconds", "memory", "disk full", "disk", "interrupt")
 
 
 def check_memory(policy: str, memory: Memory) -> Memory:
-    """Raise `ScenarioError` for another word."""
+    """Return `memory`, or raise `ScenarioError` if it is not a valid mode."""
     if memory not in get_args(Memory):
         known = ", ".join(map(repr, get_args(Memory)))
         raise ScenarioError(f"{policy}(memory={memory!r}): write one of {known}")
@@ -64,17 +64,17 @@ def check_memory(policy: str, memory: Memory) -> Memory:
 
 
 def check_reduce(policy: str, reduce: bool) -> bool:
-    """Raise `ScenarioError` for what is no bool."""
+    """Return `reduce`, or raise `ScenarioError` if it is not a bool."""
     if not isinstance(reduce, bool):
         raise ScenarioError(f"{policy}(reduce={reduce!r}): write True or False")
     return reduce
 
 
 class Exhaustive(JudgedSearch):
-    """A search that visits every world, in an order that a `Plan` says.
+    """A search that visits every reachable state, in the order that a `Plan` gives.
 
-    With `reduce` it visits worlds without dead messages. Raises `ScenarioError` or `PropertyError`
-    where that would not be sound.
+    With `reduce`, dead messages are removed from states. Raises `ScenarioError` or `PropertyError`
+    if that would be unsound.
     """
 
     def __init__(
@@ -90,13 +90,14 @@ class Exhaustive(JudgedSearch):
         super().__init__(scenario, properties, bounds)
         self.progress, self.memory, self.checkpointed = progress, memory, checkpointed
         self.reduced = self.reduced_model() if reduce and not self.tables.joint else None
-        # One reduction at a time.
+        # Symmetry reduction is not combined with dead-message elimination.
         is_folded = bounds.symmetry and self.reduced is None
         self.symmetry = self.tables.symmetry if is_folded else None
-        # Whether what a search with `reduce` left out is known to be dead; worlds of all searches.
+        # With `reduce`: whether all omitted messages are known to be dead, and the total number of
+        # states in all passes.
         self.settled, self.worlds_in_all = True, 0
         if self.reduced is not None:
-            # There may have been worlds in which a dead message was lost.
+            # These faults may affect only dead messages, which this search does not see.
             self.hidden = ("drops", "duplicates")
         self._plan: Plan | None = None
 
@@ -119,7 +120,7 @@ class Exhaustive(JudgedSearch):
         )
 
     def reduced_model(self) -> ReducedModel:
-        """The tables for a search with `reduce`; raises where that would not be sound."""
+        """Return the model for a search with `reduce`. Raises if that would be unsound."""
         if self.tables.network.kind == "ordered":
             raise ScenarioError(
                 f"{self.scenario}: reduce=True removes messages that have no effect, but on an "
@@ -137,7 +138,7 @@ class Exhaustive(JudgedSearch):
         return ReducedModel(self.tables)
 
     def plan(self, *, depth_first: bool = False) -> Plan:
-        """How to search all of the scenario, within the bounds."""
+        """Return the `Plan` for searching the whole scenario within its bounds."""
         bounds = self.bounds
         return Plan(
             depth_first,
@@ -159,12 +160,12 @@ class Exhaustive(JudgedSearch):
         nearest: bool,
         decided: Mapping[Property, Verdict] = MappingProxyType({}),
     ) -> dict[Property, Verdict]:
-        """What a search said of each property; `nearest` where no world has a shorter path.
+        """Return the verdict on each property. Set `nearest` if the search finds shortest paths.
 
-        `decided` is what an earlier search found: the places it found it at mean nothing here.
+        `decided` has the verdicts of an earlier search, whose state indexes are not valid here.
         """
         self._plan = plan
-        # An interrupt may come between judging a world and taking it in.
+        # An interrupt may come after a state is checked but before it is stored.
         found = {
             prop: finding
             for prop, finding in self.judge.findings.items()
@@ -184,10 +185,10 @@ class Exhaustive(JudgedSearch):
         return verdicts
 
     def visit(self, plan: Plan) -> Exploration:
-        """Search as planned; with `reduce`, until nothing speaks against what was left out.
+        """Run `plan`. With `reduce`, repeat it until all omitted messages are known to be dead.
 
-        Where there is no time for that, what was found is real but may not be the nearest; an end
-        may be none, for a message that was left out may lead on.
+        If a limit stops that, the violations found are real but may not be shortest. Findings in
+        quiescent states are discarded, because an omitted message may enable a step there.
         """
         if self.reduced is None:
             return self._visit_all(plan)
@@ -227,10 +228,10 @@ class Exhaustive(JudgedSearch):
             yield Traversal(start_kernel, plan, self.judge, self._has_whole_orbits)
 
     def telling(self, plan: Plan) -> Progress | None:
-        """What is called with progress, and hears at once what is found if it asks to.
+        """Return the progress callback, which also passes new verdicts to `progress.found`.
 
-        A kernel knows the way to a world when it has ended. So for a verdict another one visits the
-        worlds up to there; all such visits together take no longer than the search has so far.
+        A kernel gives paths only after it has ended. So each early verdict needs a second search up
+        to its state. Together, these never take longer than the main search has so far.
         """
         progress, tell = self.progress, getattr(self.progress, "found", None)
         if progress is None or tell is None:
@@ -297,15 +298,15 @@ class Exhaustive(JudgedSearch):
         return self.symmetry is None or self.symmetry.is_closed(self._initial())
 
     def kernel_for(self, plan: Plan) -> Any:
-        """What visits the worlds."""
+        """Return the kernel that runs `plan`."""
         return reference if self.tables.joint else kernel_for(plan)
 
     def shown(self, numbers: Numbers) -> Numbers:
-        """What a kernel is shown of a world."""
+        """Return the world `numbers` as the kernel sees it, that is, after any reduction."""
         return numbers if self.reduced is None else self.reduced.numbers(numbers)
 
     def visit_again(self, plan: Plan, last: int) -> Exploration:
-        """The same search up to the world at `last`, this time with the ways to its worlds."""
+        """Repeat the search of `plan` up to the state at index `last`, and record the paths."""
         again = replace(plan, traces=True, worlds=last + 1, seconds=None, memory_mib=None)
         with self._searching(again, patience=math.inf):
             search = self._start_kernel(self.judge_of([]), None, again)
@@ -315,7 +316,7 @@ class Exhaustive(JudgedSearch):
     def verdict_found(
         self, prop: Property, finding: Finding, exploration: Exploration, nearest: bool
     ) -> Verdict:
-        """The verdict on a property that was broken or reached."""
+        """Return the verdict on a property that was violated or reached."""
         start, schedule = self._schedule_to(finding, exploration)
         return self.verdict(prop, finding, schedule, start, shortest=nearest)
 
@@ -377,7 +378,7 @@ class Exhaustive(JudgedSearch):
         return self._schedule_to(found, again)
 
     def verdict_not_found(self, prop: Property, exploration: Exploration) -> Verdict:
-        """The verdict on a property that was neither broken nor reached."""
+        """Return the verdict on a property that was neither violated nor reached."""
         if exploration.stopped is not None and exploration.stopped != "done":
             after = f" after {exploration.worlds:,} states"
             if exploration.trouble:
@@ -410,9 +411,9 @@ class Exhaustive(JudgedSearch):
 
     @cached_property
     def way_round(self) -> Sequence[Choice]:
-        """The steps of a run that repeats them for ever, if one is soon found."""
-        # A search up to symmetry has seen some local states on one of several processes only.
-        # A search by fields has left most of them out of the tables.
+        """The steps of a cycle that a run can repeat forever, if a short search finds one."""
+        # With symmetry reduction, some local states were seen on only one of the processes. A
+        # search by fields has left most of them out of the tables.
         is_local = not (self.symmetry or self.tables.joint or self.tables.first_states)
         places = places_round(self.tables, self.history) if is_local else None
         if places == []:
@@ -429,13 +430,13 @@ class Exhaustive(JudgedSearch):
                 self.history,
                 lambda numbers: bool(judge.world(0, numbers) & OUTSIDE),
             )
-        self.misses += self.tables.misses - misses  # so it is counted as no work of the search
+        self.misses += self.tables.misses - misses  # do not count these calls for the search
         return found
 
     def of_rest(self, holds: Holds, repeated: Sequence[Choice]) -> Verdict:
-        """The verdict on a property of worlds at rest that no such world breaks.
+        """Return the verdict on a `quiescent` property that no quiescent state violates.
 
-        `repeated` is what a run that never rests can repeat.
+        `repeated` is a cycle that keeps a run from becoming quiescent, if one was found.
         """
         judged, waiting = self.judge.quiescent_worlds, self.judge.waiting_worlds
         if not self.uses_up:
@@ -473,7 +474,7 @@ class Exhaustive(JudgedSearch):
         return f"{text} ({self.worlds_in_all:,} in {self.reduced.searches} searches)"
 
     def limits_text(self, exploration: Exploration) -> str:
-        """The bounds that left worlds out; empty where none did."""
+        """Describe the bounds that cut states off, or return "" if none did."""
         texts = []
         if exploration.depth_limited:
             texts.append(f"depth {self.bounds.max_depth}")
@@ -485,6 +486,6 @@ class Exhaustive(JudgedSearch):
 
 
 def _fingerprints(worlds: int, bits: int) -> str:
-    """What it means that worlds were told apart by so many bits: the birthday bound."""
+    """Describe the collision probability of `bits`-bit fingerprints, by the birthday bound."""
     omission = min(1.0, worlds**2 / 2 ** (bits + 1))
     return f"{bits}-bit fingerprints ({worlds:,} states, collision probability {omission:.1e})"

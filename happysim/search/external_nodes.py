@@ -1,4 +1,4 @@
-"""What a check does for external nodes: audit their keys, and say which steps led to an error."""
+"""Audits the state keys of external nodes, and finds the steps that led to their errors."""
 
 from __future__ import annotations
 

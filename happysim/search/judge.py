@@ -1,7 +1,7 @@
-"""The judge: asks every property about each world, step and end, and keeps its first finding.
+"""The property checker: evaluates properties on states and steps, and keeps the first findings.
 
-It speaks the kernel's language on one side (numbers in, bits out) and that of properties on the
-other. A property that has been broken, or reached, is asked no more.
+It converts the kernel's numbers to worlds for the properties, and their results to bits for the
+kernel. A property that has been violated or reached is not evaluated again.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from happysim.worlds.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import IgnoredNotUsedUp
 
-# Parts that say what is in flight.
+# The parts of a world that include messages in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})
 Asked = MemoizedProperty | SymmetricProperty
 OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
@@ -33,17 +33,17 @@ OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, So
 
 @dataclass(frozen=True)
 class Finding:
-    """Where a property was broken or reached: at a world, or in the step after it."""
+    """Where a property was violated or reached: in the state `at`, or in a step from it."""
 
     at: int
     reason: str
-    # The step, where the finding is about one: the numbers after it, or the move that raised.
+    # For a finding in a step: the state after it, or the move that raised.
     after: Numbers | None = None
     raising: tuple[int, Move] | None = None
 
 
 class PropertyJudge:
-    """A kernel's Judge over a list of properties."""
+    """The kernel's `Judge` for a list of properties."""
 
     def __init__(
         self,
@@ -57,11 +57,11 @@ class PropertyJudge:
     ) -> None:
         self.tables, self.keeps_history = tables, keeps_history
         self.world_class = World
-        # In a search that shows worlds without some messages, no property may look for them.
+        # If the search omits some messages from states, no property may read messages.
         self._local_only = local_only
-        # Where a search visits one world of an orbit, a property must say the same of each.
+        # With symmetry reduction, a property must give the same result throughout an orbit.
         self._symmetry = tables.symmetry if symmetric else None
-        # For checkpoints: properties that keep what they are asked.
+        # For checkpoints: the properties that record their evaluations.
         self.journaled: list[Journaled] = []
         self._kind = Journaled if journaled else MemoizedProperty
         self.properties = list(properties)
@@ -88,12 +88,12 @@ class PropertyJudge:
         self.judges_quiescence |= bool(tables.joint)
         # A kernel does not see that a step of one program changes the local states of the others.
         self._local = 0 if tables.joint else LOCAL
-        # Nor does it see that a world is terminal if a partition that never heals blocks its steps.
+        # Nor does it see that a world is terminal if a permanent partition blocks its steps.
         faults = tables.faults
         self._may_stay_cut = bool(self._of_deadlocks) and faults.partitions > (faults.heals or 0)
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
-        # Where nothing is left to happen, and a client awaits an answer.
+        # The number of states in which nothing can happen, but a client awaits a response.
         self.waiting_worlds = 0
         # The parts that the last result read, as in `Evaluation`; and each part's number.
         self._read: list[tuple[tuple[Any, ...], ...]] = []
@@ -102,7 +102,8 @@ class PropertyJudge:
         self._last_read: tuple[Any, ...] = ()
         self._last_parts: tuple[int, ...] | None = ()
         self._contents: list[Numbering] = []
-        # Every search judges that no handler raises; one that was also asked to has it twice.
+        # Every search checks `no_handler_raises`. If the caller also asked for it, it is listed
+        # twice.
         self._asks_raised = sum(p.sort is Sort.NO_RAISE for p in properties) > 1
         self._asked = len(properties) - (self.raised_property is not None)
 
@@ -119,14 +120,14 @@ class PropertyJudge:
         )
 
     def reopen(self, findings: Mapping[Property, Finding]) -> None:
-        """Judge worlds anew, as if nothing but these had been found."""
+        """Reset the checker so that only `findings` count as found."""
         self.findings = dict(findings)
         self.quiescent_worlds = self.waiting_worlds = 0
         for asked, every in self._opened:
             asked[:] = [each for each in every if each[0] not in findings]
 
     def fork(self) -> PropertyJudge:
-        """A judge that has found nothing yet, and shares with this one what properties said."""
+        """Return a checker without findings that shares this one's cached results."""
         other = copy(self)
         other._opened = [([], every) for _, every in self._opened]
         lists = (asked for asked, _ in other._opened)
@@ -136,12 +137,12 @@ class PropertyJudge:
         return other
 
     def forget(self, sort: Sort) -> None:
-        """Take back what was found of the properties of one sort."""
+        """Discard the findings for the properties of this `sort`."""
         self.findings = {each: at for each, at in self.findings.items() if each.sort is not sort}
 
     @property
     def evaluations(self) -> int:
-        """How often a property had to be called."""
+        """The number of calls of property functions, that is, of cache misses."""
         return sum(each.evaluations for each in self._remembered)
 
     @property
@@ -150,7 +151,7 @@ class PropertyJudge:
         return self._read
 
     def check_stateless(self) -> None:
-        """Raise `PropertyError` where a property does not say again what it said."""
+        """Evaluate some cached results again. Raise `PropertyError` if one has changed."""
         for each in self._remembered:
             each.check_stateless()
 
@@ -169,7 +170,7 @@ class PropertyJudge:
         return [bound, parts(worlds), cut_off(worlds), parts(steps), cut_off(steps)]
 
     def world_of(self, numbers: Numbers) -> World:
-        """The world that a kernel's numbers stand for."""
+        """Return the `World` for a kernel's `numbers`."""
         history = numbers[-1] if self.keeps_history else -1
         return self.world_class(self.tables, numbers[:-2], numbers[-2], history)
 
@@ -181,7 +182,7 @@ class PropertyJudge:
         if self._within is not None:
             outside, local, reads = self._within(world)
             if not local:
-                # It bounds what is visited, and so says itself what it counts.
+                # A constraint defines which states count, so it may read ignored messages.
                 self._check_reads("the state constraint `within`", ())
             self._read.append(reads)
             if outside is not None:
@@ -233,7 +234,7 @@ class PropertyJudge:
                 is_local &= local
                 self._read.append(reads)
             elif after is not None:
-                # A kernel must not take a step like this one for granted inside the bound.
+                # A kernel must not reuse this result for a similar step inside the bound.
                 is_local = False
                 self._read.append(((0, "all"), (1, "all")))
         return is_local
@@ -252,7 +253,7 @@ class PropertyJudge:
             self.waiting_worlds += 1
             return said
         said |= self._ask(self._of_ends, index, world)
-        # An interrupt may come before this: then the world is judged again, and counts once.
+        # Count last: after an interrupt the state is checked again, but must count only once.
         self.quiescent_worlds += 1
         return said
 
@@ -263,7 +264,7 @@ class PropertyJudge:
             said = FOUND if self._of_deadlocks else 0
             self.findings |= {prop: finding for prop, _ in self._of_deadlocks}
             self._of_deadlocks.clear()
-            # If no other property is left, none needs to hear that worlds are missing.
+            # If no other property is open, none needs to be marked as incompletely explored.
             if self._done():
                 return said | DONE
         prop = self.raised_property
@@ -276,7 +277,7 @@ class PropertyJudge:
     # -- checkpoints -----------------------------------------------------------------------------
 
     def as_data(self, worlds: int) -> list[Any]:
-        """What was found among the first so many worlds, as JSON takes it."""
+        """Return the findings among the first `worlds` states, as JSON data."""
         return [
             {
                 "property": self.properties.index(prop),
@@ -288,12 +289,12 @@ class PropertyJudge:
             }
             for found in (self.findings, self.cut_off)
             for prop, finding in found.items()
-            # A world may be judged and not be taken in, where an interrupt comes between.
+            # An interrupt may come after a state is checked but before it is stored.
             if finding.at < worlds or found is self.cut_off
         ]
 
     def from_data(self, data: list[Any]) -> None:
-        """Go on from what was found. Raises `KeyError` or the like for what does not fit."""
+        """Restore the findings from `data`. Raises `KeyError` or similar if it is inconsistent."""
         findings: dict[Property, Finding] = {}
         for found in data:
             after, raising = found["after"], found["raising"]
@@ -307,7 +308,7 @@ class PropertyJudge:
         self.reopen(findings)
 
     def _content(self, numbers: Numbers) -> list[Any]:
-        """A world with its cells by content: their numbers here are nobody else's."""
+        """Return a world with its cells by value, because cell numbers differ between processes."""
         inside = self.tables.kernel_view.cell_content
         return [[inside(slot, cell) for slot, cell in enumerate(numbers[:-2])], *numbers[-2:]]
 
@@ -318,7 +319,7 @@ class PropertyJudge:
         return (*made, int(ledger), int(history))
 
     def _raising(self, slot: int, choice: str, reason: str) -> Any:
-        """The step that raised, which was computed again."""
+        """Return the recomputed step of `slot` that has this `choice` and raises with `reason`."""
         for effect in self.tables.raising_effects(slot):
             if (str(effect.choice), str(effect.raised)) == (choice, reason):
                 return effect
@@ -327,7 +328,7 @@ class PropertyJudge:
     def reads(self) -> tuple[int, ...] | None:
         """See `Judge.reads`."""
         read = tuple(self._read)
-        # Mostly the very objects of the answer before: to compare them is faster than a hash.
+        # These are usually the same objects as last time, so comparing is faster than hashing.
         if read == self._last_read:
             return self._last_parts
         known = self._parts_of.get(read, ())
@@ -357,7 +358,7 @@ class PropertyJudge:
         if key[0] in OF_STATES:
             # Any cell with that local state will do.
             number = self.tables.kernel_view.cell_number(key[1], number, ())
-        # Of this world only the part asked for is looked at.
+        # Only the requested part of this dummy world is read.
         world = World(self.tables, (number,) * len(self.tables.processes), number, number)
         return self._contents[part].number(world.mark(key))
 
@@ -385,23 +386,24 @@ class PropertyJudge:
         return bits | (FOUND | self._done() if found else 0)
 
     def _check_reads(self, name: str, reads: tuple[tuple[Any, ...], ...]) -> None:
-        """Raise where this search does not show what was read beside local states."""
+        """Raise if a property reads more than local states, and this search omits those parts."""
         if self._local_only:
             raise PropertyError(
                 f"{name} reads messages in flight or the remaining fault budget, but reduce=True "
                 "removes messages from states; search without it, or let the property read "
                 "only fields, timers and the history"
             )
-        # What is in flight on a duplicating network is what was ever sent, whatever came of it.
+        # On a duplicating network, every message ever sent stays in flight, ignored or not.
         leaves_out = not self.tables.uses_up and self.tables.network.kind == "unordered"
         if leaves_out and any(what in _IN_FLIGHT for _, what, *_ in reads):
             raise IgnoredNotUsedUp
 
     def _done(self) -> int:
-        """DONE once no property is left that could still be found broken or reached.
+        """Return `DONE` if no property can still be violated or reached, and otherwise 0.
 
-        Of handlers that raise only the first is kept, and they alone do not keep a search going
-        once there is nothing else to find; a search without properties runs to its end.
+        Only the first exception in a handler is kept, and `no_handler_raises` alone does not keep a
+        search going once the other properties are decided. A search without properties runs to its
+        end.
         """
         found = len(self.findings) - (
             self.raised_property in self.findings and not self._asks_raised
@@ -420,7 +422,7 @@ def is_decided(properties: Sequence[Property], found: Collection[Property], tabl
 
 
 def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
-    """A bound as a judgement: None for a world inside. Raises `PropertyError` as properties do."""
+    """Wrap `within` as a check that returns None inside the bound. It may raise `PropertyError`."""
     redirect_type_calls([within])
     is_inside = without_randomness(within)
 

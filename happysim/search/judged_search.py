@@ -1,4 +1,4 @@
-"""One search of a scenario: what is judged, and the report on it, whichever way the search goes."""
+"""The state that all strategies share: a scenario, its property checker, and the report."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ Progress = Callable[[Exploration], None]
 
 
 class JudgedSearch:
-    """A search that begins now. A policy visits worlds, has `judge` judge them, and reports.
+    """One search, which starts now. A strategy visits states, checks them by `judge`, and reports.
 
-    That no handler raises is judged too. The clients' history is part of a world where the bounds
-    say so, and by default only where some property is sure to read it.
+    `no_handler_raises` is always checked too. The clients' history is part of the state if the
+    bounds say so, and by default only if some property is certain to read it.
     """
 
     def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
@@ -47,7 +47,7 @@ class JudgedSearch:
         self.starts = scenario.worlds
         self.tables = next(iter(self.starts.values())).tables
         record_hidden_state(scenario, self.tables, properties)
-        # Budgets of faults that may be paid where the search does not look.
+        # The fault budgets that may be used in steps that this search omits.
         self.hidden: tuple[str, ...] = ()
         # Coverage and checkpoints are made from the tables, and need whole rows there.
         self.needs_all_steps = bounds.coverage
@@ -55,15 +55,15 @@ class JudgedSearch:
 
     @cached_property
     def judge(self) -> PropertyJudge:
-        """Who judges the worlds of this search."""
+        """The property checker of this search."""
         return self.judge_of(self.properties)
 
     def judge_of(self, properties: Sequence[Property]) -> PropertyJudge:
-        """A judge of some properties in worlds as this search shows them."""
+        """Return a new checker of `properties` for the states of this search."""
         return PropertyJudge(self.tables, properties, self.bounds.within, self.history)
 
     def looking(self) -> AbstractContextManager[None]:
-        """While worlds are visited: with the steps that this search needs, and no others."""
+        """Return a context in which consuming an ignored message is a step only if needed."""
         return self.tables.using_up(self.uses_up)
 
     def report(
@@ -72,10 +72,10 @@ class JudgedSearch:
         verdicts: Mapping[Property, Verdict],
         warnings: Sequence[str] = (),
     ) -> Report:
-        """The report on a search that has ended. `warnings` are those of the policy.
+        """Return the report of a finished search, including the strategy's own `warnings`.
 
-        Raises `DeterminismError` for handlers with state outside their fields, and `PropertyError`
-        for a property that depends on more than its worlds.
+        Raises `DeterminismError` if handlers keep state outside their fields, and `PropertyError`
+        if a property depends on more than its worlds.
         """
         check_hidden_state(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
@@ -102,14 +102,14 @@ class JudgedSearch:
         )
 
     def starts_outside(self, exploration: Exploration) -> int:
-        """How many of the first worlds were left out, for they lie outside the bound `within`."""
+        """Return how many initial states were skipped because they are outside `within`."""
         within = self.bounds.within
         if within is None or not exploration.outside:
             return 0
         return sum(not within(world) for world in self.starts.values())
 
     def reduction_text(self, exploration: Exploration) -> str:
-        """Which worlds were taken together, and what that took; empty where none were."""
+        """Describe the state-space reduction that was used, or return "" if there was none."""
         return ""
 
     def verdict(
@@ -120,11 +120,11 @@ class JudgedSearch:
         start: str,
         shortest: bool = False,
     ) -> Verdict:
-        """The verdict on a property that was found broken or reached, and how."""
+        """Return the verdict on a property that `schedule` violates or reaches from `start`."""
         if finding.reason not in (self.scenario.errors or ()):
             confirm_violation(prop, self.starts[start], schedule)
         if self.scenario.errors is not None:
-            # So that a replay notes them, too.
+            # A replay must record these errors too.
             noting = replace(prop.scenario, errors=self.scenario.errors)
             prop = replace(prop, scenario=noting)
         if prop.sort is Sort.REACHABLE and not finding.reason:
@@ -139,11 +139,11 @@ class JudgedSearch:
         )
 
     def _fell(self) -> bool:
-        """True where some node was ever down. One whose disk is full need not be."""
+        """Return whether some node was ever down. A full disk need not cause a crash."""
         return any(ledger.down for ledger in self.tables.fault_budgets.values)
 
     def vacuous(self, exploration: Exploration) -> tuple[str, ...]:
-        """What was vacuous: faults that never happened, properties that had nothing to judge."""
+        """Return warnings for faults never injected, and for properties with nothing to check."""
         if not exploration.complete:
             return ()
         found = []

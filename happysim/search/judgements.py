@@ -1,9 +1,9 @@
-"""What properties were asked of which worlds, and what they said: so that they can be asked again.
+"""Records the evaluations of properties in a checkpoint, so that they can be repeated.
 
-A search that goes on from a checkpoint does not look again at the worlds met before. Where code has
-changed since, each property is asked once more what it was asked. It must say the same, and may
-read no other parts of a world than it did. A property depends on what it reads and on nothing else,
-so it then says the same of all those worlds.
+A resumed search does not revisit the states before its checkpoint. If code has changed since, each
+recorded evaluation is repeated. It must give the same result, and read no other parts of the world
+than before. A property depends only on the parts that it reads, so it then gives the same results
+on all those states.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from happysim.worlds.world import World
 
 
 class Journaled(MemoizedProperty):
-    """Keeps each question, in order: the number of the judgement, and the world or the two."""
+    """Records each evaluation in order: the number of its result, and its one or two worlds."""
 
     def __init__(self, *of: Any) -> None:
         super().__init__(*of)
@@ -35,7 +35,7 @@ class Journaled(MemoizedProperty):
 
 
 def as_data(tables: Tables, properties: Sequence[Journaled]) -> dict[str, Any]:
-    """All that the properties were asked, as JSON takes it."""
+    """Return the recorded evaluations of `properties` as JSON data."""
     return {
         "cells": [cells.values for cells in tables.cells],
         "properties": [
@@ -47,9 +47,9 @@ def as_data(tables: Tables, properties: Sequence[Journaled]) -> dict[str, Any]:
 def restore(
     tables: Tables, properties: Sequence[Journaled], data: dict[str, Any], ask_again: bool
 ) -> None:
-    """Give the properties what they were asked; or, to `ask_again`, have them answer it.
+    """Restore the recorded evaluations from `data`, or repeat them if `ask_again` is set.
 
-    Raises `CheckpointError` where one says something else than it did.
+    Raises `CheckpointError` if a property now gives another result.
     """
     cells = [
         [numbers.number(Cell(state, tuples(inbox))) for state, inbox in saved]
@@ -83,5 +83,5 @@ def _ask_again(
 
 
 def tuples(value: Any) -> Any:
-    """Lists, at any depth, as tuples."""
+    """Convert the lists in `value` to tuples, recursively."""
     return tuple(map(tuples, value)) if isinstance(value, list) else value

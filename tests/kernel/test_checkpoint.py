@@ -1,4 +1,4 @@
-"""A search that was interrupted, anywhere, goes on to what it would have found; or says why not."""
+"""A search resumes from any interrupt with the same result, or explains why it cannot."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ pytestmark = needs_native
 
 @pytest.fixture
 def _same_code(monkeypatch: pytest.MonkeyPatch) -> None:
-    """For a test of many checkpoints: each would look at the thousands of files of this process."""
+    """Skip the module digests, for which every checkpoint would read thousands of files."""
     monkeypatch.setattr("happysim.search.checkpoint.digests_of_modules", dict)
 
 
@@ -52,7 +52,7 @@ def native_kernel() -> Iterator[None]:
 
 
 class Fuse:
-    """Interrupts whoever burns it for the last time."""
+    """Raises KeyboardInterrupt after `left` calls of `burn`."""
 
     left = -1
 
@@ -66,7 +66,7 @@ FUSE = Fuse()
 
 
 def outcome(case: Case, options: Options, by: Bfs) -> Any:
-    """What a user is told of a search, but for the effort; or None where it was interrupted."""
+    """Return a search's results without its effort statistics, or None if it was interrupted."""
 
     def scenario() -> dict[str, World]:
         return starts_of(case, options.starts)
@@ -151,7 +151,7 @@ def not_both(world: World) -> bool:
 
 
 def test_a_step_out_of_the_bounds_is_none_after_an_interrupt_either(tmp_path: Path) -> None:
-    """The world was judged before, on the way from another, and a checkpoint does not say so."""
+    """The state was already checked via another parent, which the checkpoint does not record."""
 
     def found(left: int, by: Bfs) -> Report:
         @always(lambda: World.of(*map(Flag, "abc")))
@@ -164,7 +164,7 @@ def test_a_step_out_of_the_bounds_is_none_after_an_interrupt_either(tmp_path: Pa
 
     whole = found(-1, bfs())
     disk: Any = {"disk": tmp_path, "spill_mib": 1e-3}
-    for left in range(2, whole.worlds + 1):  # each is judged once
+    for left in range(2, whole.worlds + 1):  # each state is checked once
         file = tmp_path / f"{left}.checkpoint"
         assert found(left, bfs(checkpoint=file, **disk)).stopped == "interrupt"
         rest = found(-1, bfs(resume=file, **disk))
@@ -200,7 +200,7 @@ def test_an_interrupt_ends_a_search_on_several_threads_where_it_ends_one(
 
 
 class Once(Node):
-    """Goes one way or another, once; one of the ways leads outside the bound below."""
+    """Makes one choice. One of the options leaves the bound `inside`."""
 
     went: int = 0
 
@@ -246,7 +246,7 @@ def test_an_interrupt_within_a_world_counts_no_step_twice(
 
 
 class Fork(Node):
-    """Goes one of three ways; the first of them leads on."""
+    """Chooses among three branches. Only the first has a further step."""
 
     went: int = 0
 
@@ -282,7 +282,7 @@ def test_that_bounds_left_worlds_out_before_is_told_after(
     FUSE.left = -1
     wanted = judged(bfs())
     assert said in wanted[1]
-    # The last end is judged when nothing is left to be seen of what lies outside.
+    # The last terminal state is checked after every out-of-bounds state has been generated.
     FUSE.left = 2
     file = tmp_path / "search.checkpoint"
     assert judged(bfs(checkpoint=file))[0] == "interrupt"
@@ -290,7 +290,7 @@ def test_that_bounds_left_worlds_out_before_is_told_after(
 
 
 def first_worlds(file: Path, **bounds: Any) -> Report:
-    """A search that an interrupt ends after some hundred worlds."""
+    """Run a search that writes a checkpoint to `file`, and interrupt it after 3,000 states."""
 
     def stop(found: Any) -> None:
         if found.worlds > 3000:
@@ -358,7 +358,7 @@ def test_a_made_up_file_does_no_harm(tmp_path: Path, flips: int) -> None:
     draw, refused = Random(1, "damage"), 0
     for _ in range(flips):
         data = bytearray(whole)
-        # Of the kernel's part, mostly what comes first: the layout, the cells, the counts.
+        # Flip bits mostly at the start of the kernel's section: layout, cells and counts.
         span = len(data) - start if draw.below(4) == 0 else 2000
         data[start + draw.below(span)] ^= 1 << draw.below(8)
         damaged.write_bytes(with_checksum(bytes(data)))
@@ -425,7 +425,7 @@ def small(world: World) -> bool:
 
 @pytest.fixture
 def protocol(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[str], Any]]:
-    """Writes a protocol file, and imports it."""
+    """Yield a function that writes an importable protocol file."""
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
@@ -445,7 +445,7 @@ def test_handlers_that_do_something_else_are_refused_by_name(
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    # The file is the same; what it reads from outside is not.
+    # The file stays the same, but the environment variable that it reads changes.
     source = "int(__import__('os').environ['STEP'])"
     path = protocol(source)
     monkeypatch.setenv("STEP", "1")

@@ -1,4 +1,4 @@
-"""A search with a disk finds what it would in memory; a full disk ends it, and loses nothing."""
+"""A disk-backed search matches an in-memory one. A full disk stops it without losing results."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from tests.kernel.test_native import ROOT, dials
 from tests.oracles.models import two_phase
 from tests.support.kernels import needs_native
 
-FEW_MIB = 0.02  # some hundred worlds
+FEW_MIB = 0.02  # a few hundred states
 
 
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def native_kernel() -> None:
-    """These tests name their kernel themselves."""
+    """Override the `kernel` fixture, because these tests select their own kernel."""
 
 
 @pytest.fixture(params=get_args(Memory))
@@ -68,7 +68,7 @@ def test_a_bound_is_met_at_the_same_place(tmp_path: Path, memory: Memory, bound:
 
 
 class Twice(Node):
-    """Two ways to the same."""
+    """Has two actions that lead to the same state."""
 
     at: int = 0
 

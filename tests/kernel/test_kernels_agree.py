@@ -1,7 +1,7 @@
 """The native kernel agrees with the reference in everything that a user can see.
 
-Both search the same random protocols, each in tables of its own: counts, verdicts, schedules, and
-the way to every world are compared, for any bounds.
+Both search the same random protocols, each with its own tables. The tests compare counts, verdicts,
+schedules and the path to every state, under random bounds.
 """
 
 from __future__ import annotations
@@ -50,12 +50,12 @@ WORLDS_MAX = 300
 
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def both_kernels() -> None:
-    """These tests name their kernels themselves."""
+    """Override the `kernel` fixture, because these tests select their own kernels."""
 
 
 @dataclass(frozen=True)
 class Options:
-    """How to search."""
+    """The settings of one search."""
 
     depth_first: bool
     max_depth: int | None
@@ -63,11 +63,11 @@ class Options:
     history: bool | None
     within: str
     starts: int
-    # Where no property is of steps, a kernel need not look at each: see `native/src/sleep_sets.rs`.
+    # Without step properties a kernel may skip steps: see `native/src/sleep_sets.rs`.
     judges_steps: bool
 
     def properties(self, case: Case) -> list[Property]:
-        """What is judged of a case."""
+        """Return the properties to check for `case`."""
         found = properties(case)
         return [each for each in found if self.judges_steps or each.sort is not Sort.STEP_ALWAYS]
 
@@ -95,14 +95,14 @@ BOUNDS = {
 
 
 def starts_of(case: Case, wanted: int) -> dict[str, World]:
-    """Several first worlds: one, and some that follow it."""
+    """Return up to `wanted` initial states: that of `case` and some of its successors."""
     first = case.scenario()
     following = [after for _, after in first.steps()][: wanted - 1]
     return {f"start {number}": world for number, world in enumerate([first, *following])}
 
 
 def seen_by_a_user(case: Case, options: Options, policy: Policy | None = None) -> Any:
-    """All that a search tells, as text; or random runs, if these are the policy."""
+    """Run a search, or random runs if `policy` is given, and return all that it reports."""
     told = []
 
     def scenario() -> dict[str, World]:
@@ -139,7 +139,7 @@ def on(name: str, monkeypatch: pytest.MonkeyPatch, *of: Any) -> Any:
 
 
 def drawn(examples: int) -> settings:
-    # Without the phase that explains a failure: it runs for a minute.
+    # Leave out Hypothesis's explain phase, which takes a minute.
     return settings(
         max_examples=examples,
         suppress_health_check=list(HealthCheck),
@@ -184,7 +184,7 @@ def test_random_runs_are_the_same_choice_by_choice(
 
 
 class Recorder(PropertyJudge):
-    """A judge that keeps what it is told of, in order, but for what a kernel may remember."""
+    """A checker that records the kernel's callbacks in order, except those a kernel may cache."""
 
     def __init__(self, *of: Any) -> None:
         super().__init__(*of)
@@ -201,7 +201,7 @@ class Recorder(PropertyJudge):
 
 
 def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any:
-    """Each world by its number, with the way to it, what the judge was told, and what was wrong."""
+    """Return each state's path by index, the counts, the recorded callbacks and the findings."""
     first = next(iter(starts_of(case, 1).values()))
     judged = [each for each in options.properties(case) if each.name in ("ends", "steps")]
     judge = Recorder(first.tables, judged, BOUNDS[options.within], case.history)
@@ -273,7 +273,7 @@ def test_a_step_to_a_world_met_before_is_judged_whatever_the_number_of_threads()
         made = explorer.explore(first.tables, [first.numbers], judge, plan)
         return made.worlds, made.steps, [each.at for each in judge.findings.values()]
 
-    # The worlds with five on come after all with fewer.
+    # Breadth-first order visits the states with five switches on after all those with fewer.
     wanted = found(reference)
     assert wanted[2] == [sum(comb(8, on) for on in range(5))]
     for threads in (1, 2, 3, 16):

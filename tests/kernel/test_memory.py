@@ -1,4 +1,4 @@
-"""Fingerprints: the same search in less memory, and a verdict that says what they may leave out."""
+"""Fingerprints give the same search in less memory, and verdicts state the collision risk."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ FINGERPRINTS: list[Memory] = ["fingerprint", "fingerprint without traces"]
 
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def native_kernel() -> None:
-    """These tests name their kernel themselves."""
+    """Override the `kernel` fixture, because these tests select their own kernel."""
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ def bytes_a_world(world: World, history: bool, **plan: Any) -> float:
 
 @needs_native
 def test_a_world_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -> None:
-    # From 8,832 worlds on to 296,448.
+    # These searches have 8,832 to 296,448 states.
     for managers in (5, 6, 7):
         world = two_phase.messages(managers)
         assert bytes_a_world(world, False, fingerprints=True) <= 24

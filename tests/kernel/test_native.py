@@ -1,4 +1,4 @@
-"""What only the native kernel has to get right: memory it does not get, and Ctrl-C."""
+"""Tests specific to the native kernel: wide states, running out of memory, and Ctrl-C."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def dials(count: int, turns: int) -> World:
 
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def native_kernel() -> None:
-    """These tests name their kernel themselves."""
+    """Override the `kernel` fixture, because these tests select their own kernel."""
 
 
 @pytest.fixture
@@ -48,9 +48,10 @@ def native(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class Wide:
-    """A model with large numbers of cells. The first two processes count up, a few times each.
+    """A model with large cell numbers. The first two processes count up to `turns`.
 
-    The others stand still: each could go to many places, but for a fault that no budget pays.
+    The others never move: each has `places` possible steps, but all need a fault that the budget
+    does not allow.
     """
 
     def __init__(self, places: int, turns: int) -> None:
@@ -89,7 +90,7 @@ def effect(state: int, cost: int = 0) -> Effect:
 
 
 class Silent:
-    """A judge with nothing to judge."""
+    """A checker without properties."""
 
     judges_steps = judges_quiescence = False
 
@@ -107,7 +108,7 @@ class Silent:
 def test_worlds_of_any_width_are_counted(
     native: None, processes: int, places: int, memory: dict[str, bool]
 ) -> None:
-    # The two that count cross some powers of two, so that the worlds are packed anew.
+    # The two counters cross several powers of two, which forces the kernel to repack its states.
     starts = [(0,) * (processes + 2)]
     plan = contract.Plan(**memory)
     n = sized(9, 50) if places > 1 else 50

@@ -1,4 +1,4 @@
-"""A search up to symmetry visits one world of each orbit. Orbits are counted the slow way here."""
+"""A symmetry-reduced search visits one state per orbit. The tests count orbits by brute force."""
 
 from __future__ import annotations
 
@@ -40,18 +40,18 @@ CASES = sized(4, 10)
 
 
 class Slow(NamedTuple):
-    """What a breadth-first search without any of the engine's symmetry finds, to some depth."""
+    """The results of a depth-bounded breadth-first search without symmetry reduction."""
 
     worlds: int
     orbits: int
-    steps: int  # of one world of each orbit
+    steps: int  # counted from one state per orbit
     depth: int
     whole: bool
 
 
 @functools.cache
 def slowly(seed: int) -> Slow:
-    """Visit every world, and put them into orbits."""
+    """Visit every state of the model for `seed`, and group the states into orbits."""
     start, sets = some_world(seed)
     names = list(renamings(sets))
     met, level, depth = {start.numbers}, [start], 1
@@ -162,7 +162,7 @@ def test_a_property_that_tells_nodes_apart_is_refused(by: Policy) -> None:
 
 
 def judged(start: World) -> list[Property]:
-    """Properties that tell no node from another."""
+    """Return symmetric properties of the scenario that begins in `start`."""
 
     def scenario() -> World:
         return start
@@ -192,7 +192,7 @@ def judged(start: World) -> list[Property]:
 
 
 def verdicts(report: Report, by: Policy) -> list[str]:
-    """The sort of each verdict, and how long a way it tells, where that is the shortest."""
+    """Return each verdict's type and, for breadth-first search, the length of its schedule."""
     return [
         f"{type(each).__name__} {by == bfs() and len(getattr(each, 'schedule', None) or ())}"
         for each in report.verdicts.values()

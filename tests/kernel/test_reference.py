@@ -1,4 +1,4 @@
-"""The kernel visits every world once: its counts are those of a search by the rules."""
+"""The kernel visits every state once: its counts match those of a naive search."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Tell:
 
 
 class Peer(Node):
-    """A bit of everything: choices, timers, actions, answers, the disk, and a raise."""
+    """Uses many features: choices, timers, actions, responses, the disk and an exception."""
 
     total: int = durable(0)
     seen: set[str] = set()
@@ -90,9 +90,9 @@ def start(network: Any, faults: Faults) -> World:
 def naive(
     start: World, histories: bool, depth_max: int | None, uses_up: bool = False
 ) -> tuple[int, int, int, int]:
-    """Worlds, steps, depth and quiescent worlds, by stepping worlds and comparing their content.
+    """Count states, steps, depth and quiescent states, comparing states by value.
 
-    With `uses_up`, deliveries that are ignored are steps, as where worlds at rest are judged.
+    With `uses_up`, ignored deliveries count as steps, as they do when quiescent states are checked.
     """
 
     def content(world: World) -> Any:
@@ -148,7 +148,7 @@ SHAPES = list(product([unordered, ordered, duplicating], FAULTS))
 
 @cache
 def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, int, int]:
-    """For both kernels."""
+    """Run the naive search, cached so that the tests of both kernels share the result."""
     declared, depth = FAULTS[faults]
     return naive(start(network, declared), histories, depth, uses_up=True)
 
@@ -176,7 +176,7 @@ def test_the_kernel_counts_what_a_search_by_the_rules_counts(
 
 
 class Talker(Node):
-    """Says one word to node c, and keeps the last that it hears, and from whom."""
+    """Sends one message to node c, and records the last message it receives and its sender."""
 
     is_silent: bool = False
     heard: tuple[str, int] | None = None
@@ -218,7 +218,7 @@ def test_a_handler_runs_once_for_each_local_state_and_event() -> None:
 
     assert first.worlds == again.worlds
     assert first.handler_calls < first.steps / 10
-    # Another search runs them again: the code may have changed.
+    # A second search runs the handlers again, because the code may have changed.
     assert again.handler_calls == first.handler_calls
 
 
@@ -254,6 +254,6 @@ def test_independent_nodes_multiply() -> None:
             self.at = (self.at + 1) % 4
 
     report = explore(World.of(Dial("a"), Dial("b"), Dial("c")))
-    # Each of the 4 ** 3 worlds has a step of each dial; the farthest is 3 turns of each away.
+    # Each of the 4 ** 3 states has one step per dial. The deepest needs 3 turns of each dial.
     assert (report.worlds, report.steps, report.depth) == (64, 192, 10)
     assert report.generated == 193

@@ -1,7 +1,8 @@
-"""Rounds on several threads find what the reference finds, and ask Python the same in one order.
+"""Multithreaded rounds match the reference kernel, including the order of calls into Python.
 
-These searches are large enough that most worlds need no Python, and some in between do. Dials turn
-beside a protocol, so that one local step comes up in many worlds of a round.
+These searches are large enough that most states need no call into Python, while a few in between
+do. Independent dials run beside a protocol, so the same local step occurs in many states of a
+round.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ DIALS = ("d1", "d2", "d3")
 
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def both_kernels() -> None:
-    """These tests name their kernels themselves."""
+    """Override the `kernel` fixture, because these tests select their own kernels."""
 
 
 @message
@@ -102,7 +103,7 @@ def breaks_at_rest(world):
 
 
 def found_by(kernel, plan, properties=(holds,), within=None, raises=False, ticks=None):
-    """All that a search tells, and the handler calls in their order."""
+    """Run a search, and return all its results and its handler calls in order."""
     first = adders(raises, plan.symmetric)
     judge = PropertyJudge(first.tables, properties, within, False, symmetric=plan.symmetric)
     raised, progress = [], []
@@ -253,7 +254,7 @@ def test_worlds_that_a_round_claimed_and_never_came_to_are_met_later(memory, mon
 
 
 class Late(Node):
-    """Is the first to write to the history, when other nodes have made many worlds."""
+    """Writes the first history entry only after the other nodes have generated many states."""
 
     at: int = 0
 

@@ -1,4 +1,4 @@
-"""Whatever ends a search early, what it has found is told, with its counts and its traces."""
+"""A search that stops early, for any reason, still reports its findings, counts and traces."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from happysim.kernel.switch import VARIABLE
 from tests.kernel.test_native import ROOT, dials
 from tests.support.kernels import needs_native
 
-# Found after a few worlds; and never, in a search of 10^16 worlds.
+# One property breaks after a few states. The other stays undecided: there are 10^16 states.
 INTERRUPTED = """
 import sys
 from happysim import always, bfs, dfs, explore
@@ -50,7 +50,7 @@ print(told[undecided].reason.replace(f"{{told.worlds:,}}", "N"))
 
 @pytest.fixture(name="kernel", scope="module", autouse=True)
 def native_kernel() -> None:
-    """These tests name their kernel themselves."""
+    """Override the `kernel` fixture, because these tests select their own kernel."""
 
 
 SLOW_NATIVE = [needs_native, pytest.mark.slow]
@@ -85,7 +85,7 @@ def test_ctrl_c_tells_what_is_known(tmp_path: Path, name: str, how: str) -> None
         "if the state space is infinite, bound it with @bounded(within=...) or max_depth",
     ], errors
     assert process.returncode == 0
-    # Of files without a name nothing is left, and of a checkpoint one file.
+    # Unnamed temporary files leave nothing behind, and a checkpoint leaves one file.
     assert [each.name for each in tmp_path.iterdir()] == (["c"] if "'c'" in how else [])
 
 

@@ -1,7 +1,7 @@
 """A model in one node as the kernel of `kernel/by_field.py` sees it.
 
-Actions and properties run on field numbers. Whatever is rare takes the ordinary path through the
-tables: a step that raises, a violation, a state without steps. So errors and findings are the same.
+Actions and properties run on field numbers. Rare cases take the ordinary path through the tables: a
+step that raises, a violation, a state without steps. So errors and findings are the same.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class OneNode:
         return [each.state for each in outcomes] == expected
 
     def _give_up(self) -> NoReturn:
-        """Leave it to the ordinary search to find and report why two runs have differed."""
+        """Fall back to the ordinary search, which finds and reports why two runs differed."""
         self._process.is_suspect = True
         raise NotCovered
 

@@ -132,7 +132,7 @@ class Checker:
         return self.judge.raised(0, slot, effect)
 
     def watch(self, memory: int, state: State, slot: int) -> tuple[int, int]:
-        """Tell the monitor that `slot` has moved, and also return the number of its next state.
+        """Notify the monitor that `slot` has moved. Also return the number of its next state.
 
         A `slot` of -1 creates the monitor in the initial `state`.
         """

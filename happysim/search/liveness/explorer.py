@@ -1,4 +1,4 @@
-"""What fills a graph, breadth first: in the native library where a state is a world, else here.
+"""Builds the state graph breadth first: natively if a state is just a world, else in Python.
 
 A view is an assumption, so it is tested before the verdict is `Holds`: each state that was merged
 with another, and `_FURTHER` (2,000) states beyond those, must have the same steps as that other.
@@ -17,7 +17,7 @@ from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 
-# A view is tried on so many states beyond those that a search has made.
+# A view is tested on this many states beyond those that the search generated.
 _FURTHER = 2000
 
 
@@ -28,22 +28,22 @@ class PlainExplorer:
         self.space, self.graph = space, graph
         self.states: list[State] = []
         self._numbers: dict[Hashable, int] = {}
-        # Under a view: states that were taken for another, with the number of that.
+        # With a view: the states that were merged into another, with that one's number.
         self._merged: dict[Hashable, tuple[State, int]] = {}
-        # Whether a step led outside the bounds, and to a new state for which there was no room.
+        # Whether a step left the bounds, and whether one reached a new state beyond the limit.
         self.outside = self.full = False
-        # The first step whose handler raised, and the first state that a monitor objects to.
+        # The first step whose handler raised, and the first state that violates a monitor.
         self.raising: tuple[int, int] | None = None
         self.objected: int | None = None
         # For "eventually always": the label of the extra step of each `ASKED` state.
         self.asked_label = space.labels.untakeable() if space.stays else None
 
     def start(self, state: State) -> int:
-        """Take in a first state that is inside the bounds; its number."""
+        """Add an initial `state` that is inside the bounds, and return its number."""
         return self._meet(state, BEYOND)
 
     def expand(self, until: int, worlds_max: int) -> None:
-        """Expand the states below a number; new ones are taken in until there are `worlds_max`."""
+        """Expand the states numbered below `until`, adding new ones up to `worlds_max` in all."""
         space = self.space
         for index in range(self.graph.expanded, until):
             state, steps = self.states[index], []
@@ -63,9 +63,9 @@ class PlainExplorer:
             self.graph.add_steps(steps)
 
     def differences(self) -> Iterator[str]:
-        """For each state that a view took for another: a step that only one of them has, or "".
+        """For each state merged by the view, yield a step that only one of the two has, or "".
 
-        Then the same for some of the states behind these, which the search never made.
+        Then do the same for some of their successors, which the search never generated.
         """
         space = self.space.unbounded()
         waiting = deque(self._merged.values())
@@ -85,7 +85,7 @@ class PlainExplorer:
     def _steps(
         self, space: Space, state: State
     ) -> dict[tuple[Hashable, ...], tuple[str, State | None]]:
-        """By what a graph keeps of a step: its text, and the state after it."""
+        """Map each step from `state`, as the graph identifies it, to its text and its target."""
         steps: dict[tuple[Hashable, ...], tuple[str, State | None]] = {}
         for offer in space.offers(state) if self._goes_on(state) else ():
             is_open = not offer.is_held and offer.raised is None
@@ -116,7 +116,7 @@ class PlainExplorer:
 
 
 class _Predicate(PropertyJudge):
-    """A question about a world as a judge, whose answers a kernel can remember: no is OUTSIDE."""
+    """Wraps a predicate as a `Judge`, so that a kernel can cache it. False becomes OUTSIDE."""
 
     def __init__(self, space: Space, question: MemoizedProperty) -> None:
         super().__init__(space.tables, [], None, space.history)
@@ -152,11 +152,11 @@ class NativeExplorer:
 
 
 def new_graph() -> Graph:
-    """An empty graph of the kernel in use."""
+    """Return an empty graph of the kernel in use."""
     return getattr(kernel(), "Graph", Graph)()
 
 
 def explorer_of(space: Space, graph: Graph) -> PlainExplorer | NativeExplorer:
-    """The fastest explorer that there is for a space."""
+    """Return the fastest explorer that supports `space`."""
     is_native = space.is_of_worlds and not (isinstance(graph, Graph) or space.tables.joint)
     return (NativeExplorer if is_native else PlainExplorer)(space, graph)

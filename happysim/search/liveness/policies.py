@@ -25,7 +25,7 @@ from happysim.spec.stopped import INTERRUPTED, STOPPED, after_runs
 from happysim.spec.verdict import Unknown
 from happysim.spec.witness import in_runs
 
-# Seconds for which the graph may still be judged once the time has run out.
+# Extra seconds for checking the graph after the time limit.
 _PATIENCE = 2.0
 
 

@@ -1,8 +1,8 @@
-"""The states of a run as one property sees them: a world, and what else it has to remember.
+"""The product state space of one property: a world plus the extra state that the check needs.
 
-Beside the memory of a monitor that is, on a duplicating network, which messages have not arrived
-since they were last sent. Only these are owed. Every message stays in flight there, and if all
-were owed, the network would do the retrying that a protocol has forgotten.
+The extra state is that of a monitor and, on a duplicating network, the set of messages that have
+not arrived since they were last sent. Fairness applies only to those. Every message stays in flight
+on such a network, so fairness for all of them would hide a protocol's missing retries.
 
 "Eventually always" is reduced to weak fairness. Every state is hot, and each one in which the
 function is true is `ASKED` and offers a step that no run can take. So a fair run cannot stay in
@@ -42,14 +42,14 @@ class State(NamedTuple):
 
     @property
     def wrong(self) -> str | None:
-        """What a monitor said against the last step."""
+        """The monitor's message if the last step violated it, or None."""
         return None if self.memory is None else self.memory.wrong
 
 
 class Offer(NamedTuple):
-    """What `World.enabled` gives, with its label; `is_held` of a patient timer that has to wait.
+    """An entry of `World.enabled` with its label. `is_held` marks a patient timer that must wait.
 
-    `put_off` are the timers that it sets anew, which pays what is owed to them.
+    `put_off` has the timers that the step resets, which satisfies their fairness.
     """
 
     choice: Choice
@@ -66,7 +66,7 @@ class Offer(NamedTuple):
 
 
 class Space:
-    """States and steps for one property. Messages that are ignored must be used up meanwhile."""
+    """The states and steps for one property. Use it only inside `Tables.using_up(True)`."""
 
     def __init__(
         self,
@@ -84,28 +84,28 @@ class Space:
         awaits = any(rule.awaits for rule in prop.liveness.rules)
         self.looks_into_queues = tables.network.kind == "ordered" and awaits
         self.has_piles = can_pile_up(tables) and self.view is None
-        # Whether it is owed from the first world, and anew after each fault.
+        # Whether the goal must be reached from the initial state, and again after each fault.
         self.anew = not self.is_monitor and prop.liveness.when is None
         self.stays = prop.liveness.stays
         self.ends_when_good = self.anew and not self.stays and not any(tables.budgets)
-        # Each says None for yes.
+        # Each of these predicates returns None for true.
         self.inside = MemoizedProperty("within", bound(within or (lambda world: True)))
         self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
         self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
 
     @property
     def is_of_worlds(self) -> bool:
-        """True where a state is a world, no more and no less, and labels say what is held."""
+        """True if a state is exactly a world, and the labels alone decide which timers wait."""
         return not (self.is_monitor or self.tracks_fresh or self.view or self.looks_into_queues)
 
     def unbounded(self) -> Space:
-        """The same space, with the same labels, in which every world is inside the bounds."""
+        """Return a copy of this space, with the same labels, that has no state constraint."""
         other = copy(self)
         other.inside = MemoizedProperty("within", lambda world: None)
         return other
 
     def first(self, world: World) -> State:
-        """The state in which a run begins."""
+        """Return the state in which a run from `world` begins."""
         if not self.history:
             world = World(self.tables, world.cells, world.ledger, -1)
         memory, fresh = None, set[int]()
@@ -116,7 +116,7 @@ class Space:
         return State(world, memory, frozenset(fresh))
 
     def offers(self, state: State) -> list[Offer]:
-        """All that is enabled, in the order of `World.enabled`."""
+        """Return the enabled steps of `state`, in the order of `World.enabled`."""
         labels, cells, offers = self.labels, state.world.cells, []
         for choice, slot, move in state.world.enabled():
             is_copy = (
@@ -136,11 +136,11 @@ class Space:
         return offers if self.view is None else self._least_first(offers)
 
     def variant(self, offer: Offer) -> int:
-        """The label of a step in a graph."""
+        """Return the label of `offer` in the graph."""
         return self.labels.variant(offer.label, offer.put_off)
 
     def take(self, state: State, offer: Offer) -> State | None:
-        """The state after a step that does not raise; None where it is outside the bounds."""
+        """Return the state after `offer`, which must not raise, or None if it is out of bounds."""
         before, memory, fresh = state
         choice = offer.choice
         world = before.take(choice, offer.slot, offer.move)
@@ -158,7 +158,7 @@ class Space:
         return self.inside(world).wrong is None
 
     def lacks(self, state: State) -> str | None:
-        """What the property says of a hot state, perhaps an empty text; None of any other."""
+        """Return the property's message if `state` is hot, which may be "", and otherwise None."""
         return self.good(state.world).wrong if state.memory is None else state.memory.hot
 
     def marks(self, state: State) -> int:
@@ -170,11 +170,11 @@ class Space:
         return HOT * is_hot | ASKED * asks
 
     def identity(self, state: State) -> Hashable:
-        """Equal for equal states."""
+        """Return a key that is equal for equal states."""
         return state.world.numbers, state.memory and state.memory.content, state.fresh
 
     def key(self, state: State) -> Hashable:
-        """Equal for states that are taken for one. No view hides faults left, or what is judged."""
+        """Return the key by which states merge. A view never hides fault budgets or marks."""
         if self.view is None:
             return self.identity(state)
         world = state.world
@@ -193,7 +193,7 @@ class Space:
         return seen, world.ledger, world.history_number, memory, self.marks(state), *owed
 
     def cycle_key(self, state: State) -> Hashable:
-        """Equal for states between which one run may have a cycle; see `piles.py`."""
+        """Return the key by which one run detects a cycle; see `piles.py`."""
         if not self.has_piles:
             return self.key(state)
         return but_for_piles(state.world), state.memory and state.memory.content
@@ -208,7 +208,7 @@ class Space:
         return said
 
     def _answer_is_queued(self, world: World, timer: Offer, offers: list[Offer]) -> bool:
-        """True where what a timer awaits stands behind other messages on a link that delivers."""
+        """Return whether a message that `timer` awaits is queued on a link that can deliver."""
         links = {
             offer.choice.source
             for offer in offers
@@ -220,10 +220,11 @@ class Space:
         return any(self.labels.awaits(timer.label, text) for text in queued)
 
     def _least_first(self, offers: list[Offer]) -> list[Offer]:
-        """Of messages that share a weak label only the one with the least numbers is owed.
+        """Among messages with the same weak label, make only the one with the least numbers owed.
 
-        Else newer ones could pay for one that starves. No fair run is lost: if the least is never
-        delivered, it stays the same in the end, unless messages are dropped without end.
+        Otherwise deliveries of newer messages could hide that one starves. No fair run is lost: if
+        the least is never delivered, it eventually stays the same, unless messages are dropped
+        infinitely often.
         """
         faults = self.tables.faults
         texts: dict[int, set[str]] = {}
@@ -249,7 +250,7 @@ class Space:
         )
 
     def _sent(self, world: World, offer: Offer) -> list[int]:
-        """The messages that a step sends, whether they were in flight already or not."""
+        """Return the messages that `offer` sends, including those that are already in flight."""
         tables, (choice, slot, move, *_) = self.tables, offer
         if not isinstance(move, Move):
             return []
@@ -263,5 +264,5 @@ class Space:
 
 
 def _by_size(text: str) -> tuple[int, str]:
-    """An order of texts in which 9 comes before 10, and nothing falls for ever."""
+    """Return a well-founded sort key for `text`, in which 9 comes before 10."""
     return sum(map(int, re.findall(r"\d+", text))), text

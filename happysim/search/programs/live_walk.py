@@ -77,7 +77,7 @@ class _Walk:
         self.is_over = bool(judge.world(0, self.world.numbers) & (OUTSIDE | DONE))
 
     def enabled(self) -> list[Enabled]:
-        """Return the programs' own step, and their faults as a node. A state at rest is checked."""
+        """Return the programs' own step and their node's faults. Check a quiescent state."""
         found = [*events_in(self.world)]
         if self.judge.judges_quiescence and not any(_is_own(each[0]) for each in found):
             self.is_over |= bool(self.judge.quiescent(0, self.world.numbers) & DONE)
@@ -130,7 +130,7 @@ class LiveWalker:
         """Make a run for as long as `goes_on(steps)`. Leave the properties in `skip` unchecked."""
         search, starts = self.search, self._starts()
         guide, properties = (scribe := Scribe(guide)), search.properties
-        # A judge goes back to states that it has seen, and those of a run end with it.
+        # A checker's cache refers to earlier states, and those of a live run end with the run.
         judge = PropertyJudge(starts[0].tables, properties, search.bounds.within, search.history)
         stabilizes, self._has_stabilized = not self._has_stabilized, True
         faults: dict[int, Choice] = {}

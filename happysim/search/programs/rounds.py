@@ -84,7 +84,7 @@ class ProgramRounds:
     ) -> None:
         self.scenario, self.properties, self.bounds = scenario, properties, bounds
         self.seed, self.places = seed, places
-        # Without its `found`: a search would call shortest what is so only within its bound.
+        # Hide `progress.found`, because a round's schedule is shortest only within its bound.
         self.progress = progress and partial(progress)
         self.tell = announcer_of(progress)
         self.found: dict[Property, Verdict] = {}
@@ -231,7 +231,7 @@ class ProgramRounds:
         runs = " and ".join(self._restrictions)
         for prop, verdict in found.items():
             key, own = prop, verdict
-            if prop.scenario is self._narrowed:  # Nobody else may use its incomplete tables.
+            if prop.scenario is self._narrowed:  # Its tables are incomplete, so do not expose them.
                 key = no_handler_raises(self.scenario)
                 own = replace(own, of=key)
             if isinstance(own, Broken) and runs:

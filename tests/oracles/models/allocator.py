@@ -1,4 +1,4 @@
-"""Resources that clients ask for, get in parts, and give back, by messages.
+"""Clients request resources, receive them in parts and return them, all by messages.
 
 **Source**: the scheduling allocator of the TLA+ examples, and its implementation there.
 """
@@ -29,13 +29,13 @@ class Return:
 
 
 def parts(whole: Some) -> list[Some]:
-    """The subsets that are not empty."""
+    """Return the non-empty subsets of `whole`."""
     sizes = range(1, len(whole) + 1)
     return [frozenset(part) for size in sizes for part in combinations(sorted(whole), size)]
 
 
 class Allocator(Node):
-    """Grants what no client that is scheduled earlier still wants."""
+    """Grants a resource only if no client earlier in the schedule still wants it."""
 
     wanted: dict[str, Some]
     held: dict[str, Some]
@@ -43,7 +43,7 @@ class Allocator(Node):
 
     @on(Ask)
     def note(self, host: Host, sender: str, ask: Ask) -> None:
-        if not self.held[sender]:  # else what it gave back has yet to arrive
+        if not self.held[sender]:  # otherwise its returned resources are still in flight
             self.wanted[sender] = ask.wanted
 
     @on(Return)
@@ -75,7 +75,7 @@ class Allocator(Node):
 
 
 class Client(Node):
-    """Asks for more once it has got, and given back, all that it asked for."""
+    """Requests more only after it has received and returned its whole previous request."""
 
     wanted: Some = frozenset()
     held: Some = frozenset()

@@ -1,6 +1,6 @@
-"""Five models whose properties need fairness, each a raw system with a variant that is wrong.
+"""Five models whose properties need fairness. Each is a raw system with a buggy variant.
 
-`tests/oracles/promela` has the same for SPIN, where a process is what an action is here.
+`tests/oracles/promela` has the same models for SPIN, with one process for each action here.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from tests.oracles.models.rings import Ewd840
 
 
 def process(number: int) -> Any:
-    """The action of one process of a class with `can` and `step`."""
+    """Return the action of process `number`, for a class that defines `can` and `step`."""
 
     @action(when=lambda self: self.can(number))
     def moves(self: Any, host: Host) -> None:

@@ -1,4 +1,4 @@
-"""Models that need links which keep their order: mutual exclusion, and the alternating bit."""
+"""Models that need FIFO links: mutual exclusion and the alternating bit protocol."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ class Release: ...
 
 
 class Process(Node):
-    """One that wants the critical section again and again.
+    """A process that repeatedly requests the critical section.
 
     **Source**: Lamport, "Time, clocks, and the ordering of events in a distributed system", 1978,
     in the form of the TLA+ examples: an acknowledgement is empty and moves no clock.
     """
 
     clock: int = 1
-    requests: dict[str, int] = {"p1": 0, "p2": 0, "p3": 0}  # in this order for ever; 0 for none
+    requests: dict[str, int] = {"p1": 0, "p2": 0, "p3": 0}  # the key order is fixed; 0 means none
     acknowledged: set[str] = set()
     critical: bool = False
 
@@ -65,7 +65,7 @@ class Process(Node):
 
     @action(when=_is_first)
     def enter(self, host: Host) -> None:
-        self.critical = True  # once more where it is there already
+        self.critical = True  # also enabled while already in the critical section
 
     @action(when=lambda self: self.critical)
     def leave(self, host: Host) -> None:
@@ -144,7 +144,7 @@ class Receiver(Node):
 
 
 def alternating_bit() -> dict[str, World]:
-    """Two values on links that lose; every first bit and value. Its links are to be bounded."""
+    """Return an initial state for each bit and value, on lossy links. Callers bound the links."""
     starts = [(bit, sent, taken) for bit in (0, 1) for sent in "ab" for taken in "ab"]
     return {
         f"bit {bit}, sent {sent}, taken {taken}": World.of(

@@ -1,4 +1,4 @@
-"""Paxos as the TLA+ examples have it, in their smallest configuration. One raw system.
+"""Paxos from the TLA+ examples, in their smallest configuration, as one raw system.
 
 **Source**: Lamport, "Paxos made simple", 2001, section 2; the messages sent only ever grow.
 """
@@ -19,7 +19,7 @@ class MCPaxos(Node):
     max_ballot: list[int] = [NONE] * 3
     voted_ballot: list[int] = [NONE] * 3
     voted_value: list[str] = [""] * 3
-    sent: list[tuple] = []  # in order of content, each once
+    sent: list[tuple] = []  # sorted, without duplicates
 
     def _of(self, phase: str) -> list[tuple]:
         return [each for each in self.sent if each[0] == phase]
@@ -48,7 +48,7 @@ class MCPaxos(Node):
         return [(ballot, value) for ballot in free for value in self._safe_values(ballot)]
 
     def _safe_values(self, ballot: int) -> list[str]:
-        """The values that some quorum's answers allow."""
+        """Return the values that some quorum's answers allow for `ballot`."""
         answers = [each for each in self._of("1b") if each[2] == ballot]
         found = set()
         for at, one in enumerate(answers):

@@ -1,4 +1,4 @@
-"""Protocols drawn at random whose nodes are interchangeable, and a slow way to their orbits."""
+"""Random protocols with symmetric nodes, and a brute-force computation of their orbits."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Ask: ...
 
 @dataclasses.dataclass(frozen=True)
 class Rule:
-    """What a node does where a trigger finds it in a state."""
+    """The steps that a node takes when `trigger` occurs in `state`."""
 
     trigger: str
     state: int
@@ -157,7 +157,7 @@ def some_rules(random: Random) -> tuple[Rule, ...]:
     for _ in range(random.randint(3, 7)):
         steps = tuple(some_step(random) for _ in range(random.randint(1, 3)))
         trigger, state = random.choice(TRIGGERS), random.randrange(STATES)
-        # An action that leaves the state as it is could be taken for ever.
+        # An action that does not change the state could repeat forever.
         steps += (("go", STATES - 1),) if trigger in ("act", "tick") else ()
         if trigger == "start":
             steps = tuple(step for step in steps if step != ("fail",))
@@ -166,7 +166,7 @@ def some_rules(random: Random) -> tuple[Rule, ...]:
 
 
 def some_world(seed: int) -> tuple[World, tuple[tuple[str, ...], ...]]:
-    """A small world of interchangeable members, maybe with a hub and clients; and the sets."""
+    """Return a small world of symmetric members, maybe with a hub and clients, and its sets."""
     random = Random(seed)
     members = ("n1", "n2", "n3")[: random.choice([2, 3, 3])]
     rules = some_rules(random)
@@ -195,7 +195,7 @@ def some_world(seed: int) -> tuple[World, tuple[tuple[str, ...], ...]]:
 
 
 def renamings(sets: tuple[tuple[str, ...], ...]) -> Iterator[dict[str, str]]:
-    """Every permutation of the names of each set."""
+    """Yield every renaming that permutes the names within each of `sets`."""
     if not sets:
         yield {}
         return
@@ -205,7 +205,7 @@ def renamings(sets: tuple[tuple[str, ...], ...]) -> Iterator[dict[str, str]]:
 
 
 def content(value: Any, names: dict[str, str]) -> Any:
-    """A value with its names replaced, where sets and dicts have no order."""
+    """Return `value` with its names replaced, in a form that ignores set and dict order."""
     if isinstance(value, str):
         return names.get(value, value)
     if isinstance(value, dict):
