@@ -1,6 +1,6 @@
 """The command line: `happysim COMMAND`; `happysim --help` lists the commands.
 
-Exit codes: 0 all holds, 1 something is broken, 2 bad usage or bad input, 3 something is unknown.
+Exit codes: 0 passed, 1 failed, 2 bad usage or bad input, 3 inconclusive.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from happysim.sandbox.debugger import DebuggerQuit
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 
-# Where the output goes to a file or a pipe, lines are cut at no terminal's width.
+# The line width if the output is a file or a pipe, which has no terminal width.
 _WIDTH_OF_FILES = 160
 _JSON_COMMANDS = ("check", "replay", "try", "history check")
 
@@ -103,7 +103,7 @@ def _write_bad_usage(words: Sequence[str], message: str) -> None:
 
 def _run(options: argparse.Namespace, document: Document) -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
-        # A character that the terminal does not have is shown by its number, and is no error.
+        # Escape characters that the terminal cannot encode, instead of raising an error.
         sys.stdout.reconfigure(errors="backslashreplace")
     console = _Console(highlight=False)
     if not console.is_terminal:
@@ -122,7 +122,7 @@ def _run(options: argparse.Namespace, document: Document) -> int:
     except BrokenPipeError:
         console.on_broken_pipe()
         return BAD_INPUT
-    except BaseException as error:  # The code under test decides on no exit code.
+    except BaseException as error:  # The code under test must not set the exit code.
         print(f"happysim: {error_as_text(error)}", file=sys.stderr)
         document.error(error)
         return BAD_INPUT
@@ -130,17 +130,17 @@ def _run(options: argparse.Namespace, document: Document) -> int:
 
 
 class _Console(PlainConsole):
-    """A console whose reader may leave early (`| head`): the rest is not printed."""
+    """A console that stops printing if its reader closes the pipe (`| head`)."""
 
     def on_broken_pipe(self) -> None:
-        """Say no more; the exit code stays that of the command."""
+        """Discard further output. The command keeps its exit code."""
         self.quiet = True
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 @contextmanager
 def _ended_as_by_ctrl_c(number: signal.Signals) -> Iterator[None]:
-    """Let a signal end a command as Ctrl-C does: with what is known so far."""
+    """Treat the signal `number` like Ctrl-C, so that the command reports its partial results."""
     is_main = threading.current_thread() is threading.main_thread()
     if not is_main or signal.getsignal(number) != signal.SIG_DFL:
         yield

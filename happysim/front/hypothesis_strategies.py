@@ -20,7 +20,7 @@ from happysim.worlds.world import World
 if TYPE_CHECKING:
     from hypothesis.strategies import DrawFn, SearchStrategy
 
-# Of these, one a choice: enough for each of many choices to come first by some of them.
+# One number below this is drawn for each step. The range lets any of many choices be picked.
 _PICKS = 1 << 10
 
 
@@ -74,7 +74,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> SearchStrategy[
 
     if not isinstance(steps, int) or steps < 0:
         raise ScenarioError(f"runs(steps={steps!r}): steps must be an integer, 0 or more")
-    # A world remembers what its handlers did, so equal arguments are to lead to the same world.
+    # A world caches the results of its handlers, so reuse it for equal arguments.
     known: dict[str, list[tuple[str, World]]] = {}
 
     @st.composite
@@ -91,7 +91,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> SearchStrategy[
             except Exception as error:
                 error.add_note(f"in the scenario {call}")
                 raise
-        # Left to itself a list is short. Its elements can be taken out one by one all the same.
+        # Hypothesis draws short lists by default. It can still shrink this one element by element.
         least = draw(st.integers(0, steps))
         picks = st.lists(st.integers(0, _PICKS - 1), min_size=least, max_size=steps)
         start, world = draw(st.sampled_from(known[key]))
@@ -109,15 +109,15 @@ def nodes_after_runs(scenario: Any, steps: int) -> SearchStrategy[list[NodeView]
 
 
 def _run_of(first: DrawnRun, picks: list[int]) -> DrawnRun:
-    """The run in which each number picks one of the enabled choices, as long as there are any."""
+    """Return the run in which each of `picks` selects an enabled choice, until none is enabled."""
     schedule: list[Choice] = []
     worlds = [first.world]
     for pick in picks:
         enabled = list(worlds[-1].enabled())
         if not enabled:
             break
-        # By content and not by place: it picks the same choice still where an earlier one is left
-        # out and others are enabled, so that a run can be shrunk.
+        # Select by the choice's text, not its index. A pick then keeps its choice if shrinking
+        # removes an earlier step and other choices become enabled.
         found = min(enabled, key=lambda each, pick=pick: crc32(f"{each[0]} {pick}".encode()))  # type: ignore[misc]
         schedule.append(found[0])
         try:

@@ -1,4 +1,4 @@
-"""What the words after an option mean: counts, seconds, ranges of seconds, timers."""
+"""Parsers for the values of options: counts, seconds, ranges of seconds and timers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from fractions import Fraction
 from happysim.errors import HappysimError
 from happysim.worlds.world import World
 
-# The exit code of what cannot be done: never 1, which says that something is broken.
+# The exit code for bad usage or input. It is never 1, which means that a property failed.
 BAD_INPUT = 2
 EXIT_CODES = "Exit codes: 0 passed, 1 failed, 2 bad usage or input, 3 inconclusive."
 
@@ -17,18 +17,18 @@ Range = tuple[Fraction, Fraction | None]
 
 
 class UsageError(HappysimError):
-    """Options that do not go together, or that name what is not there."""
+    """Options conflict, or name something that does not exist."""
 
 
 def count(text: str) -> int:
-    """A whole number of at least 1."""
+    """Parse an integer of at least 1."""
     if not (text.isdecimal() and int(text)):
         raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least 1")
     return int(text)
 
 
 def positive(text: str) -> float:
-    """A finite number above 0."""
+    """Parse a finite number above 0."""
     try:
         number = float(text)
     except ValueError:
@@ -39,7 +39,7 @@ def positive(text: str) -> float:
 
 
 def exact_seconds(text: str) -> Fraction:
-    """A number of seconds, as it is written."""
+    """Parse a number of seconds without rounding."""
     try:
         return Fraction(text)
     except (ValueError, ZeroDivisionError):
@@ -49,7 +49,7 @@ def exact_seconds(text: str) -> Fraction:
 
 
 def seconds_range(text: str) -> Range:
-    """`LEAST:MOST` in seconds, `LEAST:` without a most, or one number for both."""
+    """Parse a range of seconds: `LEAST:MOST`, `LEAST:` (unbounded), or one number for both."""
     least, colon, most = text.partition(":")
     low = exact_seconds(least)
     high = (exact_seconds(most) if most else None) if colon else low
@@ -59,13 +59,13 @@ def seconds_range(text: str) -> Range:
 
 
 def range_text(given: Range) -> str:
-    """A range of seconds as `seconds_range` takes it."""
+    """Format `given` in the syntax of `seconds_range`."""
     least, most = given
     return f"{least}:{'' if most is None else most}"
 
 
 def add_timers(command: argparse.ArgumentParser) -> None:
-    """The option that says how long timers run, whatever their handlers say."""
+    """Add `--timer`, which overrides the durations that handlers give their timers."""
     command.add_argument(
         "--timer",
         action="append",
@@ -84,7 +84,7 @@ def _timer_range(text: str) -> tuple[str, Range]:
 
 
 def check_timers(names: Iterable[str], world: World) -> None:
-    """Raise `UsageError` for the name of a timer that no node of a world handles."""
+    """Raise `UsageError` if one of `names` is a timer that no node of `world` handles."""
     processes = world.tables.processes
     known = sorted({timer for process in processes for timer in process.site.timers})
     for name in names:

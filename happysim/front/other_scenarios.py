@@ -67,7 +67,7 @@ class _Other:
         self._runs = dict.fromkeys(idle, False) | self._runs | ran
 
     def lifts(self, note: Note, of: Scenario) -> bool:
-        """Return whether this scenario has, or may have, what `note` misses in the one `of` it."""
+        """Return whether this scenario may have the class or handler that `note` misses in `of`."""
         detail = note.detail
         if isinstance(detail, Absent):
             asked = (group for prop in self.properties for group in classes_asked_for(prop))

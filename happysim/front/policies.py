@@ -27,8 +27,8 @@ from happysim.spec.policy import POLICIES, Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 
-# Options that are parameters of policies. Each goes with the policies that have a parameter of its
-# name, so a new policy needs a line here only for a parameter that none had before.
+# Options that are parameters of policies. Each applies to the policies that have a parameter of
+# that name, so a new policy needs an entry here only for a new parameter.
 _PARAMETERS: dict[str, dict[str, Any]] = {
     "seed": {
         "type": int,
@@ -79,14 +79,14 @@ _PARAMETERS: dict[str, dict[str, Any]] = {
 }
 
 
-# Of those, what only an exhaustive search has. They make the default policy a plain `bfs`.
+# The options that only an exhaustive search has. They turn the default policy into a plain `bfs`.
 _OF_BFS = frozenset({"executor", "memory", "reduce", "disk", "checkpoint", "every", "resume"})
 # Policies whose parameters mean the same, and so carry over if --by names another of them.
 _FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio", "bfs", "dfs"})
 
 
 def add_search(command: argparse.ArgumentParser) -> None:
-    """The options that say how to search, and within which bounds."""
+    """Add the options that select the search strategy and its bounds."""
     names = "{" + ",".join(sorted(POLICIES)) + "}"
     add = command.add_argument_group("search strategy").add_argument
     add("--by", metavar=names, help="search strategy (default: the scenario's, or portfolio)")
@@ -269,7 +269,7 @@ def _arguments(policy: Any, unless_default: bool = False) -> dict[str, Any]:
 
 
 def check_shared(options: argparse.Namespace, searches: int) -> None:
-    """Raise `UsageError` for options that so many searches cannot share."""
+    """Raise `UsageError` if there are several `searches` and an option cannot be shared."""
     if searches > 1 and (options.checkpoint or options.resume):
         raise UsageError(
             f"a checkpoint holds one search, but these properties need {searches}; "
@@ -279,11 +279,11 @@ def check_shared(options: argparse.Namespace, searches: int) -> None:
 
 @cache
 def _taken_by(policy: Callable[..., Policy]) -> list[str]:
-    """The options that go with a policy."""
+    """Return the options that `policy` accepts."""
     parameters = signature(policy).parameters
     return [name for name in _PARAMETERS if name in parameters]
 
 
 def _fitting(name: str) -> str:
-    """The policies that an option goes with, in words."""
+    """Return the names of the policies that accept the option `name`, joined by "or"."""
     return " or ".join(policy for policy in sorted(POLICIES) if name in _taken_by(POLICIES[policy]))

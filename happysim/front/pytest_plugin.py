@@ -1,18 +1,17 @@
 """The pytest plugin: properties and traces are tests.
 
 - Every property in a file under a folder named `properties` is a test item; its id is the theorem:
-  `properties/raft/safety.py::single_leader_per_term`. So is one in any other file that is named
-  on the command line. All properties of one scenario that are selected share one search. A folder
-  of that name in which no file mentions happysim is left alone.
+  `properties/raft/safety.py::single_leader_per_term`. So is one in any other file that is named on
+  the command line. All properties of one scenario that are selected share one search. A folder of
+  that name in which no file mentions happysim is left alone.
 - So is a property that a test module defines, unless the module's own code uses it.
-- Every `*.trace` file of ours is a test item that replays it. A property that `must_break` has to
-  be broken exactly as recorded, a `reachable` one has to be reached; any other has to hold now.
+- Every `*.trace` file of happysim is a test item that replays it. A property that `must_break` has
+  to be broken exactly as recorded, a `reachable` one has to be reached; any other has to hold now.
 - A test with the mark `every_order` is checked over all its schedules. With `--every-order`, so is
   every async test.
 
-Every run of pytest loads this module where happysim is installed, also for a project that has
-nothing to do with it. So it imports only what takes no time; `property_items` and `trace_items`
-come where there is a file for them.
+If happysim is installed, every run of pytest loads this module, even in unrelated projects. So it
+has only cheap imports, and loads `property_items` and `trace_items` when a file needs them.
 """
 
 from __future__ import annotations
@@ -41,16 +40,17 @@ from happysim.front.discovery.source_files import (
 MARK = "every_order"
 # On the definition of a fixture: its function before any other plugin has wrapped it.
 DECLARED = "happysim_declared"
-# On an item of ours: the counterexample or the exception with which it has failed, or None.
+# Stashed on our items: the counterexample or exception with which the item failed, or None.
 FAILURE = pytest.StashKey[Any]()
-# On an item of ours: its `Row` as JSON, or nothing if it has no verdict. Its report carries that.
+# Stashed on our items, and copied to their reports: the `Row` as JSON, or "" if there is no
+# verdict.
 ROW = pytest.StashKey[str]()
 _SERVERS = frozenset({"redis", "postgres"})
-# Where counterexamples of failing tests are kept, below the root of the tests.
+# The folder for the counterexamples of failing tests, relative to pytest's root directory.
 _KEPT = ".happysim"
-# Seconds of searches from which on it matters which kernel makes them.
+# If searches take more seconds than this, a slow kernel is mentioned.
 _LONG = 5.0
-# Of `happysim check`, the options that say how to search: each is a setting, as happysim_seconds.
+# The search options of `happysim check`. Each is also a setting, such as `happysim_seconds`.
 SETTINGS = (
     "by",
     "seed",
@@ -130,7 +130,7 @@ _folders = pytest.StashKey[dict[Path, bool]]()
 
 
 def _is_among_properties(path: Path, config: pytest.Config) -> bool:
-    """True for a file of properties, by its name, its folders, and what stands in the latter."""
+    """Return True if `path` is a property file, by its name, its folders and their contents."""
     below = path.parts
     if path.is_relative_to(config.rootpath):
         below = path.relative_to(config.rootpath).parts
@@ -139,13 +139,13 @@ def _is_among_properties(path: Path, config: pytest.Config) -> bool:
     folder = path.parents[len(below) - 2 - below.index(FOLDER)]
     known = config.stash.setdefault(_folders, {})
     if folder not in known:
-        # Somebody else's package may be called so, and is not ours to import.
+        # An unrelated package may have this name, and must not be imported.
         known[folder] = any(map(mentions_us, python_files(folder)))
     return known[folder]
 
 
 def _is_test(path: Path, config: pytest.Config) -> bool:
-    """True for a file that pytest takes for one of tests, wherever it lies."""
+    """Return True if `path` matches pytest's patterns for test files."""
     return any(path.match(pattern) for pattern in config.getini("python_files"))
 
 
@@ -157,7 +157,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
             file_path, parent, given
         )
         return found
-    # What pytest takes for a file of tests comes through pytest_pycollect_makemodule instead.
+    # A file that pytest treats as a test module goes to `pytest_pycollect_makemodule` instead.
     is_test = given or _is_test(file_path, parent.config)
     if not is_test and _is_among_properties(file_path, parent.config):
         return _property_file(file_path, parent, has_tests=False)
@@ -168,9 +168,10 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
 def pytest_pycollect_makemodule(
     module_path: Path, parent: pytest.Collector
 ) -> pytest.Collector | None:
-    """Find the properties, too, of a file that pytest reads as one of tests.
+    """Also collect the properties of a file that pytest treats as a test module.
 
-    That is one among properties, or one that was named and is called like no test.
+    This applies to a file in a `properties` folder, and to a file that is given explicitly and is
+    not named like a test.
     """
     is_test = _is_test(module_path, parent.config)
     if _is_among_properties(module_path, parent.config):
@@ -244,7 +245,7 @@ def _property_file(path: Path, parent: pytest.Collector, has_tests: bool) -> pyt
 
 
 def _loaded(module: str) -> Any:
-    """A module of this folder that takes time to import."""
+    """Import `module` of this package, which is too slow to import at startup."""
     return import_module(f"happysim.front.{module}")
 
 
@@ -268,7 +269,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Lead drivers to the private servers of `--every-order`, before `conftest.py` imports them."""
+    """Redirect drivers to the servers of `--every-order`, before `conftest.py` imports them."""
     given = early_config.known_args_namespace
     if getattr(given, "every_order", False):
         lines = [*early_config.getini("every_order_options"), *given.every_order_option]
@@ -281,7 +282,7 @@ _checked = pytest.StashKey[bool]()
 
 
 def _is_checked(item: pytest.Item) -> bool:
-    """Return whether `item` runs over all its schedules. The first answer stays."""
+    """Return whether `item` runs over all its schedules. The result is cached."""
     if _checked not in item.stash:
         item.stash[_checked] = isinstance(item, pytest.Function) and (
             item.get_closest_marker(MARK) is not None
@@ -351,7 +352,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Tell a worker of xdist how wide the terminal is."""
+    """Pass the terminal's width to a worker of xdist."""
     terminal = node.config.pluginmanager.get_plugin("terminalreporter")
     node.workerinput["happysim_width"] = getattr(terminal, "_screen_width", None)
 
@@ -396,21 +397,21 @@ def pytest_fixture_setup(fixturedef: Any, request: Any) -> Generator[None, objec
 def pytest_sessionstart(session: pytest.Session) -> None:
     """Let tests import the project's properties."""
     root = session.config.rootpath
-    # As collecting one of them does: so a test of them finds them when it is run alone, too.
+    # Collecting a property does this too, but a test that imports one may be run alone.
     if any(map(mentions_us, python_files(root / FOLDER))) and str(root) not in sys.path:
         sys.path.insert(0, str(root))
 
 
 @pytest.hookimpl(optionalhook=True, trylast=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
-    """Have one worker judge all properties of a scenario, where xdist deals tests out freely."""
+    """Keep the properties of a scenario on one worker if xdist uses `--dist load`."""
     if config.getvalue("dist") != "load" or not _has_properties(config):
         return None
     return _loaded("plugin.xdist_scheduler").ScenarioScheduling(config, log)
 
 
 def _has_properties(config: pytest.Config) -> bool:
-    """True where the root, or what was asked for, has files of properties."""
+    """Return True if the root directory or a command-line argument contains property files."""
     given = (Path(config.invocation_params.dir, each.partition("::")[0]) for each in config.args)
     for path in {config.rootpath, *given}:
         within = path if path.is_file() or FOLDER in path.parts else path / FOLDER

@@ -1,4 +1,4 @@
-"""CheckResults: collects what the searches of `happysim check` find, and has it reported."""
+"""CheckResults: collects and reports the results of the searches of `happysim check`."""
 
 from __future__ import annotations
 
@@ -40,9 +40,9 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds, Verdict
 
-# The seconds after which verdicts are also logged one by one, and the kernel's speed matters.
+# After this many seconds, verdicts are also logged one by one, and a slow kernel is mentioned.
 _LONG = 5.0
-# The budgets that end a search which would have gone on.
+# The budgets that can stop a search before it is complete.
 _BUDGETS = ("seconds", "memory", "worlds")
 
 

@@ -18,7 +18,7 @@ from happysim.trace.replay import replay
 
 
 def add_diff(commands: Any) -> None:
-    """The command `diff`."""
+    """Add the command `diff`."""
     command = commands.add_parser(
         "diff",
         help="show where two traces diverge",
@@ -44,7 +44,7 @@ def _diff(options: argparse.Namespace, console: Console) -> int:
 
 
 def _told(found: Parting | None, runs: Sequence[Run], paths: Sequence[Path]) -> Iterator[str]:
-    """Where two runs part, in lines."""
+    """Yield the lines that describe where `runs` diverge."""
     if found is None:
         yield "The runs are the same."
         return
@@ -75,7 +75,7 @@ def _table(facts: Sequence[Difference]) -> Iterator[str]:
 
 
 def _step(run: Run, number: int) -> Iterator[str]:
-    """A choice of a run, with what it changed."""
+    """Yield the lines for step `number` of `run`: its choice and its changes."""
     if number > len(run.schedule):
         yield "none: the run has ended"
         return

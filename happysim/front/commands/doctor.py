@@ -16,7 +16,7 @@ from happysim.programs.engine import Engine
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.preload import unsupported
 
-# Package -> what it is for. The first ones are always installed with happysim.
+# The purpose of each package. The first ones are always installed with happysim.
 _NEEDED = {
     "z3-solver": "proofs: by=smt()",
     "hypothesis": "runs as a Hypothesis strategy",
@@ -30,7 +30,7 @@ _OPTIONAL = {
     "uvicorn": "the explorer",
 }
 _MODULES = {"z3-solver": "z3", "python-calamine": "python_calamine"}
-# By its folder: the package of this name on the Python package index is another one.
+# Reinstall from the source folder, because the PyPI package of this name is unrelated.
 _RUST = (
     "install Rust (https://rustup.rs), then reinstall happysim from its source folder: "
     "`pip install --force-reinstall FOLDER`"
@@ -39,17 +39,20 @@ _RUST = (
 
 @dataclass(frozen=True)
 class Fact:
-    """One thing that was looked at. `advice` says what to do about it; empty: it is well."""
+    """The result of one check.
+
+    `advice` says how to fix a problem, and is empty if there is none.
+    """
 
     what: str
     found: str
     advice: str = ""
-    # What happysim can do without.
+    # True if happysim works without it.
     optional: bool = False
 
 
 def examine() -> list[Fact]:
-    """Everything that matters to how happysim runs here, in order of importance."""
+    """Check the environment, and return the results in order of importance."""
     return [
         Fact("happysim", version_of("happysim") or "not installed; running from its source folder"),
         Fact("Python", f"{platform.python_version()} on {platform.system()} {platform.machine()}"),
@@ -63,7 +66,7 @@ def examine() -> list[Fact]:
 
 
 def version_of(package: str) -> str:
-    """The version of an installed package; empty where it is not installed."""
+    """Return the installed version of `package`, or an empty string if it is not installed."""
     try:
         return version(package)
     except PackageNotFoundError:
@@ -89,7 +92,7 @@ def _kernel() -> Fact:
 
 
 def slower_kernel() -> str:
-    """What to tell who waits for a search, where the native kernel is missing; else empty."""
+    """Return a hint about slow searches if the native kernel is missing, else an empty string."""
     if os.environ.get(VARIABLE) or native()[0] is not None:
         return ""
     return "searches run on the slower reference kernel; `happysim doctor` says why, and what to do"
@@ -134,7 +137,7 @@ def _server(kind: type[Engine]) -> Fact:
 
 
 def report() -> tuple[str, bool]:
-    """What was found as text, and whether nothing needed is missing."""
+    """Return the results as text, and whether everything required is installed."""
     facts = examine()
     width = max(len(fact.what) for fact in facts)
     lines = []

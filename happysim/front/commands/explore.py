@@ -23,7 +23,7 @@ _SECONDS = 20.0
 
 
 def add_explore(commands: Any) -> None:
-    """The command `explore`."""
+    """Add the command `explore`."""
     command = commands.add_parser(
         "explore",
         help="step through a scenario's state space in a browser",
@@ -75,23 +75,23 @@ def _explore(options: argparse.Namespace, console: Console) -> int:
             "pip install starlette uvicorn"
         ) from None
     explored = Explored(subject, options.save, options.seconds)
-    explored.look("", None, 0)  # an error is told here, and not in the browser
+    explored.look("", None, 0)  # Report errors here, not in the browser.
 
     def announce(address: str) -> None:
         console.out(
             f"{subject.scenario}: open {address}\nPress Ctrl-C to stop the server.", highlight=False
         )
 
-    with suppress(KeyboardInterrupt):  # which is how it ends
+    with suppress(KeyboardInterrupt):  # The normal way to stop the server.
         serve(explored, options.port, announce)
     return 0
 
 
 def subject_of(target: str, root: Path) -> Subject:
-    """The scenario that `FILE::NAME` means, and the properties to judge there.
+    """Resolve `target` (`FILE::NAME`) to a scenario and the properties to check in it.
 
-    A property means its own scenario, and is judged alone. A trace means that of its property, and
-    the run that it leads to today. Raises `HappysimError` for anything else.
+    A property selects its own scenario, and is the only one checked. A trace selects the scenario
+    of its property, and the run that its replay produces. Raises `HappysimError` for anything else.
     """
     parsed = parse_target(target)
     if parsed.name is None and is_trace(parsed.path):
@@ -111,7 +111,7 @@ def subject_of(target: str, root: Path) -> Subject:
         return Subject(named.scenario, properties_over(named.scenario, [named]))
     groups = group_by_scenario([prop for prop in stated if prop.scenario.function is named])
     if groups:
-        # That without arguments, where there is one.
+        # Prefer the scenario with the fewest arguments.
         scenario, _ = min(groups, key=lambda group: len(group[0].arguments))
         properties = [prop for other, some in groups if other == scenario for prop in some]
         return Subject(scenario, properties_over(scenario, properties))

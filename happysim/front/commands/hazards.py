@@ -22,7 +22,7 @@ TRACES = "traces"
 
 
 def hazards_in(modules: Iterable[ModuleType]) -> list[Hazard]:
-    """Every hazard that modules list, alone or in a sequence, in order of number."""
+    """Return the hazards that `modules` define, alone or in a sequence, sorted by number."""
     found: dict[int, Hazard] = {}
     for module in modules:
         for value in vars(module).values():
@@ -35,7 +35,7 @@ def hazards_in(modules: Iterable[ModuleType]) -> list[Hazard]:
 def show_hazards(
     console: Console, hazards: Sequence[Hazard], properties: Sequence[Property], root: Path
 ) -> bool:
-    """Print the table; True where each hazard is caught, on a trace that replays as recorded."""
+    """Print the table of `hazards`. Return True if each has a trace that replays as recorded."""
     table = Table(box=None, pad_edge=False, header_style="bold")
     for name in ("", "protocol", "bug", "property", "caught by", "trace"):
         table.add_column(name)
@@ -58,12 +58,12 @@ def show_hazards(
 
 
 def name_of(prop: Property) -> str:
-    """The name under which a property stands in its module."""
+    """Return the name of `prop` in its module."""
     return home_of(prop).partition(":")[2]
 
 
 def _held_by(prop: Property, properties: Sequence[Property]) -> str:
-    """The property of the correct protocol that judges alike."""
+    """Return the name of the property that checks the same predicate on the correct protocol."""
     for other in properties:
         if other.function is prop.function and not other.must_break:
             return name_of(other)
@@ -71,7 +71,7 @@ def _held_by(prop: Property, properties: Sequence[Property]) -> str:
 
 
 def _replayed(prop: Property, root: Path) -> str:
-    """Replay the trace of `prop`, from a folder `traces` in `root` or on the way to its module."""
+    """Replay the trace of `prop` from a `traces` folder in `root` or a package above its module."""
     home = home_of(prop)
     packages = home.partition(":")[0].split(".")[:-1]
     folders = [root.joinpath(*packages[:depth], TRACES) for depth in range(len(packages) + 1)]

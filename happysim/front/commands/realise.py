@@ -38,7 +38,7 @@ from happysim.worlds.world import World
 
 @dataclass(frozen=True)
 class RealisedTrace:
-    """What became of a trace: `found`, and where that is `Realised`, its run in time."""
+    """The result `found` of timing a trace. If that is `Realised`, this also has the timed run."""
 
     trace: Trace
     prop: Property
@@ -48,7 +48,7 @@ class RealisedTrace:
 
     @property
     def verdict(self) -> Broken | Holds | None:
-        """The counterexample, or witness, with its times; None where there is none."""
+        """The timed counterexample or witness, or None if no times were found."""
         if not isinstance(self.found, Realised):
             return None
         schedule, start = self.found.schedule, self.trace.start
@@ -60,10 +60,10 @@ class RealisedTrace:
 def realise_trace(
     trace: Trace, root: Path, timing: Timing, *, seconds: float = 60.0, reorder: bool = False
 ) -> RealisedTrace:
-    """Times within bounds at which a saved trace happens, or why there are none: see `realise`.
+    """Find times within `timing` at which `trace` can happen, or why there are none.
 
-    Times that the trace has already are left aside. Raises `TraceError` where it does not break its
-    property (or reach it) any more, and as `replay` of `happysim.trace.replay`.
+    See `realise`. Times already in the trace are ignored. Raises `TraceError` if the trace no
+    longer violates or reaches its property, and any error of `happysim.trace.replay.replay`.
     """
     replayed = replay(trace, root)
     if not replayed.broken:
@@ -96,7 +96,7 @@ def _ranges(timing: Timing) -> dict[str, Any]:
 
 
 def add_realise(commands: Any) -> None:
-    """The command `realise`."""
+    """Add the command `realise`."""
     command = commands.add_parser(
         "realise",
         help="find times at which a trace can happen",

@@ -141,7 +141,7 @@ class _Result:
     @property
     def status(self) -> ResultStatus:
         if self.prop.sort is Sort.REACHABLE:
-            # A witness that leads nowhere proves nothing: another run may still reach it.
+            # A stale witness proves nothing, because another run may still reach the property.
             return ResultStatus.UNDECIDED if self.verdict is None else ResultStatus.PASSED
         return ResultStatus.PASSED if self.verdict is None else ResultStatus.FAILED
 
@@ -243,7 +243,7 @@ def _in_time(trace: Trace, timers: dict[str, Range], shared: SharedResults) -> _
         if timers or not trace.is_in_time:
             raise
     if not timers:
-        # The code may do otherwise at these times: then it is run among the same faults.
+        # The code may behave differently at these times. If so, simulate it with the same faults.
         live = _untimed(trace, shared)
         if timed is None or not timed.broken or live.verdict is None:
             return live

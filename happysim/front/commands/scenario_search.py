@@ -18,7 +18,7 @@ from happysim.spec.verdict import Verdict
 
 
 class Observer(Protocol):
-    """Shows what happens in each turn of a search.
+    """Receives the events of each turn of a search.
 
     `noting` is the copy of the scenario that the turn searches. It records the errors of handlers.
     """

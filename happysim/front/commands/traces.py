@@ -96,7 +96,7 @@ def _shrink(options: argparse.Namespace, console: Console) -> int:
 
 
 def _folder_of(path: Path, trace: Trace) -> Path:
-    """The folder of traces that a trace lies in: <folder>/<protocol>/<name>.trace."""
+    """Return the root folder of a trace that is saved as <folder>/<protocol>/<name>.trace."""
     folder = path.resolve().parent
     return folder.parent if folder.name == Path(trace.name).parent.name else folder
 

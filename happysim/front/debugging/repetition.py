@@ -37,13 +37,13 @@ class Part(enum.Enum):
 
 
 class Observer(Protocol):
-    """Is notified when the user's code runs."""
+    """Receives a notification whenever the user's code runs."""
 
     def during(self, step: int, part: Part) -> AbstractContextManager[object]:
         """Return the context of one call. Step 0 leads to the initial state."""
 
     def on_thread(self) -> None:
-        """Is called in each thread of a program, before it runs the user's code."""
+        """Prepare a thread of a program. Called in that thread before it runs the user's code."""
 
 
 class Repetition:

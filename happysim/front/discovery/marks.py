@@ -19,9 +19,9 @@ from happysim.spec.property import Property
 
 @dataclass(frozen=True)
 class Expectation:
-    """That a property is not to be judged, or else that it is known to fail.
+    """A property's mark: skip it, or expect it to fail.
 
-    If it `is_strict`, a pass of the latter fails, and strict mode does not accept the former.
+    If `is_strict`, an unexpected pass fails, and strict mode rejects a skip.
     """
 
     is_skipped: bool
@@ -35,7 +35,7 @@ class Expectation:
         return f"{what} ({self.reason})" if self.reason else what
 
     def applied(self, result: PropertyResult) -> PropertyResult:
-        """The result of a property that is known to fail."""
+        """Return `result` adjusted for an expected failure."""
         if result.status is not ResultStatus.PASSED:
             return replace(result, status=ResultStatus.PASSED, text=f"{self}: {result.text}")
         status = ResultStatus.FAILED if self.is_strict else ResultStatus.PASSED
@@ -43,14 +43,14 @@ class Expectation:
 
 
 def marks_of(prop: Property, module: ModuleType, name: str) -> list[Any]:
-    """The marks of that name on a property, then those on its module."""
+    """Return the marks called `name` on `prop`, followed by those on `module`."""
     shared = vars(module).get("pytestmark", [])
     marks = [*prop.pytestmark, *(shared if isinstance(shared, list) else [shared])]
     return [each for each in marks if getattr(each, "name", "") == name]
 
 
 def expectation_of(prop: Property, module: ModuleType) -> Expectation | None:
-    """What its marks expect of a property. Raises `ScenarioError` for a condition that raises."""
+    """Return the skip or xfail of `prop`, if any. Raises `ScenarioError` if a condition raises."""
     if prop.declaration is not None and prop.declaration.why_unchecked:
         return Expectation(True, prop.declaration.why_unchecked, is_strict=True)
     for mark in marks_of(prop, module, "skipif"):
@@ -62,7 +62,7 @@ def expectation_of(prop: Property, module: ModuleType) -> Expectation | None:
         if _applies(mark, prop, module):
             given = mark.kwargs
             is_skipped = not given.get("run", True)
-            # To pytest a property that does not hold is an AssertionError.
+            # Under pytest, a violated property raises an AssertionError.
             raises = given.get("raises") or AssertionError
             is_meant = isinstance(raises, type | tuple) and issubclass(AssertionError, raises)
             if not (is_skipped or is_meant):
@@ -74,7 +74,7 @@ def expectation_of(prop: Property, module: ModuleType) -> Expectation | None:
 
 def _applies(mark: Any, prop: Property, module: ModuleType) -> bool:
     conditions = [mark.kwargs["condition"]] if "condition" in mark.kwargs else mark.args
-    # A text is an expression of the module, which has been run by now; pytest gives it these names.
+    # A string condition is evaluated with the module's globals and these names, as in pytest.
     names = {"os": os, "sys": sys, "platform": platform, **vars(module)}
     try:
         met = [eval(each, names) if isinstance(each, str) else each for each in conditions]

@@ -14,7 +14,7 @@ from types import CodeType
 # The end of a string that names a global: "lock.py::safe" or "tests.lock:safe".
 _NAMED = re.compile(r":(\w+)(?:\[.*\])?$")
 _AS_SCRIPT = "__name__ == '__main__'"
-# What is put before a name that an instruction reads, to tell attributes from globals.
+# A prefix for each name that an instruction loads, to distinguish attributes from globals.
 _LOADS = {"LOAD_GLOBAL": "", "LOAD_NAME": "", "LOAD_ATTR": ".", "LOAD_METHOD": "."}
 
 
@@ -122,7 +122,7 @@ def _expected_to_break(statement: ast.stmt) -> list[str]:
 def _read_by(statement: ast.stmt) -> set[str]:
     """Return the globals and attributes that a statement reads, or names in a string.
 
-    The compiler tells globals from local variables of the same name.
+    The compiler distinguishes globals from local variables of the same name.
     """
     code = compile(ast.Module([statement], []), "<module>", "exec", dont_inherit=True, optimize=0)
     texts = (each.value for each in ast.walk(statement) if isinstance(each, ast.Constant))

@@ -20,14 +20,14 @@ from happysim.spec.scenario import scenario_of
 
 
 def with_arguments(prop: Property, arguments: Mapping[str, Any]) -> Property:
-    """One case of a property: its scenario has these arguments, too."""
+    """Return the case of `prop` whose scenario also gets `arguments`."""
     return replace(prop, scenario=scenario_of(prop.scenario, arguments), case_of=prop)
 
 
 def cases_of(prop: Property, module: ModuleType) -> Iterator[Property]:
-    """A property for each case, as `small[3]`; without the mark, the property itself.
+    """Yield a property for each `parametrize` case, such as `small[3]`, or else `prop` itself.
 
-    Raises `ScenarioError` for a mark that gives the scenario no arguments.
+    Raises `ScenarioError` if a mark gives the scenario no arguments.
     """
     marks = marks_of(prop, module, "parametrize")
     if not marks:
@@ -45,7 +45,7 @@ def cases_of(prop: Property, module: ModuleType) -> Iterator[Property]:
 
 
 def argument_names(argnames: str | Sequence[str]) -> list[str]:
-    """The names of the arguments that a mark gives."""
+    """Return the `argnames` of a `parametrize` mark as a list."""
     names = argnames.split(",") if isinstance(argnames, str) else argnames
     return [each.strip() for each in names if each.strip()]
 
@@ -57,7 +57,7 @@ def _rows(
     ids: Any = None,
     scope: object = None,
 ) -> list[tuple[str, dict[str, Any], Sequence[Any]]]:
-    """The cases of one mark, whose parameters these are: the id, arguments and marks of each."""
+    """Return the id, arguments and marks of each case. The parameters are `parametrize`'s."""
     names, given = argument_names(argnames), list(argvalues)
     if indirect:
         raise ValueError("a scenario's argument cannot come from a fixture; remove `indirect`")
@@ -69,7 +69,7 @@ def _rows(
     is_bare = isinstance(argnames, str) and len(names) == 1
     texts, rows, marks = [], [], []
     for number, (each, named) in enumerate(zip(given, listed, strict=True)):
-        is_param = type(each).__name__ == "ParameterSet"  # of `pytest.param`
+        is_param = type(each).__name__ == "ParameterSet"  # from `pytest.param`
         values = each.values if is_param else (each,) if is_bare else each
         if not isinstance(values, Sequence) or len(values) != len(names):
             raise ValueError(f"{values!r:.60} is not one value for each of {', '.join(names)}")
@@ -101,7 +101,7 @@ def _text(value: object, otherwise: str) -> str:
 
 
 def _distinct(texts: list[str]) -> list[str]:
-    """The same ids, with a number behind each that several cases have."""
+    """Return the ids in `texts`, with a number appended to each duplicate."""
     times, found = Counter(texts), list(texts)
     for at, text in enumerate(texts):
         if times[text] > 1:

@@ -25,19 +25,19 @@ from happysim.spec.suite import Suite, invariant_of, members_in
 
 
 class CollectError(HappysimError):
-    """A file of properties that is not there, cannot be imported, or has no such property."""
+    """A property file is missing, cannot be imported, or lacks the requested property."""
 
 
 @dataclass(frozen=True)
 class Target:
-    """What a person asked to check: a file, and perhaps one property of it."""
+    """A command-line target: a file or folder, and optionally the name of one property."""
 
     path: Path
     name: str | None = None
 
 
 def parse_target(text: str) -> Target:
-    """`FILE`, `FOLDER` or `FILE::PROPERTY` from the command line. Raises `CollectError`."""
+    """Parse `FILE`, `FOLDER` or `FILE::PROPERTY`. Raises `CollectError`."""
     path_text, separator, name = text.partition("::")
     path = Path(path_text)
     if not path.exists():
@@ -51,11 +51,11 @@ def parse_target(text: str) -> Target:
     return Target(path, name or None)
 
 
-# -- what is in them -----------------------------------------------------------------------------
+# -- importing and collecting --------------------------------------------------------------------
 
 
 def import_file(path: Path, root: Path) -> ModuleType:
-    """Import a file, as `properties.lock` where it lies below `root`. Raises `CollectError`."""
+    """Import `path`, by its dotted name if it is below `root`. Raises `CollectError`."""
     path, root = path.resolve(), root.resolve()
     if path.suffix != ".py":
         raise CollectError(f"{short_path(path)}: properties must be in a Python file (.py)")
@@ -85,7 +85,7 @@ def import_file(path: Path, root: Path) -> ModuleType:
 
 
 def _import_alone(path: Path) -> ModuleType:
-    """Import a file under its own name; nothing else is called so afterwards."""
+    """Import `path` as a top-level module that is named after the file."""
     name = path.stem
     known = sys.modules.get(name)
     if known is not None or name in sys.stdlib_module_names:
@@ -104,7 +104,7 @@ def _import_alone(path: Path) -> ModuleType:
     try:
         spec.loader.exec_module(module)
     except BaseException:
-        # Half a module would be taken for a whole one the next time.
+        # Otherwise the next import would return the partly initialized module.
         del sys.modules[name]
         raise
     return module
@@ -113,7 +113,7 @@ def _import_alone(path: Path) -> ModuleType:
 def properties_in(
     module: ModuleType, is_left_out: Callable[[type], bool] = lambda kind: False
 ) -> Iterator[Property]:
-    """The properties that a module defines, in order, each named as it is there.
+    """Yield the properties that `module` defines, in order, each named after its variable.
 
     Those that have no variable come last, except for the attributes of a class that `is_left_out`.
 
@@ -160,7 +160,7 @@ def _is_imported_suite(suite: Suite, module: ModuleType) -> bool:
 
 
 def cases_in(module: ModuleType) -> list[Property]:
-    """The same, with one for each case of `parametrize`. Raises `CollectError`."""
+    """Return the properties of `module` with `parametrize` expanded. Raises `CollectError`."""
     try:
         return [case for prop in properties_in(module) for case in cases_of(prop, module)]
     except ScenarioError as error:
@@ -180,9 +180,9 @@ def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
 
 
 def is_imported(prop: Property, module: ModuleType) -> bool:
-    """True for a property that is at home where its function, or its scenario, is written.
+    """Return True if `prop` belongs to another module: that of its function or of its scenario.
 
-    One made here by `.over(...)` is not, though both may have been written elsewhere.
+    A property that `module` creates with `.over(...)` is not imported, even if both are.
     """
     homes = {prop.module, prop.scenario.function.__module__} - {module.__name__}
     return any(
@@ -195,7 +195,7 @@ def is_imported(prop: Property, module: ModuleType) -> bool:
 def collect_properties(
     targets: list[Target], root: Path, on_error: Callable[[CollectError], None] | None = None
 ) -> list[tuple[Path, Property]]:
-    """Every property asked for, once, with its file. Raises `CollectError` where there is none.
+    """Return each property in `targets` once, with its file. Raises `CollectError` if none.
 
     With `on_error`, a file that cannot be read is passed to it, and does not hide the others.
     """
@@ -230,7 +230,7 @@ def collect_properties(
 
 
 def _names_of(prop: Property) -> list[str]:
-    """Return the names that select `prop`: its own, and those of what it is a part of."""
+    """Return the names that select `prop`: its own, and those of its parent property or suite."""
     names = [prop.name, (prop.case_of or prop).name]
     if prop.is_in_suite:
         names += [invariant_of(prop.name), invariant_of(prop.name).rpartition(".")[0]]
@@ -238,6 +238,6 @@ def _names_of(prop: Property) -> list[str]:
 
 
 def expectations(found: list[tuple[Path, Property]], root: Path) -> dict[Property, Expectation]:
-    """Of collected properties, those that a mark skips or expects to fail."""
+    """Return the expectation of each property in `found` that is marked skip or xfail."""
     modules = {path: import_file(path, root) for path in dict(found)}
     return {prop: said for path, prop in found if (said := expectation_of(prop, modules[path]))}

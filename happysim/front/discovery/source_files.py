@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 FOLDER = "properties"
-# What a text calls to state a property.
+# The names of the functions that define a property.
 _STATES = re.compile(
     rb"\b(always|step_always|reachable|quiescent|eventually|monitor|linearizable|together"
     rb"|eventually_always|refines"
@@ -25,29 +25,29 @@ _DECLARED = re.compile(
 )
 _USED = re.compile(rb"(?<!def )(?<!class )\b\w+")
 
-# So much is read of a file to know it for a trace.
+# The number of bytes that are read to recognize a trace.
 _HEAD_BYTES = 4096
 
 
 def has_name_for_properties(path: Path) -> bool:
-    """True for a Python file that is no test and not private."""
+    """Return True if `path` is a Python file that is neither a test nor private."""
     private = path.name.startswith(("_", "test_", "conftest")) or path.stem.endswith("_test")
     return path.suffix == ".py" and not private
 
 
 def mentions_us(path: Path) -> bool:
-    """Return whether a file has our name in it, or one of our decorators by way of a helper."""
+    """Return whether `path` mentions happysim, or uses one of its decorators through a helper."""
     text = _text(path)
     return b"happysim" in text or _DECORATED.search(text) is not None
 
 
 def seems_to_state_properties(path: Path) -> bool:
-    """True for a file that mentions us and calls what makes a property."""
+    """Return True if `path` mentions happysim and a function that defines properties."""
     return mentions_us(path) and _STATES.search(_text(path)) is not None
 
 
 def may_be_trace(path: Path) -> bool:
-    """False for a file without our name at its beginning, in whatever encoding of Unicode."""
+    """Return whether the start of `path` contains "happysim", in any Unicode encoding."""
     try:
         with path.open("rb") as file:
             return b"happysim" in file.read(_HEAD_BYTES).replace(b"\0", b"")
@@ -63,7 +63,7 @@ def _text(path: Path) -> bytes:
 
 
 def python_files(folder: Path) -> list[Path]:
-    """The files that may hold properties at any depth, sorted; not what is hidden or installed."""
+    """Return the sorted Python files below `folder`, except hidden and installed ones."""
     found = []
     for here, folders, names in os.walk(folder):
         folders[:] = [
@@ -76,10 +76,10 @@ def python_files(folder: Path) -> list[Path]:
 
 
 def files_of(path: Path) -> list[Path]:
-    """The files to look for properties in, at or below a path, sorted.
+    """Return the sorted files at or below `path` that may define properties.
 
-    Of a folder these are the Python files below folders named `properties`; where there is none,
-    those that mention happysim. Tests and names that begin with an underscore are left out.
+    For a folder, these are the Python files below folders named `properties`. If there are none,
+    they are the files that mention happysim. Tests and names with a leading underscore are skipped.
     """
     if path.is_file():
         return [path]

@@ -37,25 +37,25 @@ MARK = "happysim"
 
 
 class PropertyFailure(AssertionError):
-    """A property that did not hold; the message is what a person should read."""
+    """A property failed. The message is the text for the user."""
 
 
 class PropertyFile(pytest.Module):
-    """A module with properties; with tests, too, where pytest would look for them in it."""
+    """A module with properties. Its tests are collected too if pytest would collect the file."""
 
     def __init__(self, *, has_tests: bool, **rest: Any) -> None:
         super().__init__(**rest)
         self.has_tests = has_tests
 
     def _getobj(self) -> Any:
-        # By the name that traces have for it, whatever pytest's way of importing is.
+        # Import it by the name that traces use, regardless of pytest's import mode.
         try:
             return import_file(self.path, self.config.rootpath)
         except HappysimError as error:
             raise self.CollectError(error_as_text(error)) from error
 
     def collect(self) -> Iterable[pytest.Item | pytest.Collector]:
-        """An item for each property of the file, and for each of its tests."""
+        """Yield an item for each property and each test in the file."""
         try:
             properties = list(properties_in(self.obj, self._collects))
         except HappysimError as error:
@@ -144,7 +144,7 @@ def wish_of(prop: Property, parent: pytest.Collector) -> bool | None:
 
 
 def _stand_in(prop: Property, of_module: list[pytest.Mark]) -> Any:
-    """A test function with the marks of a property. Its arguments are those that marks give."""
+    """Return a stub test function with the marks of `prop` and the parameters that they supply."""
 
     def judged(**arguments: Any) -> None: ...
 
@@ -162,7 +162,7 @@ def _stand_in(prop: Property, of_module: list[pytest.Mark]) -> Any:
 
 
 def _names(parametrize: pytest.Mark) -> list[str]:
-    """The names of the arguments that a mark gives."""
+    """Return the argument names of a `parametrize` mark."""
     return argument_names(parametrize.kwargs.get("argnames") or parametrize.args[0])
 
 
@@ -183,7 +183,7 @@ class PropertyItem(pytest.Function):
         self.prop = with_arguments(prop, self.arguments) if params else prop
 
     def runtest(self) -> None:
-        """Judge the property, in one search with the others of its scenario."""
+        """Check the property. The properties of one scenario share a search."""
         self.stash[FAILURE], self.stash[ROW] = None, ""
         for name, value in self.arguments.items():
             if self.funcargs.get(name) is not value:
@@ -235,7 +235,7 @@ class PropertyItem(pytest.Function):
     def repr_failure(  # type: ignore[override]  # as in `pytest.Function`
         self, excinfo: pytest.ExceptionInfo[BaseException]
     ) -> Any:
-        """A failure as it is; an error with the lines of the person's code behind it."""
+        """Format a failure as its message, and an error with the user's lines that led to it."""
         if isinstance(excinfo.value, PropertyFailure | pytest.UsageError):
             return str(excinfo.value)
         if isinstance(excinfo.value, Exception):
@@ -243,7 +243,7 @@ class PropertyItem(pytest.Function):
         return super().repr_failure(excinfo)
 
     def reportinfo(self) -> tuple[Path, int | None, str]:
-        """Where the property is written."""
+        """Return the file, line and name of the property."""
         # pytest needs a line to report a skip, also if the function is written in another file.
         return self.path, (line_of(self.prop, self.path) or 1) - 1, self.name
 

@@ -13,12 +13,12 @@ from happysim.front.options import UsageError
 from happysim.front.policies import PolicyOptions, add_search, budgets_of
 from happysim.front.pytest_plugin import SETTINGS
 
-# Of a setting that is a mark on the command line: anything else puts it there.
+# The values that turn off a setting which is a flag on the command line. Any other turns it on.
 _OFF = ("", "0", "false", "no", "off")
 
 
 class _Parser(argparse.ArgumentParser):
-    """Raises `UsageError` where the command line would end the process."""
+    """A parser that raises `UsageError` instead of exiting."""
 
     def error(self, message: str) -> NoReturn:
         raise UsageError(message)

@@ -146,20 +146,20 @@ class SharedSearches:
         # The violations whose tests will end the session, because of -x or --maxfail.
         self.fatal: dict[Property, Broken] = {}
         self._pending: dict[Property, Broken] = {}
-        # Scenarios of which it was said why they have no end.
+        # The scenarios whose unbounded growth has been reported.
         self.grown: set[str] = set()
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
         self._others = OtherScenarios(each.prop for each in session.items if _is_judged(each))
 
     def report(self, item: Judged) -> Report:
-        """The report that judges an item's property. Raises what the search raised."""
+        """Return the report on the property of `item`. Re-raises an error of the search."""
         self._pending.pop(item.prop, None)
         if id(item.prop) not in self.reports and not self.fatal:
             groups = [each for each in self._beside(item) if id(each[1][0]) not in self.reports]
-            # The one that is waited for is the first. Others get a turn if it takes long.
+            # The search of `item` goes first. The others get a turn if it takes long.
             groups.sort(key=lambda group: item.prop not in group[1])
             if not has_terminal(self.session.config):
-                del groups[1:]  # Nobody would see them, and another worker may have them.
+                del groups[1:]  # Their results would not be shown, and another worker may run them.
             for search, made in interleave([_GroupSearch(self, *group) for group in groups]):
                 if self.fatal:
                     break
@@ -167,7 +167,7 @@ class SharedSearches:
                 self.reports.update((id(prop), whole) for prop in search.properties)
                 if id(item.prop) in self.reports:
                     break
-                # Its own test comes once the search that is waited for has ended.
+                # Its own test runs only after the awaited search has ended.
                 self.announce_all(search.properties, made)
                 if self.fatal:
                     break
@@ -175,7 +175,7 @@ class SharedSearches:
             return self._report_before_exit(item)
         report = self.reports[id(item.prop)]
         if isinstance(report, Exception):
-            # Not the traceback that it has collected since, on its way through other items.
+            # Restore the original traceback, which grows each time that an item re-raises.
             raise report.with_traceback(self.tracebacks[id(report)])
         return report
 
@@ -203,13 +203,13 @@ class SharedSearches:
         return self.drawn[id(found)][1]
 
     def is_new(self, raised: Broken) -> bool:
-        """True once for what a handler let out, which would else be shown for each property."""
+        """Return True only the first time for `raised`, so that it is not shown per property."""
         is_new = not any(each is raised for each in self.raised)
         self.raised.append(raised)
         return is_new
 
     def _beside(self, item: Judged) -> list[_Group]:
-        """The searches for an item and for all others that have its fixtures."""
+        """Return the searches for `item` and for all other items with the same fixtures."""
         fixtures = _fixtures(item)
         if fixtures not in self._by_fixtures:
             alike = [
@@ -224,7 +224,7 @@ class SharedSearches:
         return [(item.prop.scenario, [item.prop]), *groups]  # It runs in spite of its marks.
 
     def _groups(self, properties: list[Property]) -> Iterator[tuple[Scenario, list[Property]]]:
-        """Properties by scenario. One that has a policy of its own keeps its kind."""
+        """Group `properties` by scenario. A scenario with its own policy keeps that kind."""
         for scenario, alike, _ in group_by_policy(properties, self.chosen.for_default):
             yield scenario, alike
 
@@ -267,12 +267,12 @@ class SharedSearches:
             reporter.announce(verdict, then)
             reporter.write([self.shown(verdict, failing[0]).text] if draws else [])
 
-    # -- what was broken the last time ------------------------------------------------------------
+    # -- saved counterexamples --------------------------------------------------------------------
 
     def broken_as_before(
         self, scenario: Scenario, properties: Sequence[Property]
     ) -> dict[Property, Broken]:
-        """Properties that a kept counterexample breaks still: no search has to find it again."""
+        """Return the `properties` that a saved trace still violates. They need no search."""
         if not self.folder.is_dir():
             return {}
         raised = self._kept(no_handler_raises(scenario))
@@ -286,7 +286,7 @@ class SharedSearches:
         return found
 
     def _kept(self, prop: Property) -> Broken | None:
-        """What breaks a property still, of the counterexamples kept of it: the newest first."""
+        """Return the newest saved counterexample that still violates `prop`, or None."""
         paths = saved(home_of(prop), self.folder)
         for path in sorted(paths, key=lambda path: path.stat().st_mtime_ns, reverse=True):
             try:
@@ -295,7 +295,7 @@ class SharedSearches:
                     continue
                 replayed = replay(trace, self.session.config.rootpath, Effort.NEARBY)
             except HappysimError:
-                continue  # It is of code that is no more. The search that follows needs none.
+                continue  # The trace is stale, and the search that follows does not need it.
             if replayed.broken:
                 verdict = verdict_of(replayed)
                 assert isinstance(verdict, Broken)
@@ -304,7 +304,7 @@ class SharedSearches:
 
 
 def _is_of(trace: Trace, prop: Property) -> bool:
-    """True for a trace of the scenario of a property; a simulation may have drawn arguments."""
+    """Return True if `trace` is of the scenario of `prop`. A simulation may add drawn arguments."""
     wanted, given = prop.scenario.arguments, trace.arguments
     return trace.scenario == prop.scenario.name and (
         all(each in given for each in wanted) if trace.loose else wanted == given
@@ -316,7 +316,7 @@ def _is_judged(item: object) -> TypeGuard[Judged]:
 
 
 def _fixtures(item: Judged) -> frozenset[str]:
-    """What surrounds an item when it runs, and so the search that judges it."""
+    """Return the fixtures and variant of `item`. Only items that agree in these share a search."""
     return frozenset(item.fixturenames) - {*item.arguments} | item.variant
 
 
@@ -326,7 +326,7 @@ def _may_fail(item: Judged) -> bool:
 
 
 def _is_left_out(item: Judged) -> bool:
-    """True for an item that its marks keep from running. A condition that is a text is not read."""
+    """Return True if the marks of `item` skip it. String conditions are not evaluated."""
     if any(True for _ in item.iter_markers("skip")):
         return True
     for mark in item.iter_markers("skipif"):
@@ -340,7 +340,7 @@ _searches = pytest.StashKey[SharedSearches]()
 
 
 def searches_of(session: pytest.Session) -> SharedSearches:
-    """The searches of a session."""
+    """Return the `SharedSearches` of `session`, creating it on first use."""
     if _searches not in session.stash:
         session.stash[_searches] = SharedSearches(session)
     return session.stash[_searches]

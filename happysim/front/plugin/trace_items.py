@@ -34,7 +34,7 @@ _SHARED = pytest.StashKey[SharedResults]()
 
 
 def trace_file(path: Path, parent: pytest.Collector, given: bool) -> TraceFile | None:
-    """The collector of a trace. What was not given by name, and is no trace of ours, has none."""
+    """Return a collector for `path`, or None if it is neither a trace nor `given` explicitly."""
     made: TraceFile | None = None
     if given or is_trace(path):
         made = TraceFile.from_parent(parent, path=path)
@@ -42,14 +42,14 @@ def trace_file(path: Path, parent: pytest.Collector, given: bool) -> TraceFile |
 
 
 class TraceFailure(AssertionError):
-    """A trace that does what it should not; the message is what a person should read."""
+    """A replay had the wrong result. The message is the text for the user."""
 
 
 class TraceFile(pytest.File):
     """A saved trace."""
 
     def collect(self) -> Iterable[pytest.Item]:
-        """One item, which replays it."""
+        """Yield the one item that replays the trace."""
         yield TraceItem.from_parent(self, name="replay")
 
 
@@ -57,7 +57,7 @@ class TraceItem(pytest.Item):
     """The replay of a trace."""
 
     def runtest(self) -> None:
-        """Replay, and compare with what the property is meant to do."""
+        """Replay the trace, and compare the result with the expected one."""
         self.stash[FAILURE] = None
         trace, root = read(Path(short_path(self.path))), self.config.rootpath
         if is_hosted(trace):
@@ -120,7 +120,7 @@ class TraceItem(pytest.Item):
         return TraceFailure("\n".join(each for each in said if each))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
-        """A failure as it is; an error with the lines of the person's code behind it."""
+        """Format a failure as its message, and an error with the user's lines that led to it."""
         if isinstance(excinfo.value, TraceFailure):
             return str(excinfo.value)
         if isinstance(excinfo.value, Exception):
@@ -128,5 +128,5 @@ class TraceItem(pytest.Item):
         return super().repr_failure(excinfo, style)
 
     def reportinfo(self) -> tuple[Path, int | None, str]:
-        """The file."""
+        """Return the file and the name of this item."""
         return self.path, None, f"replay of {self.path.name}"

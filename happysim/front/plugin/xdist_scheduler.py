@@ -25,13 +25,13 @@ _TESTS_MIN = 2
 
 
 class ScenarioScheduling(LoadScheduling):  # type: ignore[misc]
-    """Deals tests out, and with each property the others of its scenario."""
+    """Distributes tests, and keeps the properties of one scenario on one worker."""
 
     def _send_tests(self, node: Any, num: int) -> None:
         taken: list[int] = []
         searched: set[Any] = {None}
         for each in self.pending[:num]:
-            # Searches take long: another worker may have time for the next one.
+            # Searches are slow, so leave the next one to another worker.
             if len(taken) >= _TESTS_MIN and self._searches[each] not in searched:
                 break
             taken.append(each)
@@ -45,7 +45,7 @@ class ScenarioScheduling(LoadScheduling):  # type: ignore[misc]
 
     @cached_property
     def _searches(self) -> list[tuple[int, str] | None]:
-        """For each test the search that it needs, where it is a property."""
+        """For each test, the search that it needs, or None if it is not a property."""
         names = [each.partition("::")[::2] for each in self.collection]
         stated: dict[tuple[str, str], Property] = {}
         for path in dict.fromkeys(path for path, _ in names):
@@ -60,13 +60,13 @@ class ScenarioScheduling(LoadScheduling):  # type: ignore[misc]
             if (path, name) in stated:
                 found.append((numbers[id(stated[path, name])], ""))
                 continue
-            # What is in brackets are arguments of the scenario.
+            # The brackets hold the arguments of the scenario.
             prop = stated.get((path, name.partition("[")[0]))
             found.append(None if prop is None else (numbers[id(prop)], name.partition("[")[2]))
         return found
 
     def _properties(self, path: str) -> list[Property]:
-        """The properties of a file, if they are tests; none where it cannot be imported."""
+        """Return the properties that pytest collects from `path`; none if its import fails."""
         place = self.config.rootpath / path
         is_test = any(place.match(each) for each in self.config.getini("python_files"))
         if (is_test and FOLDER not in place.parts) or not has_name_for_properties(place):
@@ -76,4 +76,4 @@ class ScenarioScheduling(LoadScheduling):  # type: ignore[misc]
         try:
             return list(properties_in(import_file(place, self.config.rootpath)))
         except HappysimError:
-            return []  # The workers say what is wrong with it.
+            return []  # The workers report the error.

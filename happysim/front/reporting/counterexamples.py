@@ -24,10 +24,10 @@ from happysim.trace.render.folding import repetitions
 from happysim.trace.render.program_captions import drawn_as
 from happysim.trace.render.program_steps import steps_of
 
-# A diagram shows no more choices than that.
+# The maximum number of steps in a diagram.
 _CHOICES_SHOWN_MAX = 200
 _FAULTS_SHOWN_MAX = 50
-# Of more steps than the first number before a fault, only so many at each end are drawn.
+# If more than _STRETCH_MAX steps precede a fault, only their head and tail are drawn.
 _STRETCH_MAX, _STRETCH_HEAD, _STRETCH_TAIL = 24, 4, 6
 
 
@@ -53,10 +53,10 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
         return plain(f"{verdict.of.name}: {verdict}")
     run = run_of(verdict)
     if isinstance(verdict, Broken) and run.wrong == "":
-        # What a demand in time says, it says of all the time in which it did not come true.
+        # The reason of a timed property covers the whole period in which it was not satisfied.
         run = replace(run, wrong=verdict.reason)
     shown, note = _shown(run, fold and is_timed(verdict))
-    # The reason stands below the run, in full.
+    # The reason is printed in full below the run.
     heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
     start = f", from the initial state {verdict.start!r}" if verdict.start else ""
     return diagram(
@@ -114,6 +114,6 @@ def saved_trace(
 
 
 def replay_command(path: Path, options: str = "") -> str:
-    """The line that says how to replay a trace; `options` are those of the command."""
+    """Return the line with the command that replays `path`, including `options`."""
     words = ["happysim", "replay", *([options] if options else []), shlex.quote(short_path(path))]
     return f"replay: {' '.join(words)}"

@@ -13,9 +13,9 @@ _NAMES_MAX = 5
 
 
 def never_ran(reports: Sequence[Report]) -> str:
-    """One line of the handlers that no search ran; empty where there are none.
+    """Return a line that lists the handlers which no search ran, or an empty string.
 
-    A search that ended early says nothing of what never happens.
+    A search that ended early is not evidence that a handler never runs.
     """
     ran = {name for each in reports for name, has_run in each.handlers.items() if has_run}
     declared = {name for each in reports if _is_whole(each) for name in each.handlers}
@@ -24,12 +24,12 @@ def never_ran(reports: Sequence[Report]) -> str:
 
 
 def _is_whole(report: Report) -> bool:
-    """A handler that ends in an error counts as not run, and hides what would come after it."""
+    """Return whether the search finished without an error, which would hide later handlers."""
     return report.stopped is None and raised_in(report) is None
 
 
 def coverage_text(reports: Sequence[Report]) -> str:
-    """The coverage of all searches together, and what it does not speak of."""
+    """Return the combined coverage of `reports`, with a note on the searches that it omits."""
     together, early, others = Coverage(), [], []
     for report in reports:
         if report.coverage is None:

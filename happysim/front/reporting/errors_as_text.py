@@ -11,15 +11,15 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 
 
 def error_as_text(error: BaseException) -> str:
-    """An error as text: its message, its notes, then the line of the person's code behind it.
+    """Format `error`: its message, its notes, and the lines of the user's code that led to it.
 
-    Errors of ours speak for themselves and get that line only; for any other, each frame of the
-    person's code is listed, or the whole traceback where there is none.
+    A `HappysimError` explains itself, so it gets only one line of code. For any other error, all of
+    the user's frames are listed, or the whole traceback if there are none.
     """
     notes = [f"  {note}" for note in getattr(error, "__notes__", ())]
     ours = isinstance(error, HappysimError)
     message = str(error) if ours else f"{type(error).__name__}: {error}"
-    # A property that raised, or an import that failed, is the cause of the error of ours.
+    # If a property raised or an import failed, the user's frames are in the cause.
     frames = _own_frames(error.__cause__) if ours and error.__cause__ else []
     frames = frames or _own_frames(error)
     if not frames and not ours:
@@ -29,7 +29,7 @@ def error_as_text(error: BaseException) -> str:
 
 
 def short_path(path: Path) -> str:
-    """A path as short as it can be from here."""
+    """Return `path` relative to the current directory if it is inside it."""
     here = Path.cwd()
     return str(path.relative_to(here) if path.is_relative_to(here) else path)
 
@@ -40,7 +40,7 @@ def _place(frame: traceback.FrameSummary) -> str:
 
 
 def _own_frames(error: BaseException) -> list[traceback.FrameSummary]:
-    """The frames of the person's code: below ours, and in no library of Python."""
+    """Return the user's frames: those that happysim called, without library frames."""
     frames = traceback.extract_tb(error.__traceback__)
     owners = [owner_of_file(frame.filename) for frame in frames]
     first = owners.index(Owner.ENGINE) if Owner.ENGINE in owners else 0

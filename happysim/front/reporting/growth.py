@@ -17,18 +17,19 @@ from happysim.step.process import NodeProcess, Process
 from happysim.worlds.rows import NOWHERE
 from happysim.worlds.tables import Tables
 
-# So many states are looked at, in the order in which they were met; fewer say nothing.
+# At most _STATES_MAX states are examined, in the order visited. Fewer than _STATES_MIN show no
+# trend.
 _STATES_MAX, _STATES_MIN = 20_000, 20
 _PARTS = 4
 
 
 def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
-    """What keeps growing in a scenario that is being searched, and the line that bounds it.
+    """Describe the part of the state of `scenario` that keeps growing, and how to bound it.
 
-    Empty where nothing does: then there are many worlds, and perhaps an end.
+    Returns an empty string if nothing grows. The state space may then be large but finite.
     """
     if "worlds" not in vars(scenario):
-        return ""  # Its first world was never made.
+        return ""  # The initial state was never built.
     tables = next(iter(scenario.worlds.values())).tables
     why = _growth(scenario, tables)
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
@@ -75,7 +76,7 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
 
 
 def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
-    """Each process with its local states, nearest first: without those that random runs met."""
+    """Yield each process with its local states, nearest first, except those of random runs."""
     for slot, process in enumerate(tables.processes):
         is_node = isinstance(process, NodeProcess)
         yield (
@@ -85,7 +86,7 @@ def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
 
 
 def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
-    """Node and name of the timers whose data grows."""
+    """Yield the node and name of each timer whose data grows."""
     for process, states in _in_order(tables):
         sizes: dict[str, list[int]] = {}
         for state in states[:_STATES_MAX]:
@@ -96,7 +97,7 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
 
 
 def _sent_for_ever(tables: Tables) -> Iterator[tuple[Choice, str]]:
-    """Steps that send a message, and that their node can come back to without receiving any."""
+    """Yield the steps that send a message and that a node can repeat without receiving one."""
     for slot, numbering in enumerate(tables.states):
         own = [
             (before, effect)
@@ -115,7 +116,7 @@ def _sent_for_ever(tables: Tables) -> Iterator[tuple[Choice, str]]:
 
 
 def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
-    """Class and name of fields that grow, whether in length, and how far: those that do most."""
+    """Yield the fields that grow most: class, name, whether the length grows, and the maximum."""
     found = []
     for process, met in _in_order(tables):
         if not isinstance(process, NodeProcess):
@@ -130,7 +131,7 @@ def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
 
 
 def _measure(value: Any) -> tuple[int, bool]:
-    """How large a frozen value is, and whether that is its length."""
+    """Return the size of a frozen `value`, and whether that size is a length."""
     if isinstance(value, int):
         return value, False
     if isinstance(value, tuple) and value and isinstance(value[0], type):
@@ -139,7 +140,7 @@ def _measure(value: Any) -> tuple[int, bool]:
 
 
 def _grows(sizes: list[int]) -> bool:
-    """True where each part of a list holds something larger than the one before."""
+    """Return True if the maximum of each part of `sizes` exceeds that of the previous part."""
     if len(sizes) < _STATES_MIN:
         return False
     part = len(sizes) // _PARTS
@@ -148,5 +149,5 @@ def _grows(sizes: list[int]) -> bool:
 
 
 def _bound(most: int) -> int:
-    """A bound that leaves worlds enough to find something in, and few enough to see all."""
+    """Return a bound that is large enough to find bugs, and small enough to search exhaustively."""
     return max(2, min(most // _PARTS, 5))

@@ -24,7 +24,7 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.trace.export.json_text import json_text
 from happysim.trace.export.steps import loop_start, step_records
 
-# Raised if a field is removed, renamed or changes its meaning; not if one is added.
+# Incremented if a field is removed, renamed or changes its meaning, but not if one is added.
 SCHEMA_VERSION = 1
 _STATUS_OF_CODE = {0: "passed", 1: "failed", 2: "error", 3: "inconclusive"}
 _STDOUT, _STDERR = 1, 2

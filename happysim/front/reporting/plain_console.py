@@ -15,13 +15,13 @@ from happysim.content.plain_text import plain
 
 
 class PlainConsole(Console):
-    """A console that shows what it is given, whatever that holds."""
+    """A console that prints any text literally."""
 
     def out(self, *objects: Any, **options: Any) -> None:
-        """Print texts as they are; characters that would act are shown by their numbers."""
+        """Print `objects` literally, with control characters escaped."""
         super().out(*(plain(str(each)) for each in objects), **options)
 
 
 def cell(text: object, style: str = "") -> Text:
-    """A text for a table, or for a line that is updated."""
+    """Return `text` as a literal rich `Text`, for a table or a live line."""
     return Text(plain(str(text)), style=style)

@@ -16,7 +16,7 @@ _WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
 
 
 class ResultStatus(enum.Enum):
-    """How a property fared. The value is its exit code on the command line."""
+    """The status of a property. The value is its exit code on the command line."""
 
     PASSED = 0
     FAILED = 1
@@ -25,7 +25,7 @@ class ResultStatus(enum.Enum):
 
 @dataclass(frozen=True)
 class PropertyResult:
-    """A property, its verdict, and what that means.
+    """A property, its verdict, and the resulting status.
 
     It `is_rejected` if it would pass but for strict mode, and `is_marked` by an `xfail`.
     """
@@ -45,20 +45,20 @@ def is_clean_sample(result: PropertyResult, report: Report) -> bool:
 
 
 def error_behind(verdict: Verdict) -> HappysimError | None:
-    """The error of ours that a counterexample leads to, where the search noted errors."""
+    """Return the `HappysimError` that the search recorded for a counterexample, if any."""
     if not isinstance(verdict, Broken):
         return None
     return (verdict.of.scenario.errors or {}).get(verdict.reason)
 
 
 def raised_in(report: Report) -> Broken | None:
-    """What a handler let out first, if one did: it matters to all of a scenario's properties."""
+    """Return the first exception of a handler, if any. It affects all properties of a scenario."""
     found = next((v for p, v in report.verdicts.items() if p.sort is Sort.NO_RAISE), None)
     return found if isinstance(found, Broken) else None
 
 
 def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:
-    """What a report means for one of its properties.
+    """Return the result of `prop` according to `report`.
 
     A handler that raised fails every property of its scenario. `strict` makes a pass undecided if
     it has a note whose kind `fails_strict`.

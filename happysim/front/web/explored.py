@@ -38,11 +38,11 @@ from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 
 
 class ExploreError(HappysimError):
-    """Something that the explorer was asked for and cannot do; the message says why."""
+    """The explorer cannot carry out a request. The message says why."""
 
 
 class Subject(NamedTuple):
-    """A scenario, the properties to judge there, and the path that is shown first."""
+    """A scenario, the properties to check in it, and the path that is shown first."""
 
     scenario: Scenario
     properties: Sequence[Property] = ()
@@ -59,22 +59,21 @@ class _Finding(NamedTuple):
 
 
 class Explored:
-    """One scenario, the properties that are judged on the way, and where traces are kept."""
+    """A scenario being explored, with the properties to check and the folder for traces."""
 
     def __init__(self, subject: Subject, folder: Path, seconds: float) -> None:
         scenario, properties, self.start, self.path = subject
-        # With `errors`, a mistake in a handler or a property is shown where it happens.
+        # With `errors`, a bug in a handler or a property is shown at the step that hits it.
         pasts = (past for prop in properties for past in prop.scenario.pasts)
         self.scenario = replace(scenario.keeping(pasts), errors={})
         self.properties = {prop.name: prop for prop in properties}
         self.folder, self.seconds = folder, seconds
 
     def look(self, start: str, path: Sequence[str] | None, at: int) -> dict[str, Any]:
-        """The run along a path, and what may happen after its step `at`, or why nothing does.
+        """Return the run along `path`, and the choices after step `at` or why there are none.
 
-        `start` names the first world; where it is empty, that is the first of several. Without a
-        path it is the one that is shown first. Raises `HappysimError` where a choice of the path is
-        not enabled.
+        `start` names the initial state, and defaults to the first. If `path` is None, the subject's
+        path is used. Raises `HappysimError` if a choice in `path` is not enabled.
         """
         if path is None:
             start, path, at = self.start, self.path, len(self.path)
@@ -102,13 +101,13 @@ class Explored:
         }
 
     def find(self, start: str, path: Sequence[str], name: str) -> dict[str, Any]:
-        """That path, and on from there to where a property is broken, or reached.
+        """Extend `path` to a state that violates or reaches the property `name`.
 
-        Where no way is found, `said` is what a search says instead.
+        If there is no such state, `said` holds the verdict of the search.
         """
         prop, bounds = self._property(name), self.scenario.bounds
         run = self._follow(start, path)
-        # What is found in time needs faults that this scenario may not have.
+        # A timed counterexample needs faults that this scenario may not have.
         policy = Bfs() if capabilities(bounds.by).is_timed else bounds.by
         if run.schedule:
             prop = from_any_state(prop.over(run.world, name))
@@ -137,7 +136,7 @@ class Explored:
         return found
 
     def keep(self, start: str, path: Sequence[str], name: str) -> str:
-        """Save a path as a trace of a property; returns the command that replays it."""
+        """Save `path` as a trace of the property `name`. Return the command that replays it."""
         run = self._follow(start, path)
         prop = self._property(name)
         said = _first_said(prop, run)
@@ -166,7 +165,7 @@ class Explored:
         return follow(first_world(self.scenario, start), path)
 
     def _next(self, run: Run, at: int) -> tuple[list[dict[str, Any]], str]:
-        """What may happen after a step of a run, or why that cannot be said."""
+        """Return the choices after step `at` of `run`, or the reason why they are unavailable."""
         if at == len(run.worlds):
             return [], f"The run ends here: {raised(run)}"
         try:
@@ -175,7 +174,7 @@ class Explored:
             return [], str(error)
 
     def _choices(self, world: World) -> Iterator[dict[str, Any]]:
-        """Everything that may happen next, with what it would do."""
+        """Yield each choice that is enabled in `world`, with its effects."""
         for choice, slot, move in world.enabled():
             if is_ignored(move):
                 continue
@@ -202,7 +201,7 @@ class Explored:
             }
 
     def _broken_by(self, before: World, choice: Choice, after: World) -> Iterator[dict[str, Any]]:
-        """The properties that a step breaks, or reaches, where that can be seen from it alone."""
+        """Yield the properties that this step alone is enough to violate or reach."""
         for name, prop in self.properties.items():
             if prop.sort.is_of_runs:
                 continue
@@ -213,12 +212,12 @@ class Explored:
 
 
 def properties_over(scenario: Scenario, stated: Sequence[Property]) -> list[Property]:
-    """The properties to judge in a scenario: those stated over it, and that no handler raises."""
+    """Return the `stated` properties, plus the check that no handler raises if there are any."""
     return [*stated, no_handler_raises(scenario)] if stated else []
 
 
 def _shown(prop: Property, said: _Finding | None) -> dict[str, Any]:
-    """A property, with the number of the step that broke it or reached it, if one did."""
+    """Return the page's data for `prop`, with the step that violated or reached it, if any."""
     number, reason, lasso = said or (None, "", None)
     return {
         "name": prop.name,
@@ -231,7 +230,7 @@ def _shown(prop: Property, said: _Finding | None) -> dict[str, Any]:
 
 
 def _first_said(prop: Property, run: Run) -> _Finding | None:
-    """The first step of a run that broke a property, or reached it, and what that said."""
+    """Return the first step of `run` that violates or reaches `prop`, with the reason."""
     if prop.sort is Sort.NO_RAISE:
         error = raised(run)
         return None if error is None else _Finding(len(run.schedule), error)
@@ -247,7 +246,7 @@ def _first_said(prop: Property, run: Run) -> _Finding | None:
 
 
 def _sent(before: World, after: World) -> list[str]:
-    """The messages in flight after a step that were not before it, with how many of each."""
+    """Return the messages that are in flight in `after` but not in `before`, with their counts."""
     was, now = (facts_of(each.tables, each.cells, each.ledger) for each in (before, after))
     known = set(was)
     return [e.value for e in now if e.node is None and e.name == IN_FLIGHT and e not in known]

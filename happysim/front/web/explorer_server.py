@@ -1,12 +1,11 @@
 """The explorer's HTTP server: loopback only, and protected by a token.
 
 Any page that is open in the same browser, and any user of the same machine, can reach a port of the
-loopback interface. So each request must name this server as its host (else a stranger's name could
-be made to lead here), and each that asks for something must come from our own page and hold a token
-that only the printed address has. That stands behind `#`, which browsers send to nobody.
+loopback interface. So each request must name this server as its host, which prevents DNS rebinding.
+Each API request must also come from our own page and carry the token from the printed address. The
+token follows `#`, so browsers never send it as part of a URL.
 
-What can be asked for is in `explored.py`. Everything runs in the main thread, one request after the
-other, as in a search.
+`explored.py` implements the requests. They run one at a time in the main thread, as a search does.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ _FILES = {
     "/run.js": ("run.js", "text/javascript"),
     "/explorer.js": ("explorer.js", "text/javascript"),
 }
-# The page loads its own files alone, talks to this server alone, and stands in no other page.
+# The page may load only its own files and connect only to this server, and cannot be framed.
 _HEADERS = {
     "Content-Security-Policy": (
         "default-src 'none'; img-src data:; script-src 'self'; style-src 'self'; "
@@ -55,14 +54,14 @@ _HEADERS = {
     "Cross-Origin-Resource-Policy": "same-origin",
     "Cache-Control": "no-store",
 }
-# More than any path takes.
+# The maximum size of a request in bytes, which is enough for any path.
 _BODY_MAX = 1 << 20
 
 
 def serve(explored: Explored, port: int, announce: Callable[[str], object]) -> None:
-    """Serve until Ctrl-C; `announce` is told the address. Port 0 is any that is free.
+    """Serve until Ctrl-C, after passing the address to `announce`. Port 0 picks a free port.
 
-    Raises `UsageError` where the port is taken.
+    Raises `UsageError` if `port` is in use.
     """
     listening = socket.socket()
     if sys.platform != "win32":  # On Windows this option would allow binding a port that is in use.
@@ -76,7 +75,7 @@ def serve(explored: Explored, port: int, announce: Callable[[str], object]) -> N
         token = secrets.token_urlsafe(24)
         served = application(explored, token)
         config = uvicorn.Config(served, log_level="warning", lifespan="off", server_header=False)
-        # Connections that come before the server runs wait for it.
+        # Connections that arrive before the server runs are queued.
         listening.listen()
         announce(f"http://{HOST}:{listening.getsockname()[1]}/#{token}")
         uvicorn.Server(config).run(sockets=[listening])
@@ -84,20 +83,20 @@ def serve(explored: Explored, port: int, announce: Callable[[str], object]) -> N
 
 @dataclass(frozen=True)
 class Guard:
-    """Says whom the server answers: its own page, at the address that was printed."""
+    """Accepts only requests from the explorer's own page, at the printed address."""
 
     token: str
 
     def refusal_of_file(self, headers: Mapping[str, str]) -> str:
-        """Why a file of the page is not handed out; empty where it is.
+        """Return why a request for a static file is rejected, or an empty string.
 
-        The port may be another: a tunnel from a remote machine may end at any.
+        The port is not checked, because a tunnel from a remote machine may use any port.
         """
         named = headers.get("host", "").partition(":")[0] in (HOST, "localhost")
         return "" if named else "the host name must be 127.0.0.1 or localhost"
 
     def refusal(self, headers: Mapping[str, str]) -> str:
-        """Why a request of the page is not answered; empty where it is."""
+        """Return why an API request is rejected, or an empty string."""
         if why := self.refusal_of_file(headers):
             return why
         if headers.get("origin") != f"http://{headers['host']}":
@@ -115,7 +114,7 @@ class Guard:
 
 
 def application(explored: Explored, token: str) -> Starlette:
-    """The explorer of one scenario, for whoever has the token."""
+    """Return the web app for `explored`. Its API requires `token`."""
     guard = Guard(token)
 
     async def file(request: Request) -> Response:
@@ -170,7 +169,7 @@ def _refused(why: str) -> Response:
 
 @contextmanager
 def _ended_by_ctrl_c() -> Iterator[None]:
-    """Let Ctrl-C end a search at once, and then the server; else it would wait for the search."""
+    """Make Ctrl-C interrupt a running search, because the server would otherwise wait for it."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return

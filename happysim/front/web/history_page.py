@@ -19,14 +19,14 @@ from happysim.histories.render.lanes import marks
 def save_history_page(
     found: FileHistory, verdict: str, part: WrongPart | None, path: Path, *, title: str
 ) -> None:
-    """Write a history as a page. Raises `UsageError` where the file cannot be written."""
+    """Write the history `found` to `path` as HTML. Raises `UsageError` if that fails."""
     write_page(path, filled("history.html", history_data(found, verdict, part, title)))
 
 
 def history_data(
     found: FileHistory, verdict: str, part: WrongPart | None, title: str
 ) -> dict[str, Any]:
-    """What the page draws. A call is its lane, begin, end (or null), text, mark and whereabouts."""
+    """Return the page's data. A call is its lane, start, end or null, text, mark and location."""
     names = {} if part is None else marks(part, "×")  # noqa: RUF001
     lanes = list(dict.fromkeys(call.client for call in found.calls))
     places = {name: at for at, name in enumerate(lanes)}

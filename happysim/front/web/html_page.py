@@ -26,8 +26,7 @@ from happysim.worlds.world import World
 from happysim.worlds.world_lines import FAULTS_LEFT, facts_of
 
 WEB = Path(__file__).parent
-# Where a page takes its data, as a text in JavaScript that stands for them until then; and what
-# pages share.
+# The JavaScript placeholder that a page's data replaces, and the files that pages share.
 _PLACE = "null /* the run */"
 _SHARED = ("look.css", "run.css", "run.js", "state.js")
 # A node, a field and its value. The node is None for messages in flight, faults and partitions.
@@ -35,27 +34,27 @@ _Cell = tuple[str | None, str, str]
 
 
 def save_page(run: Run, path: Path, *, title: str, ending: str = "broken") -> None:
-    """Write a run as a page. Raises `UsageError` where the file cannot be written."""
+    """Write `run` to `path` as HTML. Raises `UsageError` if that fails."""
     write_page(path, page(run, title=title, ending=ending))
 
 
 def page(run: Run, *, title: str, ending: str = "broken") -> str:
-    """A run as HTML. `ending` is the word for what its last step did, as in a diagram."""
+    """Return `run` as HTML. `ending` labels its last step, as in a diagram."""
     return filled("page.html", page_data(run, title, ending))
 
 
 def filled(template: str, data: dict[str, Any]) -> str:
-    """A page of `web/` with its data and the files that it names."""
+    """Return the file `template` of `web/` with `data` and the shared files inlined."""
     text = (WEB / template).read_text(encoding="utf-8")
     for name in _SHARED:
         text = text.replace(f"/* {name} */", (WEB / name).read_text(encoding="utf-8"), 1)
-    # In a script, "</script>" and "<!--" end or bend it wherever they stand, in texts as well.
+    # "</script>" and "<!--" affect the parsing of a script element even inside a string.
     safe = json.dumps(data, ensure_ascii=True).replace("<", "\\u003c")
     return text.replace(_PLACE, safe, 1)
 
 
 def write_page(path: Path, text: str) -> None:
-    """Write a page. Raises `UsageError` where the file cannot be written."""
+    """Write `text` to `path`. Raises `UsageError` if that fails."""
     try:
         path.write_text(text, encoding="utf-8")
     except OSError as error:
@@ -63,7 +62,7 @@ def write_page(path: Path, text: str) -> None:
 
 
 def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
-    """What the page draws. A world is the numbers of its lines in `lines`: most stay the same.
+    """Return the page's data. A state is a list of indexes into `lines`, as most lines repeat.
 
     `cells` has the node, field and value of each line, for the state table. `wrong` holds the
     numbers of the steps, from 1, that violated a property.
@@ -159,7 +158,7 @@ def _classes(world: World) -> list[tuple[str, str]]:
 
 
 def _chose(choice: Choice) -> str:
-    """What a handler drew, what it read from its clock, and where its node crashed."""
+    """Describe the random draws, clock readings and crash point of `choice`."""
     drawn = [f"choosing {choice.choosing}"] if choice.choosing else []
     drawn += [f"reading {choice.reading}"] if choice.reading else []
     return ", ".join([*drawn, *([f"crashing {choice.crashing}"] if choice.crashing else [])])

@@ -29,21 +29,21 @@ from happysim.worlds.world import World
 
 # These happen to a message and not to its receiver.
 STRAY = (Kind.DROP, Kind.DUPLICATE)
-# How a node is: up, on the smaller side of a partition, or down.
+# The status of a node: up, on the smaller side of a partition, or down.
 UP, CUT, DOWN = range(3)
 
 
 @dataclass(frozen=True)
 class Caption:
-    """What a picture says of one choice of a run."""
+    """The description of one step in a diagram."""
 
     number: int
     choice: Choice
-    event: str  # what happened, without the processes that the arrow connects
-    suffix: str  # what follows it and must not be cut off
-    notes: tuple[str, ...]  # what changed
-    before: tuple[int, ...]  # the state of each column
-    states: tuple[int, ...]  # and after the step
+    event: str  # the event, without the processes that the arrow connects
+    suffix: str  # follows the event, and must not be truncated
+    notes: tuple[str, ...]  # the changes
+    before: tuple[int, ...]  # the status of each column before the step
+    states: tuple[int, ...]  # and after it
     late: bool
     details: tuple[Span, ...] = ()  # lines below it, each with its style
     is_whole: bool = False  # whether its texts must not be cut off, however long they are
@@ -65,14 +65,14 @@ class Detail(enum.Enum):
 
     # What the states show. Nothing is run.
     STATES = enum.auto()
-    # Who did what, for which the run is repeated.
+    # The activity of each task, which requires repeating the run.
     ACTIVITY = enum.auto()
     # The same, but steps in which little happens share a row.
     FOLDED = enum.auto()
 
 
 class Look(NamedTuple):
-    """The signs of a picture, and the steps that it shows: by default all.
+    """The symbols of a diagram, and the steps that it shows: by default all.
 
     The steps in `apart` are not folded.
     """
@@ -89,7 +89,7 @@ def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
     programs = _Programs(run, columns, look)
     moved: dict[str, int] = {}  # the last step of each process
     for number, (choice, sent) in enumerate(zip(run.schedule, sent_at(run), strict=True), 1):
-        # Had neither end moved in between, the message could as well have arrived at once.
+        # A message is late if its sender or receiver has taken a step since it was sent.
         late = sent is not None and sent < max(
             moved.get(choice.source, 0), moved.get(choice.node, 0)
         )
@@ -122,7 +122,7 @@ def _around(run: Run, number: int) -> tuple[World, World | None]:
 
 
 class _Programs:
-    """Makes the captions of the steps of programs. They have to be asked for in order."""
+    """Makes the captions of the steps of programs. They must be requested in order."""
 
     def __init__(self, run: Run, columns: Sequence[str], look: Look) -> None:
         self._run, self._columns, self._look = run, columns, look
@@ -224,7 +224,7 @@ def _event(choice: Choice) -> str:
 
 
 def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
-    """How the node of each column is."""
+    """Return the status of the node in each of `columns`."""
     cut = min(world.happysim_sides(), key=len, default=())
     down = {node.name for node in world.own_nodes() if not node.is_up} | down_programs(world)
     return tuple(DOWN if each in down else CUT if each in cut else UP for each in columns)

@@ -16,8 +16,8 @@ from happysim.trace.render.program_steps import logged_in
 from happysim.trace.render.values_read import last_queries
 
 _STACKS_MAX = 12
-# Of more frames in a row, the middle is left out. An exception says much by itself, whereas any
-# frame of an await chain may be the one that holds a lock.
+# The middle of a longer sequence of frames is omitted. An exception explains much by itself,
+# whereas any frame of an await chain may be the one that holds a lock.
 _LINES_MAX, _LIBRARY_LINES_MAX = 30, 8
 _ENDING_LINES_MAX = 4
 _SITE_FOLDERS = ("site-packages", "dist-packages")

@@ -36,9 +36,9 @@ from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
 from happysim.trace.render.participants import names_in, participants_of
 
 _WIDTH = 100
-# Distances between columns: what an arrow and its head need, what a reader needs, what looks good.
+# Distances between columns: the minimum for an arrow, a readable one, and the preferred range.
 _PITCH_MIN, _PITCH_TIGHT, _PITCH_ROOMY, _PITCH_MAX = 3, 6, 9, 14
-# With less room beside the columns, texts stand below the row of their step.
+# If there is less room than this beside the columns, texts go below the row of their step.
 _TEXT_MIN = 28
 # The rows that one message, and the changes of one step, may take.
 _EVENT_ROWS_MAX, _NOTE_ROWS_MAX = 4, 12
@@ -83,7 +83,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
 
 class _Picture:
-    """A run laid out: where the columns stand, where the texts begin, and the rows."""
+    """The layout of a run: the positions of its columns and texts, and its rows."""
 
     def __init__(self, run: Run, width: int, glyphs: Glyphs, ending: str, look: Look) -> None:
         self.run, self.width, self.glyphs, self.ending = run, width, glyphs, ending
@@ -97,28 +97,28 @@ class _Picture:
         self._place_columns()
 
     def _place_columns(self) -> None:
-        """As far apart as leaves the texts room, but neither cramped nor sprawling."""
+        """Choose the distance between columns: as wide as leaves room for texts, within limits."""
         count, longest = len(self.columns), max(map(len, self.columns))
         roomy = min(max(longest + 2, _PITCH_ROOMY), _PITCH_MAX)
-        # A narrow page takes its room from the columns first.
+        # On a narrow page, the columns shrink first.
         most = max((self.width - self.digits - 6 - _TEXT_MIN) // count, _PITCH_MIN)
         pitches = range(min(_PITCH_TIGHT, most), min(roomy, most) + 1)
         self._place(max(pitches, key=self._quality))
 
     def _quality(self, pitch: int) -> tuple[bool, int, int]:
-        """How good a distance of columns is: one row a step, no text wrapped, long arrows."""
+        """Score `pitch`. Prefer one row per step, then unwrapped texts, then long arrows."""
         self._place(pitch)
         one_row = all(self._fits(event, notes, self.note) for event, notes in self.lengths)
         whole = sum(max(event, notes + 2) <= self.room for event, notes in self.lengths)
         return one_row, whole, pitch
 
     def _place(self, pitch: int) -> None:
-        """Set the places of columns and texts for columns that far apart."""
+        """Set the positions of columns and texts for columns that are `pitch` apart."""
         first = self.digits + 3 + min(len(self.columns[0]) - 1, pitch) // 2
         self.at = [first + pitch * index for index in range(len(self.columns))]
         self.text = self.at[-1] + 4
         self.room = self.width - self.text
-        # The notes begin where the most steps keep one row.
+        # Start the notes at the position that lets the most steps fit in one row.
         places = sorted({event + 2 for event, _ in self.lengths}) or [2]
         self.note = max(places, key=self._rows_kept)
 
@@ -126,13 +126,13 @@ class _Picture:
         return sum(self._fits(event, notes, place) for event, notes in self.lengths)
 
     def _fits(self, event: int, notes: int, place: int) -> bool:
-        """True where an event and notes of these lengths share a row, with the notes at `place`."""
+        """Return True if texts of lengths `event` and `notes` fit in a row, notes at `place`."""
         if not notes:
             return event <= self.room
         return event + 2 <= place and place + notes <= self.room
 
     def rows(self, title: str, below: Mapping[int, Sequence[str]]) -> list[list[Span]]:
-        """The whole picture."""
+        """Return all rows of the diagram."""
         states = states_of(self.run.worlds[0], self.columns)
         gutter = f"  {0:>{self.digits}} "
         lines = self._bare(self.glyphs.line, states)[len(gutter) :]
@@ -188,14 +188,14 @@ class _Picture:
         return wrapped(in_ascii(text) if self.glyphs is ASCII else text, room, indent)
 
     def _draw_cycle(self, rows: list[list[Span]]) -> None:
-        """A bar at the left of some rows, from the last back to the first."""
+        """Mark `rows` as a cycle, with an arrow at the left from the last to the first."""
         first, between, last = self.glyphs.cycle
         for row, bar in zip(rows, [first, *[between] * (len(rows) - 2), last], strict=True):
             text, style = row[0]
             row[:1] = [(bar, "wrong"), (text[len(bar) :], style)]
 
     def _header(self) -> list[str]:
-        """The names above their columns, in as many rows as keep them apart."""
+        """Return the names of the columns, in as many rows as they need to avoid overlaps."""
         rows = [""]
         for name, at in zip(self.columns, self.at, strict=True):
             start = max(at - (len(name) - 1) // 2, self.digits + 3)
@@ -205,7 +205,7 @@ class _Picture:
         return rows
 
     def _bare(self, glyphs: str, states: Sequence[int]) -> str:
-        """A row in which nothing happens."""
+        """Return a row with only the lines of the columns."""
         marks = [" "] * (self.at[-1] + 1)
         for at, state in zip(self.at, states, strict=True):
             marks[at] = glyphs[state]
@@ -267,7 +267,7 @@ class _Picture:
         return lines
 
     def _drawn(self, caption: Caption) -> str:
-        """The row of a step without its texts."""
+        """Return the row of a step without its texts."""
         choice, glyphs = caption.choice, self.glyphs
         marks = list(self._bare(glyphs.line, caption.states))
         if choice.kind.is_timed:
@@ -300,7 +300,7 @@ class _Picture:
         return "".join(marks)
 
     def _draw_split(self, marks: list[str], caption: Caption) -> None:
-        """A partition or a heal: a line across all nodes. It does not touch client scripts."""
+        """Draw a partition or a heal as a line across all nodes, but not across client scripts."""
         among = [index for index, name in enumerate(self.columns) if name in self.nodes]
         if not among:
             return
@@ -322,7 +322,7 @@ class _Picture:
         cross: str,
         states: Sequence[int],
     ) -> None:
-        """A horizontal line between two columns, across those in between."""
+        """Draw a horizontal line between the columns `ends`, crossing those in between."""
         low, high = min(ends), max(ends)
         for at in range(self.at[low] + 1, self.at[high]):
             marks[at] = flat
@@ -338,7 +338,7 @@ class _Picture:
         return "wrong" if self._is_bad else "title"
 
     def _conclusion(self) -> list[list[Span]]:
-        """What was wrong in the end, wrapped."""
+        """Return the wrapped rows that say how the run ends."""
         if (outcome := outcome_of(self.run, self.ending)) is None:
             return []
         word, reason = outcome

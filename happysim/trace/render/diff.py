@@ -13,7 +13,7 @@ from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 
 @dataclass(frozen=True)
 class Difference:
-    """One fact of a world in each of two runs; None where a run has nothing of the kind."""
+    """The values of one part of the state in two runs. None means that a run lacks that part."""
 
     name: str
     one: str | None
@@ -22,10 +22,11 @@ class Difference:
 
 @dataclass(frozen=True)
 class Parting:
-    """Where two runs part: at the choice `number`, from 1.
+    """The step at which two runs diverge. `number` counts from 1.
 
-    `choices` are those that they take there, None for a run that has ended. Where they are the same
-    `facts` says how the worlds after it differ. `at_start` is how the first worlds differ already.
+    `choices` has the choice of each run, or None for a run that has ended. If the choices are
+    equal, `facts` has the differences between the resulting states. `at_start` has the differences
+    between the initial states.
     """
 
     number: int
@@ -35,7 +36,7 @@ class Parting:
 
 
 def parting(one: Run, other: Run) -> Parting | None:
-    """Where two runs part; None where they are the same to the end, but for how they begin."""
+    """Return where two runs diverge, or None if they differ at most in their initial states."""
     at_start = differences(one.worlds[0], other.worlds[0])
     known = set(at_start)
     for number, pair in enumerate(zip_longest(one.schedule, other.schedule), 1):
@@ -53,7 +54,7 @@ def parting(one: Run, other: Run) -> Parting | None:
 
 
 def differences(one: World, other: World) -> tuple[Difference, ...]:
-    """What differs between two worlds, in order of their lines, whoever is in them."""
+    """Return the differences between two states in line order. Their nodes may differ."""
     facts, others = _facts(one), _facts(other)
     names = dict.fromkeys([*facts, *others])
     return tuple(

@@ -11,19 +11,19 @@ from happysim.model.program_step import Activity, Actor, Ending, ProgramStep, Se
 # After these the same program cannot merely continue.
 _STOPS = (StepKind.CRASH, StepKind.PAUSE, StepKind.DROP, StepKind.REQUEST)
 _PACKETS = (StepKind.CONNECT, StepKind.DELIVER, StepKind.REQUEST, StepKind.REPLY)
-# A cycle of up to so many steps is folded if it repeats at least so often.
+# A cycle of at most _PERIOD_MAX steps is folded if it repeats at least _REPEATS_MIN times.
 _PERIOD_MAX, _REPEATS_MIN = 40, 5
 
 
 class Origin(NamedTuple):
-    """Who has sent a packet, and where."""
+    """The task or thread that sent a packet, and the call site."""
 
     actor: Actor
     site: Site
 
 
 class Observed(NamedTuple):
-    """The step with this `number`, what the programs did in it, and who has sent its packet.
+    """The step with this `number`, the programs' activity in it, and the origin of its packet.
 
     `unserved` are the requests that it sent, and that never reach their server.
     """

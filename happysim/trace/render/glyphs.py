@@ -9,7 +9,7 @@ from happysim.model.choice import Kind
 
 @dataclass(frozen=True)
 class _Stroke:
-    """How a message is drawn. Texts of three are indexed by the state of the column there."""
+    """The characters of a message's arrow. Three-character strings are indexed by column status."""
 
     flat: str
     cross: str
@@ -20,7 +20,7 @@ class _Stroke:
 
 @dataclass(frozen=True)
 class Glyphs:
-    """The characters of a picture. Texts of three are indexed by a column's state."""
+    """The characters of a diagram. Three-character strings are indexed by column status."""
 
     line: str
     end: str

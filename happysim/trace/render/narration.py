@@ -1,4 +1,4 @@
-"""Sentences that say who did what in a step of programs, or in several that share a row."""
+"""Describes the activity of tasks and threads in a step, or in several that share a row."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from happysim.trace.render.slices import Selection, has_place
 _CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
 # A command of more characters than these is only written out the first time.
 _LONG_COMMAND = 150
-# So many characters of it are repeated before the first difference.
+# This many characters of it are repeated before the first difference.
 _CONTEXT = 8
 # Where a task is cancelled is often the bug, so more of its stack is shown.
 _CANCEL_DEPTH = 3
@@ -59,7 +59,7 @@ class Narrator:
         self._names = Names((each.actor for each in slices), dots)
         self._selection = Selection(steps)
         self._commands: dict[str, int] = {}
-        # Who has sent the request in the last row that had a sender.
+        # The most recent sender of a request.
         self._request: Origin | None = None
         self._home: tuple[str, ...] = ()
 
@@ -174,7 +174,7 @@ class Narrator:
         return f"a {cause.seconds} timer fires, which {actor} set {site}".rstrip()
 
     def _origin(self, first: Observed) -> list[str]:
-        """Return who has sent the packet of a step, and where."""
+        """Describe the sender and call site of the packet in the step `first`."""
         if first.origin is None:
             return [f"({first.step.line})"] if first.step.line else []
         actor, site = first.origin

@@ -22,19 +22,19 @@ from happysim.trace.render.time_axis import TimeAxis
 from happysim.trace.render.timeline import Message, Moment, Timeline, timeline
 
 _WIDTH, _INCHES_A_LANE, _INCHES_AROUND = 12.0, 0.75, 1.3
-# Texts: their size, and how much of the width of a picture a letter takes, at the most.
+# The font size of labels, and the maximum width of a letter as a fraction of the plot's width.
 _POINTS, _LETTER = 7, 0.0058
 _TEXT_MAX = 60
-# The reason below the title, and how far from each other two ticks stand at the least.
+# The maximum length of the reason below the title, and the minimum distance between ticks.
 _REASON_MAX, _TICK_ROOM = 150, 0.06
-# What lies under a text shows through a little.
+# Labels have a translucent background.
 _PAPER = {"facecolor": "white", "alpha": 0.75, "pad": 0.6, "linewidth": 0}
-# Rows for what befell the network, and how high each is, in lanes.
+# The maximum number of rows for network faults, and the height of each in lanes.
 _ROWS_MAX, _ROW = 6, 0.24
-# Beyond so many messages they are drawn thin.
+# If there are more messages than this, they are drawn as thin lines.
 _MANY = 300
 
-# Marks on lanes: what they stand for, their shape and their colour. Other kinds are faults.
+# The label, shape and colour of each mark on a lane. Other kinds are faults.
 _MARKS = {
     Kind.FIRE: ("timer", "D", "tab:blue"),
     Kind.ACT: ("action", "s", "tab:blue"),
@@ -43,10 +43,10 @@ _MARKS = {
     Kind.CRASH: ("crash", "X", "tab:red"),
     Kind.RESTART: ("restart", "o", "tab:orange"),
 }
-# What a last step did, and its colour.
+# The colour of each outcome of the last step.
 _COLORS = {"broken": "tab:red", "raised": "tab:red", "reached": "tab:green"}
 _FAULT = ("other fault or recovery", "P", "tab:red")
-# Spans on lanes: what they stand for, their colour and their width.
+# The label, colour and width of each kind of span on a lane.
 _SPANS = {
     "leads": ("leader", "gold", 7),
     "down": ("down", "0.35", 9),
@@ -55,14 +55,14 @@ _SPANS = {
 
 
 class PlotError(HappysimError):
-    """A picture that cannot be made; the message says why, and what to do."""
+    """A plot cannot be made. The message says why, and what to do."""
 
 
 def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> None:
-    """Draw a run into a file; its suffix says the format (`.png`, `.svg`, `.pdf`).
+    """Plot `run` to `path`, whose suffix selects the format (`.png`, `.svg`, `.pdf`).
 
-    `ending` is the word for what its last step did to the property, as in a diagram.
-    Raises `PlotError` where matplotlib is missing or the file cannot be written.
+    `ending` labels the last step, as in a diagram. Raises `PlotError` if matplotlib is missing or
+    the file cannot be written.
     """
     try:
         import matplotlib  # noqa: PLC0415 - optional
@@ -75,7 +75,7 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
     axis = TimeAxis(timed.moments(), is_timed=timed.is_timed)
     made = timed.placed(axis.place)
     height = _INCHES_AROUND + _INCHES_A_LANE * (len(made.lanes) + _ROW * _rows(made))
-    # The same bytes for the same run: no dates, and numbers in place of random names.
+    # Make the output reproducible: no dates, and fixed ids instead of random ones.
     with matplotlib.rc_context({"svg.hashsalt": "happysim"}):
         figure, axes = pyplot.subplots(figsize=(_WIDTH, height), layout="constrained")
         try:
@@ -98,7 +98,7 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
 
 
 def _draw_axis(axes: Any, axis: TimeAxis) -> None:
-    """Ticks at moments of the run, with their times."""
+    """Draw ticks at events of the run, labelled with their times."""
     places, texts = zip(*axis.ticks(_TICK_ROOM), strict=True)
     axes.set_xticks(places, texts)
     axes.set_xlabel(axis.label, fontsize=8)
@@ -106,7 +106,7 @@ def _draw_axis(axes: Any, axis: TimeAxis) -> None:
 
 
 def _draw_ending(axes: Any, made: Timeline, run: Run, ending: str) -> str:
-    """Mark the step that broke the property or reached it; return what was wrong, on one line."""
+    """Mark the step that violated or reached the property. Return the reason as one line."""
     reason = run.wrong if run.wrong is not None else raised(run)
     if reason is None:
         return ""
@@ -125,16 +125,16 @@ def _draw_ending(axes: Any, made: Timeline, run: Run, ending: str) -> str:
 
 
 class _Row:
-    """Texts beside each other in one row of a picture that goes on to `end`."""
+    """Places labels without overlaps in one row of a plot that extends to `end`."""
 
     def __init__(self, end: float) -> None:
         self.end = end
         self._taken: list[tuple[float, float]] = []
 
     def place(self, time: float, text: str) -> str | None:
-        """Whether a text stands to the "left" or the "right" of its time; None: there is no room.
+        """Reserve room for `text` at `time`. Return its alignment, or None if it does not fit.
 
-        It is the side at which it is aligned with its time, as matplotlib calls it.
+        The alignment is matplotlib's "left" or "right": the edge of the text that is at `time`.
         """
         width = self.end * _LETTER * (len(text) + 1)
         side, begin = ("left", time) if time + width <= self.end else ("right", time - width)
@@ -145,12 +145,12 @@ class _Row:
 
 
 def _rows(made: Timeline) -> int:
-    """How many rows what befell the network takes."""
+    """Return the number of rows that the network faults need."""
     return 1 + max((row for *_, row in _above(made)), default=-1)
 
 
 def _above(made: Timeline) -> list[tuple[float, str, str, int]]:
-    """What befell the network: each text with its time, its side of that, and its row."""
+    """Return the time, text, alignment and row of each network fault's label."""
     rows = [_Row(made.end) for _ in range(_ROWS_MAX)]
     found = []
     for time, whole in made.environment:
@@ -164,7 +164,7 @@ def _above(made: Timeline) -> list[tuple[float, str, str, int]]:
 
 
 def _as_text(text: str) -> str:
-    """A text that matplotlib draws as it is: between two dollars it would read a formula."""
+    """Escape `text` for matplotlib, which would read text between dollar signs as a formula."""
     return plain(text).replace("$", r"\$")
 
 
@@ -193,7 +193,7 @@ def _draw(axes: Any, made: Timeline) -> None:
 
 
 def _draw_marks(axes: Any, made: Timeline) -> None:
-    """The moments of all lanes and the spans, each sort with its name for the legend."""
+    """Draw the events and spans of all lanes, with a legend entry for each kind."""
     for name, (label, color, width) in _SPANS.items():
         if any(getattr(lane, name) for lane in made.lanes):
             axes.plot([], [], color=color, linewidth=width, label=label)
@@ -210,7 +210,7 @@ def _draw_marks(axes: Any, made: Timeline) -> None:
 
 def _draw_messages(axes: Any, messages: list[Message]) -> None:
     style = {"color": "tab:gray", "linewidth": 0.8 if len(messages) < _MANY else 0.25}
-    # One line with gaps takes far less time than a line for each.
+    # One line with gaps is much faster to draw than a line per message.
     times = [time for each in messages for time in (each.sent, each.time, nan)]
     lanes = [lane for each in messages for lane in (each.source, each.target, nan)]
     axes.plot(times, lanes, zorder=4, **style)
@@ -221,7 +221,7 @@ def _draw_messages(axes: Any, messages: list[Message]) -> None:
 
 
 def _write_beside(axes: Any, made: Timeline, at: int) -> None:
-    """Write beside a lane what happened, above it, and which messages came, below it."""
+    """Label lane `at`: its own events above it, and the arriving messages below it."""
     moments = made.lanes[at].moments
     own = (Kind.FIRE, Kind.ACT, Kind.INVOKE)
     faults = [each for each in moments if each.kind not in own]
@@ -234,7 +234,7 @@ def _write_beside(axes: Any, made: Timeline, at: int) -> None:
 def _write(
     axes: Any, end: float, height: float, side: str, events: Iterable[Moment | Message]
 ) -> None:
-    """Write texts in one row: in full where there is room, else up to the bracket, else not."""
+    """Label `events` in one row. Without room, cut a label at its parenthesis, or omit it."""
     row = _Row(end)
     for each in events:
         for text in dict.fromkeys((_short(each.text), each.text.partition("(")[0])):

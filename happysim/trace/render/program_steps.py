@@ -1,4 +1,4 @@
-"""Reads the steps of a run's programs as data: the event of each, and who did what in it."""
+"""Reads the steps of a run's programs as data: the event and the activity of each."""
 
 from __future__ import annotations
 

@@ -111,7 +111,7 @@ def own_model(text: str) -> OwnModel:
 
 
 def _operations_of(object: SequentialObject, module: ModuleType) -> dict[str, type]:
-    """The classes beside an object, by the names that a file may have for them."""
+    """Return the classes in the model's modules, by the names that a history may use for them."""
     homes = [module, sys.modules.get(type(object).__module__, module)]
     return {
         re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", name).lower(): each

@@ -108,7 +108,7 @@ def judge_table(
 
 
 def _hint(error: FileError, contents: Contents) -> str:
-    """Return advice that names an ignored column with what `error` misses, if there is one."""
+    """Return a hint if an ignored column may hold the data whose absence caused `error`."""
     for heading in ignored_headings(contents.records):
         cells = set(contents.records.table.columns.get(heading, ())) - {None, ""}
         if isinstance(error, NoAnswer) and cells and set(map(word_of, cells)) <= YES | NO:

@@ -15,7 +15,7 @@ from happysim.spec.transactions.level import Order, bounds_of
 from happysim.spec.transactions.transaction import APPEND, COMMITTED, WRITE, names
 from happysim.worlds.events import HistoryError
 
-# What `--model` calls transactions, with the operation that changes their keys.
+# The values of `--model` for transactions, each with its write operation.
 TRANSACTIONS = {"append": APPEND, "rw": WRITE}
 _SERIALIZABLE = "serializable"
 _COARSE = (

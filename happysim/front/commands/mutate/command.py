@@ -25,13 +25,13 @@ from happysim.front.reporting.results import ResultStatus
 from happysim.kernel.memory import machine_mib
 from happysim.search.exhaustive import SHARE_OF_MEMORY
 
-# Of processor time: for all properties with nothing changed; and for a change, so many times what
-# its searches took then, and some more.
+# CPU time limits. The baseline checks all properties on the original source. A mutant gets a
+# multiple of the time that its searches took in the baseline, plus a constant.
 _BASELINE_SECONDS, _TIMES_AS_LONG, _MORE_SECONDS = 600.0, 10, 5.0
 
 
 def add_mutate(commands: Any) -> None:
-    """The command `mutate`."""
+    """Add the command `mutate`."""
     command = commands.add_parser(
         "mutate",
         help="mutation testing: find bugs that no property would catch",
@@ -97,7 +97,7 @@ def _mutate(options: argparse.Namespace, console: Console) -> int:
 
 
 class _Trials:
-    """The trials of one file. Raises `UsageError` where its properties do not pass as it is."""
+    """Tests the mutants of one file. Raises `UsageError` if the original file does not pass."""
 
     def __init__(self, options: argparse.Namespace) -> None:
         self.options, self.file = options, options.file.resolve()
@@ -114,7 +114,7 @@ class _Trials:
         self.known = ended.result
 
     def in_order(self, mutants: list[Mutant]) -> Iterator[tuple[Mutant, Fate, str]]:
-        """What comes of each, in their order, whichever ends first."""
+        """Yield the outcome of each of `mutants` in order, even if the jobs finish out of order."""
         jobs = {each: self._job(each) for each in mutants}
         outcomes = {each: (Fate.NEVER_RUN, "") for each, job in jobs.items() if job is None}
         with closing(apart(filter(None, jobs.values()), self.options.workers)) as ending:
@@ -125,7 +125,7 @@ class _Trials:
                 yield mutant, *outcomes[mutant]
 
     def _job(self, mutant: Mutant) -> Job | None:
-        """The trial by the searches that run its line; None where none does."""
+        """Return a job for the searches that cover the line of `mutant`, or None if none does."""
         searches = [
             each
             for each in self.known.searches
@@ -152,5 +152,5 @@ def _read(file: Path) -> str:
 
 
 def _usual(file: Path) -> Target:
-    """Where the properties of a file are, if nobody says so."""
+    """Return the default location of the properties for `file`."""
     return Target(file) if seems_to_state_properties(file) else parse_target(FOLDER)

@@ -21,9 +21,9 @@ TIME_RAN_OUT = "the time ran out"
 
 @dataclass(frozen=True)
 class Job:
-    """Work for a process: `key` says what for, `seconds` how much processor time it may take.
+    """Work for a child process, identified by `key` and limited to `seconds` of CPU time.
 
-    What it writes to standard output and error is thrown away, unless it is not `quiet`.
+    Its stdout and stderr are discarded if it is `quiet`.
     """
 
     key: Any
@@ -35,7 +35,7 @@ class Job:
 
 @dataclass(frozen=True)
 class Ended:
-    """How a job ended: with a result, or (`fault`) without."""
+    """The outcome of a job: its `result`, or the `fault` that prevented one."""
 
     job: Job
     result: Any = None
@@ -43,9 +43,9 @@ class Ended:
 
 
 def apart(jobs: Iterator[Job], processes: int) -> Generator[Ended, None, None]:
-    """Do jobs in forked processes, so many at a time; yields each as it ends.
+    """Run `jobs` in up to `processes` forked children, and yield each outcome when it is ready.
 
-    Where it is closed or interrupted, those that still run are ended.
+    Children that are still running are killed if the generator is closed or interrupted.
     """
     context = multiprocessing.get_context("fork")
     running: dict[Any, tuple[Job, Any, float]] = {}
@@ -56,7 +56,7 @@ def apart(jobs: Iterator[Job], processes: int) -> Generator[Ended, None, None]:
                 child = context.Process(target=_work, args=(sending, job))
                 child.start()
                 sending.close()
-                # A child that only sleeps, or waits for a processor, may take that much longer.
+                # A wall-clock limit, because a child that sleeps or waits uses no CPU time.
                 running[receiving] = job, child, time.monotonic() + 30 * job.seconds
             if not running:
                 return

@@ -1,18 +1,18 @@
 """Generates mutants: copies of a source file with one operator, constant or statement changed.
 
-What is changed (DeMillo, Lipton and Sayward 1978; the operators are those of most tools since):
+The mutation operators are the usual ones (DeMillo, Lipton and Sayward 1978):
 
-- a comparison: `<` becomes `<=` and `>=`, and so on; `==` and `!=`, `is` and `is not`, `in` and
-  `not in` become each other;
-- `and` and `or`, `+` and `-` (not of texts and lists), `True` and `False` become each other;
-- an integer becomes one more, and one less; a `not` is left out;
-- the condition of an `if` (of a statement, an expression or a comprehension) becomes True, and
+- `<` becomes `<=` and `>=`, and so on; `==` and `!=`, `is` and `is not`, and `in` and `not in` are
+  swapped;
+- `and` and `or`, `+` and `-` (except on strings and lists), and `True` and `False` are swapped;
+- an integer is incremented and decremented; a `not` is removed;
+- the condition of an `if` (in a statement, an expression or a comprehension) becomes True and
   False; that of a `while` becomes False;
-- a `return` without a value, and a statement that is nothing but a call, are left out;
-- where asked for, so is an assignment to a field or an item.
+- a bare `return`, and a statement that is only a call, are removed;
+- optionally, an assignment to a field or an item is removed.
 
-Nothing is changed in annotations, texts, `raise` and `assert`, and in functions that only validate
-or describe (`__post_init__`, `__repr__`, `__str__`).
+Annotations, strings, `raise` and `assert` are not mutated, nor are functions that only validate or
+describe (`__post_init__`, `__repr__`, `__str__`).
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ _NOT_BEHAVIOUR = (ast.Raise, ast.Assert, ast.JoinedStr, ast.Import, ast.ImportFr
 
 @dataclass(frozen=True)
 class Mutant:
-    """One change: the bytes `start` to `end` of the source become `after`.
+    """One mutation: the bytes from `start` to `end` of the source are replaced by `after`.
 
-    `function` is where, by qualified name; at the level of a class or module it runs on import,
-    and then `on_import` is True. `lines` are those of its statement up to the change.
+    `function` is the qualified name of the enclosing scope. `on_import` is True for code at class
+    or module level. `lines` are the lines of the statement up to the mutation.
     """
 
     function: str
@@ -61,31 +61,31 @@ class Mutant:
 
     @property
     def line(self) -> int:
-        """The line of the change, as people count."""
+        """The line number of the mutation, counted from 1."""
         return self.lines[-1]
 
     @property
     def is_of_constant(self) -> bool:
-        """True where a constant is changed: its name tells little without the line."""
+        """True if a constant is mutated. Its `name` then means little without the source line."""
         body = ast.parse(self.before).body
         return isinstance(body[0], ast.Expr) and isinstance(body[0].value, ast.Constant)
 
     @property
     def name(self) -> str:
-        """What is changed, in words that stay the same where other lines come and go."""
+        """A description of the mutation that does not depend on line numbers."""
         again = f" (no. {self.repeat})" if self.repeat > 1 else ""
         after = "nothing" if self.after == "pass" else self.after
         return f"{self.function or 'module'}: {self.before} -> {after}{again}"
 
     def source(self, original: str) -> str:
-        """The whole file, changed."""
+        """Return `original` with this mutation applied."""
         data = original.encode()
         after = self.after if _is_statement(self.after) else f"({self.after})"
         return (data[: self.start] + after.encode() + data[self.end :]).decode()
 
 
 def mutants(source: str, assignments: bool = False) -> list[Mutant]:
-    """Every mutant of a source text, in its order. Raises `SyntaxError` for what is no Python."""
+    """Return all mutants of `source` in source order. Raises `SyntaxError` for invalid Python."""
     starts = [0]
     for line in source.encode().splitlines(keepends=True):
         starts.append(starts[-1] + len(line))
@@ -107,7 +107,7 @@ def mutants(source: str, assignments: bool = False) -> list[Mutant]:
 
 
 def sample(found: list[Mutant], count: int, seed: int) -> list[Mutant]:
-    """At most `count` of them, chosen by a hash of seed and name, in the order of the source."""
+    """Return at most `count` mutants in source order, chosen by a hash of `seed` and the name."""
 
     def draw(mutant: Mutant) -> bytes:
         return hashlib.sha256(f"{seed} {mutant.name}".encode()).digest()
@@ -116,7 +116,7 @@ def sample(found: list[Mutant], count: int, seed: int) -> list[Mutant]:
     return [mutant for mutant in found if mutant in chosen]
 
 
-# -- which changes there are -----------------------------------------------------------------------
+# -- mutation operators ----------------------------------------------------------------------------
 
 _Node = ast.expr | ast.stmt
 
@@ -129,7 +129,7 @@ class _Scope:
 
 
 def _changes(node: ast.AST, scope: _Scope) -> Iterator[tuple[_Scope, _Node, str]]:
-    """Each change below a node: where it is, what is replaced, and by what."""
+    """Yield the scope, target node and replacement of each mutation in the tree `node`."""
     if isinstance(node, _NOT_BEHAVIOUR) or _is_not_run(node):
         return
     if isinstance(node, ast.stmt):
@@ -152,7 +152,7 @@ def _children(node: ast.AST) -> Iterator[tuple[str, ast.AST]]:
 
 
 def _inner(node: ast.AST, field: str, scope: _Scope) -> _Scope:
-    """The scope of a field of a node."""
+    """Return the scope in which `field` of `node` is evaluated."""
     if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) and field == "body":
         name = f"{scope.function}.{node.name}" if scope.function else node.name
         on_import = scope.on_import and isinstance(node, ast.ClassDef)
@@ -165,7 +165,7 @@ def _is_not_run(node: ast.AST) -> bool:
 
 
 def _own_changes(node: ast.AST) -> Iterator[tuple[_Node, str]]:
-    """The changes of a node itself."""
+    """Yield the mutations of `node` itself, without those of its children."""
     match node:
         case ast.Compare():
             yield from ((node, after) for after in _compared_otherwise(node))
@@ -212,7 +212,7 @@ def _conditions(node: ast.AST) -> Iterator[tuple[_Node, str]]:
 
 
 def _assignments(node: ast.AST) -> Iterator[tuple[_Node, str]]:
-    """Not those to a local name: without one, the next line that reads it raises."""
+    """Yield the deletion of an assignment, unless it binds a name, whose next use would raise."""
     if isinstance(node, ast.Assign | ast.AugAssign):
         stored = [each for each in ast.walk(node) if isinstance(getattr(each, "ctx", 0), ast.Store)]
         if not any(isinstance(each, ast.Name) for each in stored):

@@ -11,7 +11,7 @@ PRAGMA = "pragma: no mutate"
 
 
 def wanted_mutants(source: str, nodes: Collection[str] | None) -> list[Mutant]:
-    """All but those on a line with the pragma; with `nodes`, only those of `protocol_lines`."""
+    """Return the mutants not excluded by the pragma. With `nodes`, keep only `protocol_lines`."""
     lines = source.split("\n")
     found = [
         each
@@ -25,7 +25,7 @@ def wanted_mutants(source: str, nodes: Collection[str] | None) -> list[Mutant]:
 
 
 def protocol_lines(source: str, nodes: Collection[str]) -> set[int]:
-    """The lines of the classes of these names, of coroutines, and of all that they name in turn."""
+    """Return the lines of the classes `nodes`, of coroutines, and of all that they refer to."""
     left = ast.parse(source).body
     used = {*nodes, *(each.name for each in left if isinstance(each, ast.AsyncFunctionDef))}
     lines: set[int] = set()

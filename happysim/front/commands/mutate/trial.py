@@ -29,12 +29,12 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 
-# A change may take away the end of a search. It may have so many times the worlds, and some more.
+# A mutant may have infinitely many states. Its limit is a multiple of the baseline plus a constant.
 _TIMES_THE_WORLDS, _MORE_WORLDS = 10, 2_000
 
 
 class Fate(enum.Enum):
-    """What came of a change."""
+    """The outcome of testing a mutant."""
 
     NOTICED = "killed"
     UNNOTICED = "survived"
@@ -44,7 +44,7 @@ class Fate(enum.Enum):
 
 @dataclass(frozen=True)
 class Search:
-    """One scenario with nothing changed: what it takes, and which lines of the file it runs."""
+    """The baseline search of one scenario: its cost, and the lines of the file that it covers."""
 
     number: int
     steps: int
@@ -55,9 +55,9 @@ class Search:
 
 @dataclass(frozen=True)
 class Baseline:
-    """The searches, cheapest first; and the names of the node classes in the file.
+    """The searches of the original file, cheapest first, and the names of its node classes.
 
-    `states_properties` says that the file holds properties or scenarios besides.
+    `states_properties` is True if the file also defines properties or scenarios.
     """
 
     searches: list[Search]
@@ -67,7 +67,7 @@ class Baseline:
 
 
 def substitute(file: Path, source: str) -> list[str]:
-    """Let whoever imports a file from now on get this source. The list fills with their names."""
+    """Make later imports of `file` load `source`. Return a list that collects the module names."""
     usual, imported = SourceFileLoader.get_code, []
 
     def get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
@@ -81,13 +81,13 @@ def substitute(file: Path, source: str) -> list[str]:
 
 
 def judged(properties: Sequence[Property], report: Report) -> tuple[Fate, str]:
-    """Whether a search notices that something is wrong, and by which property."""
+    """Return whether `report` kills the mutant, and which of `properties` does."""
     results = [result_of(prop, report) for prop in properties]
     fates = {ResultStatus.FAILED: Fate.NOTICED, ResultStatus.UNDECIDED: Fate.UNDECIDED}
     for status, fate in fates.items():
         for result in results:
             if result.status is status:
-                # What a whole search leaves unknown, such as a witness that is gone, fails a test.
+                # An unknown verdict after a complete search, such as a lost witness, fails a test.
                 is_whole = report.stopped in (None, "runs")
                 why = f"{result.prop.name}: {result.text}".partition("\n")[0]
                 return Fate.NOTICED if is_whole else fate, why
@@ -95,7 +95,7 @@ def judged(properties: Sequence[Property], report: Report) -> tuple[Fate, str]:
 
 
 def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) -> Baseline | str:
-    """Search all with nothing changed; or say why changes cannot be judged."""
+    """Run all searches on the original `source`. Return the baseline, or why there is none."""
     imported, began = substitute(file, source), time.process_time()
     try:
         with tracing(str(file).__eq__) as on_import:
@@ -132,7 +132,7 @@ def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) 
 def trial(
     file: Path, source: str, targets: list[Target], searches: Sequence[Search], memory_mib: float
 ) -> tuple[Fate, str]:
-    """Make these searches with a changed source, until one of them notices."""
+    """Run `searches` on the mutated `source` until one of them kills the mutant."""
     substitute(file, source)
     outcome = Fate.UNNOTICED, ""
     try:
@@ -147,13 +147,13 @@ def trial(
             if fate is Fate.UNDECIDED:
                 outcome = fate, why
     except Exception as error:
-        # `happysim check` would end with it, too.
+        # `happysim check` would also fail with this error.
         return Fate.NOTICED, error_as_text(error).partition("\n")[0]
     return outcome
 
 
 def _groups(targets: list[Target]) -> list[tuple[Scenario, list[Property]]]:
-    """What must break is left out: that a change mends a wrong variant says nothing."""
+    """Group the properties by scenario. Skip expected failures, because a mutant may fix those."""
     found = collect_properties(targets, Path.cwd())
     marked = expectations(found, Path.cwd())
     return group_by_scenario([prop for _, prop in found if not (prop.must_break or prop in marked)])
@@ -162,7 +162,7 @@ def _groups(targets: list[Target]) -> list[tuple[Scenario, list[Property]]]:
 def _explore(scenario: Scenario, properties: Sequence[Property], **budgets: Any) -> Report:
     policy = scenario.bounds.by
     if in_one_process := capabilities(policy).in_one_process:
-        policy = in_one_process()  # Lines are traced, and time is counted, in this process only.
+        policy = in_one_process()  # Line coverage and CPU time are measured only in this process.
     report = explore(scenario, *properties, by=policy, **budgets)
     scenario.renew()
     return report

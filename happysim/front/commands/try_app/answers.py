@@ -12,7 +12,7 @@ from typing import Any
 from happysim.programs.http_clients import Request
 
 Answers = tuple[str, ...]
-# A field with so many values in runs of the same requests in the same order is volatile.
+# A field is volatile if it has this many values across runs with the same request order.
 _VOLATILE_VALUES = 3
 _MASK = "…"
 # How the clients spell a value that they know to be volatile.

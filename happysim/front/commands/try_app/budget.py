@@ -13,18 +13,18 @@ from happysim.front.commands.try_app.database_setup import MissingTable
 from happysim.front.commands.try_app.trials import Kind, Status, Trial
 from happysim.trace.file.format import Trace
 
-# After each round of sampling, a trial has had so many runs. The searches start after the third.
+# The total runs of a trial after each round of sampling. The searches start after the third round.
 _RUNS = (1, 4, 12, 48, 200)
 _EARLY_ROUNDS = 3
 # Most races are between a write and itself. An interruption is tried at each opportunity in turn.
 _WEIGHTS = {Kind.TWICE: 4, Kind.FIELDS: 2, Kind.CANCEL: 2, Kind.CRASH: 2}
 # The first run of an unlikely trial comes after the second one of a write with itself.
 _UNLIKELY_DELAY = 0.3
-# If a saved failure is gone, the same trial gets so much time to fail in another way.
+# If a saved failure no longer occurs, the trial gets this long to fail in another way.
 _REPLAY_SECONDS = 10
 # A shorter search of a real app would hardly ever end.
 _SEARCH_SECONDS_MIN = 4
-# After so many searches of a kind of trial ran out of time, the others of that kind have to wait.
+# After this many searches of one kind of trial time out, the others of that kind are postponed.
 _TIMEOUTS_MAX = 2
 
 

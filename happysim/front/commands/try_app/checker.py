@@ -33,13 +33,13 @@ from happysim.trace.divergence.nearby import violation_along
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
-# A sequence is run so often before its answers count against a concurrent run.
+# A sequence is run this many times before its answers count against a concurrent run.
 _ORACLE_RUNS = 6
 _ALL_RUNS = (_ORACLE_RUNS, _ORACLE_RUNS)
-# A search tries so many values of a random draw that is too large to enumerate.
+# A search tries this many values of a random draw that is too large to enumerate.
 _SAMPLES = 4
 _SHRINK_SECONDS = 3
-# A random run is ended so long after the deadline.
+# A random run is aborted this long after the deadline.
 _RUN_PATIENCE_SECONDS = 3
 # Notes on these options of `program` are about how a trial is made, and not about the app.
 _OWN_OPTIONS = ("latency", "daemon", "cuts", "cancels")
@@ -95,7 +95,10 @@ class Checker:
 
     @cached_property
     def _clocks(self) -> RealClocks | None:
-        """When all runs start. A token in a header is not valid before it was really issued."""
+        """The start time of all runs.
+
+        A token in a header is not valid before its real issue time.
+        """
         return program(APP, self.app, real_clocks=bool(self.headers)).happysim_start.real_clocks
 
     def _app(self, **options: Any) -> Program:
@@ -186,7 +189,7 @@ class Checker:
         return Failed(story((*self.before, *scene), again.steps, reason, len(rounds[0])))
 
     def _oracle(self, trial: Trial, runs: Sequence[int]) -> list[set[Answers]]:
-        """Return the known answers to each order of `trial`, after at least so many `runs`."""
+        """Return the known answers to each order of `trial`, after at least the given `runs`."""
         found = []
         for order, wanted in zip(trial.orders, runs, strict=False):
             sampled = self._sampled[trial.scene, order]
@@ -231,7 +234,7 @@ class Checker:
     def search(
         self, trial: Trial, overlaps: int, seconds: float, saved: Trace | None = None
     ) -> None:
-        """Search all runs of `trial` with up to so many `overlaps`. Raises as `sample` does.
+        """Search all runs of `trial` with at most `overlaps` overlaps. Raises as `sample` does.
 
         With `saved`, only the runs nearest to that trace are tried.
         """
@@ -249,7 +252,7 @@ class Checker:
             oracle = self._oracle(trial, runs)
 
             def judge(answers: Answers, oracle: Any = oracle) -> str:
-                # Without a disk a crash takes all, as its author knows.
+                # Without a disk, a crash is expected to lose all data.
                 if trial.kind is Kind.CRASH and not self.is_durable:
                     return ""
                 return trial.mismatch(answers, oracle, self.volatile)

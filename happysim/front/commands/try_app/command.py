@@ -152,7 +152,7 @@ class _Printer:
     def __init__(self, reporter: Reporter, stdout: TextIO, options: Any) -> None:
         self.reporter, self.stdout, self.options = reporter, stdout, options
         self.waiting: list[Trial] | None = []
-        # By its last lines: the first trial that has failed so.
+        # The title of the first trial with each failure, keyed by the failure's last lines.
         self.titles: dict[tuple[str, ...], str] = {}
 
     def start(self) -> None:
@@ -214,7 +214,7 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
 
 @contextmanager
 def _quiet() -> Iterator[None]:
-    """An app prints and logs the same in hundreds of runs."""
+    """Suppress the app's output and logs, which would repeat in hundreds of runs."""
     level = logging.root.manager.disable
     logging.disable()
     try:

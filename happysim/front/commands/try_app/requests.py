@@ -106,7 +106,7 @@ class Route:
 
 
 def parse_request(text: str) -> Request:
-    """`POST /buy/pear`, perhaps with a body of JSON behind it. Raises `UsageError`."""
+    """Parse a request such as `POST /buy/pear`, with an optional JSON body. Raises `UsageError`."""
     method, path, body = (*text.split(maxsplit=2), "", "", "")[:3]
     if method not in _METHODS or not path.startswith("/"):
         raise UsageError(f"""{text!r} is not a request; write 'POST /orders {{"item": "pear"}}'""")

@@ -31,8 +31,8 @@ from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.intercept import sandboxed
 from happysim.step.local_step import raised_by
 
-# Runs take these in turn: each delay is as short as it can be, and an event may be overtaken by
-# about so many later ones; or, with None, delays are random.
+# Runs cycle through these. With a number, delays are minimal and an event may be overtaken by about
+# that many later ones. With None, delays are random.
 _DISORDERS = (8, 30, None, 1000)
 # An app that is busy for longer may be polling for the next event.
 _TURNS_AT_ONCE = 50

@@ -71,7 +71,7 @@ def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: i
     first = starts[len(scene)] if len(starts) > len(scene) else 0
     last = starts[len(scene) + focus :][:1] if raised is None else []
     shown = [e for e in steps[first : min(last, default=None)] if e.notes or not e.is_routine]
-    # The clients are ours, so their name and place would tell the user nothing.
+    # The clients are part of happysim, so their name and location would not help the user.
     is_ours = raised is not None and raised.handler != f"program {APP}"
     why = reason
     if raised and is_ours:

@@ -181,7 +181,7 @@ def _topics(plans: Collection[Plan]) -> dict[Plan, set[str | int]]:
 
 
 def _rank(trial: Trial) -> tuple[bool, int, bool, int]:
-    """Most races are a check and then a write, which one request has with itself."""
+    """Return a sort key. Most races are check-then-write races between two equal requests."""
     reads = sum(each.method == "GET" for each in trial.focus)
     kinds = [Kind.TWICE, Kind.FIELDS, Kind.PAIR, Kind.CANCEL, Kind.CRASH]
     kind = kinds.index(trial.kind) + (len(kinds) if reads else 0)

@@ -27,7 +27,7 @@ from happysim.front.pytest_plugin import DECLARED
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.ownership import Owner, Ownership
 
-# Fixtures of pytest that would hear all runs, and what each run sets up instead.
+# Fixtures of pytest that would capture all runs together, and their per-run replacements.
 _OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
     ("_pytest.capture", "capsys"): capture_text,
     ("_pytest.capture", "capsysbinary"): capture_bytes,
@@ -46,7 +46,7 @@ class _NeedsRun(AttributeError):
 
 @dataclass(frozen=True, eq=False)
 class SetUpInEachRun:
-    """Stands for the value of a fixture outside of the runs."""
+    """A placeholder for the value of a fixture outside the runs."""
 
     name: str
     function: Callable[..., Any]

@@ -65,12 +65,12 @@ def _capturing(is_binary: bool) -> Iterator[CapturedOutput]:
 
 
 def capture_text() -> Iterator[CapturedOutput]:
-    """Stand in for `capsys`."""
+    """Replace `capsys`."""
     with _capturing(is_binary=False) as made:
         yield made
 
 
 def capture_bytes() -> Iterator[CapturedOutput]:
-    """Stand in for `capsysbinary`."""
+    """Replace `capsysbinary`."""
     with _capturing(is_binary=True) as made:
         yield made

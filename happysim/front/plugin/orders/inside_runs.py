@@ -33,7 +33,7 @@ _TURNS_OF_ANYIO, _TURNS = 4, 2
 _NO_CLOCK = SimpleNamespace(perf_counter=float)
 # How many runs of this process have reached the end of their test. It is not part of any state.
 ENDED = SimpleNamespace(runs=0)
-# Stands for the surroundings in a run on stock asyncio, which has a process to itself.
+# Replaces the sandbox in a run on stock asyncio, which has its own process.
 ON_STOCK = SimpleNamespace(
     at_end=[],
     loop=SimpleNamespace(is_over=False, failure=None, refused=None),
@@ -171,7 +171,7 @@ def _close(fixture: Generator[Any, None, None]) -> None:
 
 
 def _run() -> Any:
-    """Return the surroundings of the run that is executing."""
+    """Return the sandbox of the current run."""
     return here.surroundings or ON_STOCK
 
 

@@ -1,4 +1,4 @@
-"""Decides whether the checker's event loop can stand for the one that a test suite asks for."""
+"""Decides whether the checker's event loop can replace the one that a test suite asks for."""
 
 from __future__ import annotations
 
@@ -69,14 +69,14 @@ def is_default(**given: Any) -> bool:
 
 
 def lazy_runner(**given: Any) -> Iterator[asyncio.Runner]:
-    """Stand in for pytest-asyncio's runner. A checked test seldom needs its real loop."""
+    """Replace pytest-asyncio's runner. A checked test seldom needs its real loop."""
     runner = asyncio.Runner()
     yield runner
     runner.close()
 
 
 def of_plugins(item: pytest.Function) -> Callable[[], Any] | None:
-    """Return what gives a run the loop settings that a plugin for async tests has for `item`.
+    """Return a function that applies an async plugin's loop settings for `item` to a run.
 
     Raises `ProgramError` if the test is meant for Trio or uvloop.
     """

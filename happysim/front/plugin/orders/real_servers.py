@@ -16,7 +16,7 @@ _REDIRECTION = pytest.StashKey[ExitStack]()
 
 
 def redirect(options: dict[str, Any], until: pytest.Item | pytest.Config) -> None:
-    """Lead drivers to the servers that `options` name, `until` a test or the session has ended."""
+    """Redirect drivers to the servers in `options`, `until` a test or the session has ended."""
     stack = ExitStack()
     kinds = [kind for word, kind in ENGINES.items() if options.get(word)]
     try:

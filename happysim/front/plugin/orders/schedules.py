@@ -5,7 +5,7 @@ from __future__ import annotations
 from happysim.worlds.rows import Move
 from happysim.worlds.world import World
 
-# `always_fails` gives up after so many states that have several successors.
+# `always_fails` gives up after this many states that have several successors.
 _BRANCHINGS_MAX = 64
 
 

@@ -39,7 +39,7 @@ from happysim.spec.scenario import bounded, scenario_of
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
-# So many random runs must find no server before a test counts as needing an outside one.
+# A test counts as needing an external server if this many random runs find none.
 _RUNS = 30
 _NO_TIME = 1e-9
 _BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within")

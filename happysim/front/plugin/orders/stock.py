@@ -1,8 +1,8 @@
-"""Runs a test on stock asyncio, to tell a bug of the user's from a difference in emulation.
+"""Runs a test on stock asyncio, to distinguish a user's bug from a difference in emulation.
 
 The run is real, and the test may have been written for virtual files and sockets. So it is made in
 a forked process, which gives up before it would touch anything but its own servers and temporary
-files. To give up is safe: the failure is then reported as it is.
+files. Giving up is safe, because the failure is then reported as it is.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, assumption
 
 _REASON = f"{MARK}_reason"
-# Without -v, the reasons of up to so many tests are listed.
+# Without -v, the reasons of at most this many tests are listed.
 _LISTED_MAX = 5
 
 
