@@ -49,7 +49,7 @@ def calls(text: str, start: int = 0) -> list[Any]:
     return made
 
 
-def judged(text: str, contract: str = "sequential", **limits: Any) -> Any:
+def checked(text: str, contract: str = "sequential", **limits: Any) -> Any:
     return consistency(History.timed(calls(text)), KeyValue(0), contract, **limits)
 
 
@@ -71,13 +71,13 @@ def test_brute_force_agrees() -> None:
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_each_guarantee_forbids_a_history_that_the_other_three_allow(guarantee: str) -> None:
     text = BREAKS[guarantee]
-    assert judged(text, ",".join({*GUARANTEES} - {guarantee})).holds
-    assert f"({guarantee})" in judged(text, "session").explanation
-    assert judged(text).broken
+    assert checked(text, ",".join({*GUARANTEES} - {guarantee})).holds
+    assert f"({guarantee})" in checked(text, "session").explanation
+    assert checked(text).broken
 
 
 def test_the_explanation_goes_from_the_read_to_the_write_that_it_misses() -> None:
-    assert judged(BREAKS["writes follow reads"], "session").explanation.splitlines()[-4:] == [
+    assert checked(BREAKS["writes follow reads"], "session").explanation.splitlines()[-4:] == [
         "  c[1] Get(key='x') -> 0",
         "c[1] must see b[1], as c[0] did (monotonic reads).",
         "b[1] depends on a[0], which b[0] saw (writes follow reads).",
@@ -86,8 +86,8 @@ def test_the_explanation_goes_from_the_read_to_the_write_that_it_misses() -> Non
 
 
 def test_each_write_of_a_value_is_tried_as_the_one_that_was_read() -> None:
-    assert judged("c x=1, a x=1, a x=2, b x?2, b x?1", "session").holds
-    found = judged("a x=1, a x=1, a x=2, b x?2, b x?1", "session")
+    assert checked("c x=1, a x=1, a x=2, b x?2, b x?1", "session").holds
+    found = checked("a x=1, a x=1, a x=2, b x?2, b x?1", "session")
     assert found.explanation.endswith("they lead to a conflict too.")
 
 
@@ -98,9 +98,9 @@ def test_no_read_misses_an_append_of_nothing() -> None:
 
 
 def test_keys_that_are_sequentially_consistent_each_need_not_be_together() -> None:
-    assert judged("a x=1, b x?0").holds
-    assert judged(STORE_BUFFER, "session").holds
-    assert len(judged(f"c z=1, {STORE_BUFFER}, c z?1").calls) == 4
+    assert checked("a x=1, b x?0").holds
+    assert checked(STORE_BUFFER, "session").holds
+    assert len(checked(f"c z=1, {STORE_BUFFER}, c z?1").calls) == 4
 
 
 def test_a_write_that_comes_too_early_is_taken_back_at_once() -> None:
@@ -146,7 +146,7 @@ def test_a_session_continues_after_a_timed_out_call(contract: str) -> None:
 
 
 def test_clients_whose_names_look_like_lanes_are_not_one() -> None:
-    assert judged("rack/1 x=1, rack/2 x?0").holds
+    assert checked("rack/1 x=1, rack/2 x?0").holds
 
 
 def test_the_verdict_counts_a_client_s_unordered_calls() -> None:
@@ -157,7 +157,7 @@ def test_the_verdict_counts_a_client_s_unordered_calls() -> None:
 @pytest.mark.parametrize("contract", ["sequential", "session"])
 @pytest.mark.parametrize("limit", [{"budget": 1}, {"seconds": 0}, {"memory_mib": 1}])
 def test_a_limit_leaves_it_unknown(contract: str, limit: Any) -> None:
-    found = judged(BREAKS["writes follow reads"], contract, **limit)
+    found = checked(BREAKS["writes follow reads"], contract, **limit)
     assert found.unknown
     with pytest.raises(TypeError, match="three possible outcomes"):
         bool(found)
@@ -165,7 +165,7 @@ def test_a_limit_leaves_it_unknown(contract: str, limit: Any) -> None:
 
 def test_an_inapplicable_model_is_rejected() -> None:
     with pytest.raises(HistoryError, match="'causal' is not a consistency model for calls"):
-        judged("a x=1", "causal")
+        checked("a x=1", "causal")
     with pytest.raises(HistoryError, match=r"not to Cas\(expect=0"):
         consistency(History.timed([("a", Cas(0, 1), 0, 1, True)]), CasRegister(0), "session")
     with pytest.raises(HistoryError, match="not to a Queue; check 'sequential'"):

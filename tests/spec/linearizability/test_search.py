@@ -123,14 +123,14 @@ def test_the_next_read_rules_out_orders_before_it_may_come(kernel: str) -> None:
     """Twelve appends at once have 479 million orders."""
     appends = [(f"c{each}", Append("x", each), 0, 9, None) for each in "abcdefghijkl"]
 
-    def judged(read: str) -> Linearization:
+    def checked(read: str) -> Linearization:
         history = History.timed([*appends, ("r", Get("x"), 10, 11, read)])
         return linearize(history, KeyValue(""), budget=500)
 
-    assert judged("lkjihgfedcba").holds
-    assert judged("lkjihgfedcb").broken
+    assert checked("lkjihgfedcba").holds
+    assert checked("lkjihgfedcb").broken
     with as_if_long():
-        assert judged("z").explanation.endswith(
+        assert checked("z").explanation.endswith(
             "One of them is r[0] Get(key='x') -> 'z', and no sequence of earlier calls gives that "
             "result."
         )

@@ -32,7 +32,7 @@ class Saved:
         assert isinstance(verdict, Broken)
         self.text = dumps(trace_of(verdict))
 
-    def passes_for_mended(self, content: bytes) -> bool:
+    def looks_fixed(self, content: bytes) -> bool:
         """Return whether a choice is missing, and the replay treats that as a fix."""
         path = self.root / "a.trace"
         path.write_bytes(content)
@@ -75,7 +75,7 @@ def test_no_small_edit_looks_like_a_fix(saved: Saved, change: tuple[int, int, st
     place, length, piece = change
     at = place % len(saved.text)
     changed = saved.text[:at] + piece + saved.text[at + length :]
-    assert not saved.passes_for_mended(changed.encode())
+    assert not saved.looks_fixed(changed.encode())
 
 
 @given(place=st.integers(0, 2000), byte=st.integers(0, 255))
@@ -83,18 +83,18 @@ def test_no_small_edit_looks_like_a_fix(saved: Saved, change: tuple[int, int, st
 def test_no_changed_byte_looks_like_a_fix(saved: Saved, place: int, byte: int) -> None:
     content = bytearray(saved.text.encode())
     content[place % len(content)] = byte
-    assert not saved.passes_for_mended(bytes(content))
+    assert not saved.looks_fixed(bytes(content))
 
 
 def test_no_deleted_repeated_or_moved_choice_looks_like_a_fix(saved: Saved) -> None:
     head, *choices = re.split(r"(?m)^(?=deliver|fire|end)", saved.text)
     for at, choice in enumerate(choices[:-1]):
         rest = choices[:at] + choices[at + 1 :]
-        assert not saved.passes_for_mended("".join([head, *rest]).encode()), f"without {choice}"
+        assert not saved.looks_fixed("".join([head, *rest]).encode()), f"without {choice}"
         for to in range(len(rest)):
             for among in (rest, choices):
                 text = "".join([head, *among[:to], choice, *among[to:]])
-                assert not saved.passes_for_mended(text.encode()), f"{choice} at {to}"
+                assert not saved.looks_fixed(text.encode()), f"{choice} at {to}"
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_no_deleted_repeated_or_moved_choice_looks_like_a_fix(saved: Saved) -> N
 )
 def test_no_replaced_choice_looks_like_a_fix(saved: Saved, old: str, new: str) -> None:
     assert old in saved.text
-    assert not saved.passes_for_mended(saved.text.replace(old, new, 1).encode())
+    assert not saved.looks_fixed(saved.text.replace(old, new, 1).encode())
 
 
 def commented(text: str) -> str:

@@ -30,7 +30,7 @@ def found(prop: Property, **options: object) -> Broken:
     return verdict
 
 
-def befell(broken: Broken) -> list[str]:
+def faults_in(broken: Broken) -> list[str]:
     return [str(each) for each in broken.schedule or () if each.kind in FAULT_KINDS]
 
 
@@ -56,9 +56,9 @@ def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed:
     harmless = at(1.0, Jump("n1", 5, wall=True)), at(1.0, Partition(["n1"], ["n2"]), lasting=0.001)
     faults = [*bad_nodes.MENU[fault], *harmless]
     broken = found(prop, by=simulated(1, runs=5, until=bad_nodes.UNTIL, faults=faults))
-    assert len(befell(broken)) > len(needed)
+    assert len(faults_in(broken)) > len(needed)
     small = shrink_in_time(broken)
-    assert befell(small) == needed
+    assert faults_in(small) == needed
     check_happens(small)
     assert shrink_in_time(small).schedule == small.schedule
 
@@ -66,9 +66,9 @@ def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed:
 def test_a_link_fault_is_kept_if_its_effects_are_needed() -> None:
     """A late message needs its clog, and a copy the link that made it."""
     clogged = shrink_in_time(found(a_write_comes_late))
-    assert befell(clogged) == ["clog n1 -> n3", "release n1 -> n3"]
+    assert faults_in(clogged) == ["clog n1 -> n3", "release n1 -> n3"]
     copied = shrink_in_time(found(a_copy_counts_twice))
-    links = {each.removeprefix("link ").removesuffix(" link") for each in befell(copied)}
+    links = {each.removeprefix("link ").removesuffix(" link") for each in faults_in(copied)}
     copies = [each for each in copied.schedule or () if each.kind is Kind.DUPLICATE]
     assert copies
     assert {f"{each.source} -> {each.node}" for each in copies} <= links
