@@ -72,7 +72,7 @@ _MOVES = {
     ("histories", "histories.render"): ("lanes brief>labels"),
     ("spec", "spec.linearizability"): ("answers>model_calls frontier given_up>timeouts"),
     ("spec.orders", "spec.linearizability"): (
-        "calls contents>interner dead_ends judges>evaluators limits lineup>call_index numbering "
+        "calls contents>interner dead_ends judges>evaluators limits lineup numbering "
         "parts search unique_values"
     ),
     ("front", "front.discovery"): ("source_files property_files property_cases marks"),
@@ -106,9 +106,7 @@ _MOVES = {
     ("spec.contracts", "spec.consistency"): (
         "consistency>checker contract interleaving sequential sessions sources write_order"
     ),
-    ("spec", "spec.memoization"): (
-        "remember>memoized_property asked_again>statelessness_check invariance>symmetric_property"
-    ),
+    ("spec", "spec.memoization"): ("asked_again>statelessness_check invariance>symmetric_property"),
     ("spec", "spec.declarations"): "stated>discovery call_sites",
     ("spec", "spec.assertions"): "assertion_text>explanation",
     ("spec", "spec.coverage"): "coverage_goals>goals branches",

@@ -16,9 +16,9 @@ from happysim.sandbox.refusal import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.cut_off import is_checked
 from happysim.search.judgements import Journaled, tuples
-from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.remember import OF_STATES, MemoizedProperty
 from happysim.worlds.program_forms import stuck_in
 from happysim.worlds.rows import Move, Numbering
 from happysim.worlds.tables import Tables

@@ -1,7 +1,8 @@
 """Specifications: scenarios, properties, verdicts and the `Policy` interface.
 
 `linearizability/`, `consistency/` and `transactions/` check histories against consistency models.
-`declarations/` finds the properties of a module, `memoization/` caches their results, and
-`assertions/` explains their failed assertions. `determinism/` rejects verdicts that depend on state
-outside the scenario, and `coverage/` measures what a search has exercised.
+`declarations/` finds the properties of a module, and `assertions/` explains their failed
+assertions. `remember` memoizes their results, and `memoization/` checks that this is sound.
+`determinism/` rejects verdicts that depend on state outside the scenario, and `coverage/` measures
+what a search has exercised.
 """

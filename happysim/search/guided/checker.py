@@ -13,8 +13,8 @@ from happysim.sandbox.refusal import without_randomness
 from happysim.search.guided import values
 from happysim.search.judge import Finding, PropertyJudge
 from happysim.search.liveness.memory import Memory
-from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import PropertyError, Sort
+from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.rows import Cell, Effect
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import Log

@@ -15,7 +15,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.judge import PropertyJudge
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
-from happysim.spec.memoization.memoized_property import MemoizedProperty
+from happysim.spec.remember import MemoizedProperty
 
 # A view is tested on this many states beyond those that the search generated.
 _FURTHER = 2000

@@ -26,8 +26,8 @@ from happysim.search.liveness.labels import Labels
 from happysim.search.liveness.memory import Memory
 from happysim.search.liveness.piles import but_for_piles, can_pile_up
 from happysim.search.run_judge import moves_a_process
-from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.rows import Move
 from happysim.worlds.tables import Tables
 from happysim.worlds.world import World

@@ -6,7 +6,7 @@ the cache of visited configurations of Lowe, "Testing for linearizability", 2017
 
 The search places calls in order, one by one. A call may come next if it was invoked before any
 remaining call had returned. A configuration is the set of placed calls and the state of the object;
-`call_index.py` encodes it compactly, whatever the length of the history. No configuration is
+`lineup.py` encodes it compactly, whatever the length of the history. No configuration is
 expanded twice. An open call may come anywhere after its invocation, or be left out.
 
 Seven facts prune it:

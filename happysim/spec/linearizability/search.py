@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from happysim.spec.linearizability.call_index import APPENDED, CallIndex, Configuration
 from happysim.spec.linearizability.calls import (
     APPEND,
     ASKED,
@@ -20,6 +19,7 @@ from happysim.spec.linearizability.calls import (
     Evaluator,
     answer,
 )
+from happysim.spec.linearizability.lineup import APPENDED, Configuration, Lineup
 from happysim.spec.linearizability.unique_values import unique_values
 
 # Stands for every value except the current one.
@@ -32,7 +32,7 @@ class OrderSearch:
     """A resumable depth-first search for a linearization. It ends up `done` or `refuted`."""
 
     def __init__(self, calls: Calls, evaluator: Evaluator) -> None:
-        self.calls, self.evaluator, self.call_index = calls, evaluator, CallIndex(calls)
+        self.calls, self.evaluator, self.lineup = calls, evaluator, Lineup(calls)
         self.done = self.refuted = False
         self._entered = 0
         is_known = all(step[0] not in (APPEND, ASKED) for step in calls.steps)
@@ -78,7 +78,7 @@ class OrderSearch:
             if call < 0:
                 here = here._replace(used=here.used | 1 << ~call)
             else:
-                here = self.call_index.placed(here, call)
+                here = self.lineup.placed(here, call)
             self._enter(here._replace(state=state))
             self._backtrack()
         return limit
@@ -95,14 +95,14 @@ class OrderSearch:
         """Place read-only calls eagerly; then, if the configuration is new, push its choices."""
         self._entered += 1
         while True:
-            if here.first == self.call_index.count:
+            if here.first == self.lineup.count:
                 self.done = True
                 return
             fits, observed, wrong = self._look(here)
             if not observed:
                 break
             for call in observed:
-                here = self.call_index.placed(here, call)
+                here = self.lineup.placed(here, call)
             self.trail += observed
         if not self._visit(here):
             return
@@ -116,9 +116,9 @@ class OrderSearch:
 
     def _look(self, here: Configuration) -> tuple[list[Choice], list[int], list[int]]:
         """Split the candidate calls into correct ones, correct read-only ones, and wrong ones."""
-        calls, evaluator, bits = self.calls, self.evaluator, self.call_index.bits
+        calls, evaluator, bits = self.calls, self.evaluator, self.lineup.bits
         fits, observed, wrong = list[Choice](), list[int](), list[int]()
-        for call in self.call_index.ready[here.first]:
+        for call in self.lineup.ready[here.first]:
             if here.slots & bits[call]:
                 continue
             after, result = answer(calls, evaluator, here.state, calls.operations[call])
@@ -146,7 +146,7 @@ class OrderSearch:
 
     def _choices(self, here: Configuration, fits: list[Choice], wrong: list[int]) -> list[Choice]:
         """Return the calls to try next, with their states. Of equal calls only the first counts."""
-        calls, call_index = self.calls, self.call_index
+        calls, lineup = self.calls, self.lineup
         tried, choices = set[int](), list[Choice]()
         for call, after in fits:
             operation = calls.operations[call]
@@ -157,11 +157,11 @@ class OrderSearch:
         if calls.ends:
             tried.clear()
         helps = None
-        opened = call_index.open_ready[here.first]
+        opened = lineup.open_ready[here.first]
         if self._are_values and self._entered * opened > calls.helps_after:
             helps = self._values_that_help(here, wrong)
         for call in range(opened):
-            if here.used >> call & 1 or (calls.ends and call_index.is_too_late(here, call)):
+            if here.used >> call & 1 or (calls.ends and lineup.is_too_late(here, call)):
                 continue
             operation, twin = calls.open_operations[call], self._twins[call]
             after, _ = answer(calls, self.evaluator, here.state, operation)
@@ -184,7 +184,7 @@ class OrderSearch:
                 values.add(result)
             elif step != WRITE and result in (FALSE, TRUE):
                 values.add(value if result == TRUE else TO_ANY)
-        for call in range(self.call_index.open_ready[here.first]):
+        for call in range(self.lineup.open_ready[here.first]):
             step, value, _ = calls.steps[calls.open_operations[call]]
             if step in (CAS, CAS_BLIND) and not here.used >> call & 1:
                 values.add(value)
@@ -204,14 +204,14 @@ class OrderSearch:
         for call in wrong:
             step, value, _ = calls.steps[calls.operations[call]]
             if step == ASKED:
-                if self.evaluator.rules_out(here.state, call, self.call_index.left(here, call)):
+                if self.evaluator.rules_out(here.state, call, self.lineup.left(here, call)):
                     return call
             elif step == READ or (step == CAS and calls.results[call] == TRUE):
                 value = calls.results[call] if step == READ else value
                 if not self._can_be_found(here, call, value):
                     return call
         if self._entered > calls.looks_ahead_after:
-            read = self.call_index.next_read[here.first]
+            read = self.lineup.next_read[here.first]
             value = calls.results[read] if read >= 0 else here.state
             if value != here.state and not self._can_be_found(here, read, value):
                 return read
@@ -219,12 +219,12 @@ class OrderSearch:
 
     def _can_be_found(self, here: Configuration, call: int, value: int) -> bool:
         """Return whether calls that may precede `call` can produce `value`."""
-        call_index, grows = self.call_index, self.evaluator.grows
-        if call_index.is_left(here, call, value):
+        lineup, grows = self.lineup, self.evaluator.grows
+        if lineup.is_left(here, call, value):
             return True
-        if not call_index.is_left(here, call, APPENDED):
+        if not lineup.is_left(here, call, APPENDED):
             return False
         if grows(here.state, value):
             return True
-        left = map(call_index.given, call_index.left(here, call))
+        left = map(lineup.given, lineup.left(here, call))
         return any(given >= 0 and grows(given, value) for given in left)

@@ -1,1 +1,1 @@
-"""Caches a property's results by what it reads, and checks that doing so is sound."""
+"""Checks that memoizing a property (`remember.py`) is sound: it is stateless and symmetric."""

@@ -24,7 +24,7 @@ class Configuration(NamedTuple):
     state: int
 
 
-class CallIndex:
+class Lineup:
     """The calls on one partition, with indexes derived from their times."""
 
     def __init__(self, calls: Calls) -> None:
