@@ -42,7 +42,7 @@ ENOUGH_SECONDS = 60.0
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     """What spins takes a processor for as long as the watch waits."""
     monkeypatch.setattr(watch, "_POLL_SECONDS", 0.01)
-    monkeypatch.setattr(watch, "_LONG", 0.03)
+    monkeypatch.setattr(watch, "_HANG_SECONDS", 0.03)
 
 
 class Stubborn(Node):
