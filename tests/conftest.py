@@ -12,16 +12,16 @@ from properties.support.sizes import sized
 from tests.quality import bugs
 from tests.support import long_searches
 
-# The same examples on every run: a test that fails today fails tomorrow, on any machine.
-# No deadline: how long an example takes depends on the machine.
+# Use the same examples on every run and machine, so that failures are reproducible. There is no
+# deadline, because an example's duration depends on the machine.
 settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(15, 100))
 settings.load_profile("happysim")
 
-# At Python's own pace the collector takes a tenth of the time of all tests.
+# With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)
 
 if "PYTEST_XDIST_WORKER" in os.environ:
-    # Every processor is busy already. A test of several workers says how many.
+    # xdist already uses every CPU. Tests that need several workers set the number themselves.
     workers.processors = lambda: 1
 
 
@@ -34,13 +34,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
 
 
 def pytest_collection_finish() -> None:
-    """Modules and tests stay to the end: the collector need not go over them again and again."""
+    """Freeze modules and tests, which live to the end, so that the collector skips them."""
     gc.freeze()
 
 
 @pytest.fixture(scope="module", autouse=True)
 def _collected() -> Iterator[None]:
-    """The same holds of what outlives the tests of a module."""
+    """Also freeze the objects that outlive a module's tests."""
     yield
     gc.collect()
     gc.freeze()

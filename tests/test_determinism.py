@@ -1,4 +1,4 @@
-"""The same program gives the same bytes under every hash seed and every Python there is."""
+"""The same program prints the same bytes under every hash seed and every installed Python."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ print(world)
 '''
 
 
-# Every broken variant that is shipped: counts, and the text of the shrunk trace.
+# Prints the counts and the shrunk trace of every shipped buggy variant.
 SHIPPED = """
 from importlib import import_module
 from happysim import explore, shrink
@@ -119,7 +119,7 @@ for name in ("raft.bugs.safety", "lock.bugs.single_server", "crdt.bugs.safety"):
 """
 
 
-# A swarm that finds a mistake: knobs, counts, the timed trace of the run, and the shrunk one.
+# Prints a swarm's knobs and counts, and the timed and shrunk traces of the bug that it finds.
 IN_TIME = """
 import sys
 from happysim import World, explore, shrink, swarm
@@ -174,7 +174,7 @@ def test_no_hash_seed_changes_a_byte(expected: str, seed: str) -> None:
 
 
 def other_pythons() -> list[str]:
-    """One interpreter for each version from 3.11 on, except the running one; oldest first."""
+    """Return one interpreter per version from 3.11 on, oldest first, except the running one."""
     found = [shutil.which(f"python3.{minor}") for minor in range(11, 16)]
     found += sorted(map(str, Path.home().glob(".pyenv/versions/*/bin/python")))
     versions: dict[str, str] = {}
@@ -238,7 +238,7 @@ print(World.of(*(Sender(f"n{number}") for number in range(9))).step("act n0 send
 
 
 def test_known_limit_iterating_a_plain_set_made_in_the_handler_depends_on_the_hash_seed() -> None:
-    # Only the sets that a handler finds in its fields, messages and arguments are ours to order.
+    # happysim can only order the sets in a handler's fields, messages and arguments.
     outputs = {
         subprocess.run(
             [sys.executable, "-c", LOCAL_SET],

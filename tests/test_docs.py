@@ -40,7 +40,7 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").r
 LINES_MAX = 300
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 
-# What a long search prints while it runs depends on the speed of the machine.
+# Turns off progress output, because it depends on the speed of the machine.
 PATIENT_PYTEST = """
 import math, sys, pytest
 from happysim.front import pytest_plugin
@@ -83,7 +83,7 @@ def _happysim() -> Iterator[None]:
 
 @dataclass(frozen=True)
 class Block:
-    """A fenced block: where its fence opens (from 1), its language, text, and the comment above."""
+    """A fenced block with its opening line (from 1), language, text and preceding comment."""
 
     page: Path
     line: int
@@ -98,7 +98,7 @@ class Block:
 
 
 def blocks_of(page: Path) -> Iterator[Block]:
-    """The fenced blocks of a Markdown page, in order."""
+    """Yield the fenced blocks of the Markdown file `page`, in order."""
     tokens = MarkdownIt().parse(page.read_text(encoding="utf-8"))
     comment, comment_end = "", -1
     for token in tokens:
@@ -115,7 +115,7 @@ def blocks_of(page: Path) -> Iterator[Block]:
 
 
 def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> None:
-    """Run the blocks of a page in `folder`, the current one; fail at the first that breaks."""
+    """Run the blocks of `page` in `folder`, the working directory. Stop at the first failure."""
     for block in blocks_of(page):
         match block.language, block.comment.partition(":")[::2]:
             case _, ("file", name):
@@ -162,8 +162,8 @@ def patch_file(block: Block, folder: Path, name: str) -> None:
 
 
 def run_python(block: Block, namespace: dict[str, object] | None) -> None:
-    """Compile the block, and run it where there is a namespace for it."""
-    # The empty lines make the traceback count lines of the page.
+    """Compile `block`, and run it if `namespace` is given."""
+    # Pad with empty lines, so that tracebacks show the page's line numbers.
     source = "\n" * block.line + block.text
     try:
         code = compile(source, str(block.page), "exec", dont_inherit=True)
@@ -197,7 +197,7 @@ def run_console(block: Block, folder: Path) -> None:
 
 
 def plain(output: str) -> str:
-    """The output without what nobody sees: spaces at the end of a line, empty lines at the end."""
+    """Return `output` without trailing spaces and trailing empty lines."""
     text = "\n".join(line.rstrip() for line in output.splitlines()).rstrip("\n")
     return text + "\n" if text else ""
 
@@ -208,7 +208,7 @@ def fail(block: Block, message: str) -> None:
 
 @pytest.fixture
 def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[str, object]]:
-    """The namespace of a module that stands in `tmp_path`, which is the current folder."""
+    """Yield the namespace of a new module, with `tmp_path` as the working directory."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     # A page may write one file twice within a second, which a cached compilation would hide.
@@ -291,14 +291,14 @@ def test_the_files_that_comments_and_pages_name_exist() -> None:
 
 
 def named_files(path: Path) -> set[str]:
-    """The files that a text names, but for those that its own examples write."""
+    """Return the files that `path` mentions, except those that its own examples write."""
     text = path.read_text(encoding="utf-8")
     names = {match[1] or match[2] for match in FILE.finditer(text)}
     return {name for name in names if f"<!-- file: {name} -->" not in text and "NAME" not in name}
 
 
 def links_of(page: Path) -> list[str]:
-    """The links of a page to others of this repository."""
+    """Return the links from `page` to other files of this repository."""
     tokens = MarkdownIt().parse(page.read_text(encoding="utf-8"))
     inner = [each for token in tokens for each in token.children or []]
     links = [str(each.attrs["href"]) for each in inner if each.type == "link_open"]
@@ -306,7 +306,7 @@ def links_of(page: Path) -> list[str]:
 
 
 def headings_of(page: Path) -> set[str]:
-    """The headings of a page, as links name them."""
+    """Return the anchors of the headings in `page`."""
     tokens = MarkdownIt().parse(page.read_text(encoding="utf-8"))
     texts = [text.content for open_, text in pairwise(tokens) if open_.type == "heading_open"]
     return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-") for text in texts}

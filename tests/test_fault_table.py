@@ -1,7 +1,7 @@
 """Every fault has a row in docs/simulation.md, with a protocol that it breaks.
 
-That no other fault breaks the protocol, and none does once its mistake is gone, is tested where the
-protocols are: `tests/quality/test_bad_*_bugs.py` and `test_byzantine_bugs.py`.
+`tests/quality/test_bad_*_bugs.py` and `test_byzantine_bugs.py` test that no other fault breaks the
+protocol, and that none does once its bug is fixed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The import arrows of docs/design.md: which layer of the package may know which other."""
+"""The import rules of docs/design.md: which layers of the package may import which others."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGE = "happysim"
 
-# What a world is made of, each of which may import those after it.
+# The layers that make up a world. Each may import those after it.
 BASE = ("content", "sandbox", "errors")
 WORLDS = ("worlds", "step", "model", *BASE)
 # Layer -> the layers that it may import, itself included. `kernel` is a leaf.
@@ -124,14 +124,14 @@ ORDERS = {
         "cli plugin",
     ],
 }
-# What a class offers though a layer above does it: that is imported once it is asked for.
+# Allowed lazy imports of a higher layer, for methods that the higher layer implements.
 OFFERED = {
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenarios"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.worlds.history", "happysim.histories.files"),
 }
-# What only `front` may know: the test runner, the command line, the terminal and the browser.
+# Only `front` may import these: the test runner, command line, terminal and browser.
 FRONT_ONLY = {
     "argparse",
     "click",
@@ -170,7 +170,7 @@ class Import:
 
 
 def modules_of(root: Path) -> dict[str, Path]:
-    """Every module of the package under `root`, by absolute name."""
+    """Return every module of the package under `root`, by absolute name."""
     files = {}
     for path in sorted((root / PACKAGE).rglob("*.py")):
         if "alias" in path.parts:
@@ -181,9 +181,9 @@ def modules_of(root: Path) -> dict[str, Path]:
 
 
 def imports_of(source: str, name: str, known: Collection[str], is_package: bool) -> list[Import]:
-    """The imports of module `name`, at any depth.
+    """Return the imports of module `name`, at any depth.
 
-    `from a import b` counts as `a.b` where that is one of the `known` modules, else as `a`.
+    `from a import b` counts as `a.b` if that is one of the `known` modules, and otherwise as `a`.
     """
     found: list[Import] = []
 
@@ -196,7 +196,7 @@ def imports_of(source: str, name: str, known: Collection[str], is_package: bool)
                 visit(child, in_function, True)
             for child in node.orelse:
                 visit(child, in_function, typing_only)
-        elif not isinstance(node, ast.expr):  # which holds no statement
+        elif not isinstance(node, ast.expr):  # expressions contain no statements
             inside = in_function or isinstance(
                 node, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
             )
@@ -225,7 +225,7 @@ def imported_modules(
 
 
 def layer_of(module: str) -> str:
-    """The layer that holds a module of the package; the façade is a layer of its own."""
+    """Return the layer of `module`. The façade is a layer of its own."""
     if module == PACKAGE:
         return "façade"
     folder = module.split(".")[1]
@@ -233,7 +233,7 @@ def layer_of(module: str) -> str:
 
 
 def broken_rules(name: str, imports: list[Import]) -> list[str]:
-    """What the imports of module `name` break: the line, the arrow and the rule, for each."""
+    """Return the line, import and rule of each violation among the imports of module `name`."""
     layer = layer_of(name)
     if layer != "façade" and layer not in ARROWS:
         return [f"1: {name} is in no layer; rule: the layers are {', '.join(ARROWS)}"]
@@ -275,10 +275,10 @@ def is_optional(module: str) -> bool:
 
 
 def find_cycle(imports: dict[str, list[Import]], typing_too: bool = False) -> list[str]:
-    """Modules that import each other in a ring as they load, or nothing.
+    """Return a cycle of modules that import each other at load time, or an empty list.
 
-    An import for the type checker, or inside a function, does not run as the module loads. With
-    `typing_too`, one for the type checker counts all the same.
+    Imports inside functions or for the type checker do not run at load time. With `typing_too`,
+    those for the type checker count anyway.
     """
     graph = {
         name: [
@@ -347,13 +347,13 @@ def test_no_modules_import_each_other_in_a_ring() -> None:
     assert not cycle, f"import cycle: {' -> '.join(cycle)}; {remedy}"
 
 
-# Here modules still know each other by their types.
+# These layers still have cycles among their type-checking imports.
 KNOTTED = {"worlds", "protocols", "smt"}
 
 
 @pytest.mark.parametrize("layer", sorted({*ARROWS} - KNOTTED))
 def test_no_modules_of_a_layer_know_each_other_in_a_ring(layer: str) -> None:
-    """Not even for the type checker: what two modules share is a protocol that one of them owns."""
+    """Type-checking imports count too. Break a cycle with a protocol that one module owns."""
     own = {name: path for name, path in MODULES.items() if layer_of(name) == layer}
     imports = {name: imports_of_file(name, path, MODULES) for name, path in own.items()}
     cycle = find_cycle(imports, typing_too=True)

@@ -1,4 +1,4 @@
-"""A name of the package is imported when it is used, and nothing with it that it does not need."""
+"""Public names are imported lazily, and load only the modules that they need."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[1]
 
 
 def run(code: str) -> str:
-    """What a new process prints."""
+    """Run `code` in a new process, and return its output."""
     command = [sys.executable, "-c", code]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert not done.returncode, done.stderr
@@ -76,7 +76,7 @@ def test_a_name_that_is_not_there_is_named() -> None:
 
 
 def test_a_handler_may_be_the_first_to_use_a_name(tmp_path: Path) -> None:
-    # It must not be taken for one that reads and writes files.
+    # The lazy import must not be reported as file access by the handler.
     (tmp_path / "first.py").write_text(
         "import happysim as h\n"
         "class A(h.Node):\n"

@@ -1,4 +1,4 @@
-"""`make mutate` changes what it says, and tells what nobody noticed."""
+"""`make mutate` makes the changes that it lists, and reports the surviving mutants."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ def test_a_sample_depends_on_the_seed_and_on_nothing_else() -> None:
     assert len(drawn) == 10
     assert drawn != sample(found, 10, seed=2)
     assert sample(found, 10_000, seed=1) == found
-    # Lines before it and other functions do not move what was drawn.
+    # Earlier lines and other functions do not change which mutants are sampled.
     text = "f(a)\n" * 3
     assert [each.name for each in sample(mutants("# more\n" + text), 2, 1)] == [
         each.name for each in sample(mutants(text), 2, 1)
@@ -206,7 +206,7 @@ def tried(project: Path, *wanted: Mutant) -> dict[str, Trial]:
     return state.trials[FILE]
 
 
-# To begin at 1 is a way to stay within three and to get there.
+# A counter that begins at 1 still stays within three and reaches it.
 SURVIVORS = {"Counter: 0 -> -1 (no. 2)", "Counter: 0 -> 1 (no. 2)", "Counter: 0 -> 1"}
 
 
@@ -242,7 +242,7 @@ def changes_are_refused(project: Path) -> None:
     gc.freeze()  # as the collection of tests does
     functions = functions_of([file])[file]
     assert swap(functions, PROTOCOL, PROTOCOL.replace("a + a", "a - a"), file)
-    # At the level of the module; and a function that is another one altogether.
+    # A module-level change cannot be swapped in, and neither can a renamed function.
     assert not swap(functions, PROTOCOL, PROTOCOL.replace("count: int = 0", "count: int = 1"), file)
     assert not swap(functions, PROTOCOL, PROTOCOL.replace("twice", "thrice"), file)
 

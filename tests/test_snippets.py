@@ -1,6 +1,6 @@
 """The public snippets of each protocol run as they are written, importing from `happysimulator`.
 
-What a snippet leaves out (nodes, clients, the run) stands around it; what it promises is asserted.
+Each test supplies the nodes, clients and run that a snippet omits, and asserts its claims.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def test_a_replicated_log_takes_a_command(nodes: list[Any]) -> None:
 
 
 def insist(servers: list[str]) -> Generator[Any, Any, None]:
-    """Ask one server after the other until one takes the command."""
+    """Try the servers in turn until one accepts the command."""
     while True:
         for server in servers:
             if (yield call(server, ClientRequest("x"), timeout=0.5)) == 1:

@@ -1,4 +1,4 @@
-"""docs/verification.md has a row for each protocol, and `make verify` tells what it did."""
+"""docs/verification.md has a row for each protocol, and `make verify` reports its searches."""
 
 from __future__ import annotations
 

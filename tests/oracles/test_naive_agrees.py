@@ -1,7 +1,7 @@
-"""The engine and a search that remembers nothing agree on protocols drawn at random.
+"""The engine agrees with a naive search without caches on randomly generated protocols.
 
-Each protocol is a table: what a node does, by its local state and by what happens to it. The naive
-search runs the same node classes and shares no code with the engine; see benchmarks/naive.
+Each protocol is a table that maps a local state and an event to a node's reaction. The naive search
+runs the same node classes and shares no code with the engine; see benchmarks/naive.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ WORLDS_MAX = 120
 
 
 class Case(NamedTuple):
-    """A world to be, and what is judged of it."""
+    """The parts of a world, and the parameters of the properties to check."""
 
     processes: tuple[Node | Script, ...]
     faults: Faults
@@ -66,12 +66,12 @@ MESSAGES = [Red(0), Red(1), Red(True), Blue(0), Blue(1)]
 TRIGGERS = ["start", "act", "act too", "tick", "tock"]
 NAMES = ("n1", "n2", "n3")
 
-# What a case is mostly about. A rare fault is found by looking for it.
+# The feature that a case concentrates on. Uniform generation would miss rare bugs.
 THEMES = ("mixed", "links", "disk", "clients", "crash points")
 
 
 def steps_of(theme: str, states: int, sent: Any) -> st.SearchStrategy[Any]:
-    """One step of an effect, drawn with the weights of the theme."""
+    """Return a strategy for one step of an effect, weighted for `theme`."""
     state = st.integers(0, states - 1)
     timer, value = st.sampled_from(["tick", "tock"]), st.sampled_from([0, 1, True, 2, 3])
     go = st.tuples(st.just("go"), state)
@@ -132,9 +132,9 @@ def some_faults(draw: Any, theme: str) -> Faults:
 
 
 def favourites(theme: str, effect: Any, sent: Any) -> st.SearchStrategy[tuple[Rule, ...]]:
-    """Rules that make what the theme is about likely."""
+    """Return a strategy for rules that are likely to exercise `theme`."""
     if theme == "disk":
-        # Writes again and again, so that a crash may lose more than one; or syncs between writes.
+        # Write repeatedly, so that a crash may lose several writes, or sync between writes.
         write = st.tuples(st.just("keep"), st.integers(0, 3))
         sync = st.just(("sync",))
         syncing = st.tuples(write, sync, write, sync, write)
@@ -153,7 +153,7 @@ def favourites(theme: str, effect: Any, sent: Any) -> st.SearchStrategy[tuple[Ru
         two = st.tuples(*[st.tuples(st.just("send"), st.just(0), sent) for _ in range(2)])
         return st.one_of(st.just(()), st.tuples(st.builds(Rule, st.just("start"), st.just(0), two)))
     if theme == "clients":
-        # Requests that get an answer or two; and some that a node records, and stays as it was.
+        # Requests with one or two responses, and some that change the history but not the node.
         said = st.tuples(st.sampled_from(["answer", "ask"]), st.integers(0, 2))
         replied = st.tuples(st.just("reply"), sent)
         told = st.lists(st.one_of(said, replied), min_size=1, max_size=2).map(tuple)
@@ -164,14 +164,14 @@ def favourites(theme: str, effect: Any, sent: Any) -> st.SearchStrategy[tuple[Ru
 
 @cache
 def parts_of(theme: str, states: int) -> tuple[Any, Any, Any, Any]:
-    """Messages, effects, rules and favourites. To make strategies takes longer than to draw."""
-    # Few messages in one case, so that most that are sent find a rule.
+    """Return strategies for messages, effects, rules and favourites. They are slow to build."""
+    # Use few messages per case, so that most sent messages match a rule.
     pool = st.lists(st.sampled_from(MESSAGES), min_size=2, max_size=3, unique_by=repr)
     shared = st.shared(pool)
     sent = st.composite(lambda draw: (few := draw(shared))[draw(st.integers(0, len(few) - 1))])()
     step = steps_of(theme, states, sent)
     effect = st.lists(step, min_size=1, max_size=4 if theme == "disk" else 3).map(tuple)
-    # A first start that raises would leave no world at all; a later handler may raise.
+    # An exception at the first start would leave no initial state, so only later handlers raise.
     failing = st.just((("go", 1), ("raise",)))
     later = st.integers(0, 15).flatmap(lambda die: effect if die else failing)
     trigger = st.one_of(st.sampled_from(TRIGGERS), sent.map(repr))
@@ -204,7 +204,7 @@ def cases(draw: Any) -> Case:
 
 
 def properties(case: Case) -> tuple[Property, ...]:
-    """Properties of every sort, over the local states and messages that the case names."""
+    """Return properties of every sort, over the local states and messages that `case` names."""
     one, other, third, copies = case.judged
 
     @always(case.scenario)
@@ -238,7 +238,7 @@ def properties(case: Case) -> tuple[Property, ...]:
 
 
 def choices_found(report: Report) -> dict[str, int]:
-    """The number of choices to what was broken or reached, by property."""
+    """Return the length of each counterexample or witness, by property name."""
     return {
         prop.name: len(verdict.schedule)
         for prop, verdict in report.verdicts.items()
@@ -246,9 +246,12 @@ def choices_found(report: Report) -> dict[str, int]:
     }
 
 
-# Cases that are drawn too rarely: a second answer to a call that has one, while the next is open;
-# an answer to a call that timed out, while the next is open; a grant released now, or at the end;
-# two crashes, but one node down at a time; a crash for want of room while another node is down.
+# Cases that are generated too rarely:
+# - a second response to an answered call, while the next call is open;
+# - a response to a call that timed out, while the next call is open;
+# - a grant that is released at once, or at the end;
+# - two crashes with only one node down at a time;
+# - a crash caused by a full disk while another node is down.
 TWICE = Tabled("n1", (Rule("Red(kind=0)", 0, (("answer", 0), ("answer", 1))),))
 ASKING = Script("c1", asks, (("n1", Red(0)), ("n1", Red(0))))
 STALE_ANSWER = Case((TWICE, Tabled("n2", ()), ASKING), Faults(), unordered(), (1, 1, 1, 1), True)
@@ -280,7 +283,7 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
     return Case((one, other), Faults(crashes=2, **faults), network, (1, 0, 1, 1), False)
 
 
-# Without the phase that explains a failure: it runs for a minute.
+# Leave out Hypothesis's explain phase, which takes a minute.
 @one_kernel
 @settings(
     max_examples=sized(5, 120),
@@ -309,7 +312,7 @@ def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
         return
     judged = properties(case)
     start = naive.start(*case.processes, faults=case.faults, network=case.network)
-    # What is judged at rest, and what reads messages in flight, sees that they are used up.
+    # Ignored messages are consumed for properties of quiescent states or of messages in flight.
     wanted = naive.explore(start, **options)
     wanted.broken = naive.explore(start, *judged, uses_up=True, **options).broken
     raised = wanted.broken.pop("no_handler_raises", None)
@@ -336,8 +339,8 @@ def assert_finds(case: Case, options: dict[str, Any], wanted: Any, raised: int |
     found.pop("no_handler_raises", None)
     assert found == wanted.broken
     if case.bound == "messages" or case.network.kind == "duplicating":
-        return  # What is used up makes room there, so what is found depends on who else is judged.
-    # Alone, a property is not asked because another one must be.
+        return  # Consuming a message frees room, so a result depends on the other properties.
+    # Check each property alone too, so that no other property forces its evaluation.
     for prop in judged:
         for by in (bfs(), dfs()):
             choices = choices_found(explore(first, prop, by=by, **options)).get(prop.name)

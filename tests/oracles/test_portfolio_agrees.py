@@ -1,4 +1,4 @@
-"""On random protocols, a portfolio whose runs begin at once says what a search says."""
+"""On random protocols, a portfolio that starts its runs at once agrees with a plain search."""
 
 from __future__ import annotations
 

@@ -53,7 +53,7 @@ from tests.support.kernels import NATIVE_IS_BUILT, needs_native
 
 @dataclass(frozen=True)
 class Row:
-    """One model, and what is known of it."""
+    """A model and its known counts."""
 
     scenario: Scenario
     unique: int
@@ -62,7 +62,7 @@ class Row:
     history: bool = True
     within: Callable[[World], bool] | None = None
     large: bool = False  # minutes and gigabytes on the reference kernel
-    holds: tuple[Property, ...] = ()  # judged in the same search
+    holds: tuple[Property, ...] = ()  # checked in the same search
 
     def explored(self, by: Policy) -> Report:
         return explore(
@@ -73,7 +73,7 @@ class Row:
 def row(
     function: Callable[..., Any], arguments: dict[str, Any], *known: Any, **options: Any
 ) -> Any:
-    """A row of the table below, with a readable test id."""
+    """Return a row of the table below, with a readable test id."""
     marks = options.pop("marks", ())
     scenario = Scenario(function, tuple(arguments.items()))
     shown = "-".join(f"{getattr(value, 'kind', value)}" for value in arguments.values())
@@ -83,7 +83,7 @@ def row(
 
 
 def steps_of_messages(managers: int, raw_generated: int) -> int:
-    """What two-phase commit as messages generates: the raw system's count without its self-loops.
+    """Return the generated count of the message model: the raw count minus its self-loops.
 
     While the coordinator is undecided, each manager is working, aborted, or prepared with its
     message noted or not: 4^N states, in which receiving a noted message again is a loop. Committed,
@@ -141,8 +141,8 @@ ROWS = [
     row(rings.ewd840, {"nodes": 3}, 302, None, 9),
     row(rings.chang_roberts, {}, 137, 227, 10),
     row(puzzles.die_hard, {}, 16, 97),
-    # Every state is a first one. In n^(n-1) of them the first machine may move, and each other one
-    # in all but as many.
+    # Every state is initial. The first machine may move in n^(n-1) of them, and each other machine
+    # in all but n^(n-1).
     row(puzzles.token_ring, {"machines": 4}, 4**4, 4**4 + 4**3 + 3 * (4**4 - 4**3), 1),
     row(allocator.allocator, {"clients": 3}, 17_701, 64_414, 16, marks=slow),
     row(links.mutual_exclusion, {}, 10_209, 31_491, 31, holds=(links.one_at_a_time,)),
@@ -217,7 +217,7 @@ ROWS = [
 
 
 def ways_to_count() -> Iterator[Any]:
-    """Each row by each kernel and policy. Of a large row, all ways but the quickest are slow."""
+    """Yield each row for each kernel and policy. Only a large row's quickest way is not slow."""
     quickest = "native" if NATIVE_IS_BUILT else "reference", bfs
     for kernel, each, by in product(("reference", "native"), ROWS, (bfs, dfs)):
         (known,) = each.values
@@ -290,12 +290,12 @@ def test_a_get_from_another_single_copy_is_not_linearizable(by: Policy) -> None:
     prop = over(register.single_copy, servers=2, clients=2)
     report = explore(prop.scenario, prop, by=by)
     assert report[prop].broken
-    # c2 writes at s0 and reads at s1, which knows of no write: four deliveries.
+    # c2 writes at s0 and reads at s1, which has seen no write. That takes four deliveries.
     assert by == dfs() or len(report[prop].schedule) == 4
 
 
 def test_a_node_that_is_down_can_always_recover() -> None:
-    """However many are down, every node that is down may restart: no world is a dead end."""
+    """However many nodes are down, each may restart, so no state is a dead end."""
     world = small.inert(3, 3)
     for name in ("n0", "n1", "n2"):
         world = world.step(f"crash {name}")

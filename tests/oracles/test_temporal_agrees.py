@@ -63,7 +63,7 @@ def reachable(table: Table, starts: Collection[int], inside: Collection[int]) ->
 def is_fair(
     table: Table, rules: list[type], states: Collection[int], taken: Collection[int]
 ) -> bool:
-    """Whether a run is fair that stays in `states`, and changes its state by the values `taken`."""
+    """Return whether a run is fair if it stays in `states` and moves by the values `taken`."""
     for value, rule in enumerate(rules):
         enabled = [any(t != s for t in table[s][value]) for s in states]
         is_owed = {weakly_fair: all(enabled), strongly_fair: any(enabled), unfair: False}[rule]

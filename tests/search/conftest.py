@@ -1,4 +1,4 @@
-"""Every test here runs on both kernels, but for some `make test` takes only the native one."""
+"""Every test here runs on both kernels, but `make test` runs some only on the native one."""
 
 from pathlib import Path
 

@@ -211,7 +211,8 @@ def test_a_scenario_can_start_with_messages_in_flight():
 
     world = later()
     assert check(cause_comes_first.over(world)).holds
-    assert check(cause_comes_first.over(world)).holds  # On new tables, for these were used.
+    # Again, on new tables: the old ones are used.
+    assert check(cause_comes_first.over(world)).holds
     assert check(quiescent(later)(lambda world: world["c"].heard == ("x", "z"))).holds
     assert check(monotonic(later, "heard")).holds
 

@@ -1,4 +1,4 @@
-"""A checkpoint goes on where the code of today finds what was found, and says why where not."""
+"""A checkpoint resumes if the current code reproduces its results, and otherwise says why not."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def native_kernel() -> Iterator[None]:
 
 
 class Project:
-    """Modules of a user's, searched as they read now."""
+    """A user's modules, which each search imports with their current source."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -97,7 +97,7 @@ class Project:
         return explore(made.counters, *props, by=by, within=made.inside, **bounds)
 
     def begin(self) -> int:
-        """Search some hundred worlds, and leave a checkpoint."""
+        """Search a few hundred states, and leave a checkpoint."""
 
         def stop(report: object) -> None:
             raise KeyboardInterrupt
@@ -117,7 +117,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Project
 
 
 def found(report: Report) -> Any:
-    """All that a search finds, but for its effort."""
+    """Return the results in `report` without the effort statistics."""
     verdicts = [
         (prop.name, str(verdict), getattr(verdict, "schedule", None))
         for prop, verdict in report.verdicts.items()
@@ -210,14 +210,14 @@ def test_what_was_judged_is_judged_again_only_where_some_text_has_changed(
 
 
 def resumed_copy(name: str, folder: Path) -> Report:
-    """The search that a kept checkpoint is of, gone on from a copy of it."""
+    """Copy the saved checkpoint `name` to `folder`, and resume the search from the copy."""
     file = shutil.copy(CHECKPOINTS / name, folder)
     return explore(adding.two_add, adding.never_too_much, adding.answers_grow, by=bfs(resume=file))
 
 
 @pytest.mark.parametrize("name", ["version_1.checkpoint", "version_2.checkpoint"])
 def test_the_checkpoints_of_older_versions_go_on(tmp_path: Path, name: str) -> None:
-    """Where this fails, worlds are put together otherwise: see the head of `checkpoint.py`."""
+    """A failure means that states are composed differently now: see `checkpoint/__init__.py`."""
     report = resumed_copy(name, tmp_path)
     assert (report.worlds, report.steps, report.depth) == (1020, 1862, 15)
     assert all(verdict.holds for verdict in report.verdicts.values())
@@ -231,7 +231,7 @@ def test_a_search_starts_over_from_a_checkpoint_that_lacks_crash_points(tmp_path
 
 
 def with_files(change: Callable[[dict[str, str]], None], to: Path) -> None:
-    """Write the checkpoint of version 1 with other digests of files."""
+    """Write the version 1 checkpoint to `to`, with `change` applied to its file digests."""
     data = (CHECKPOINTS / "version_1.checkpoint").read_bytes()[:-4]
     end = 30 + int.from_bytes(data[22:30], "little")
     head = json.loads(data[30:end])
@@ -251,7 +251,7 @@ def test_a_checkpoint_of_version_1_goes_on_with_the_same_text_of_the_users(tmp_p
 def test_a_digest_of_happysims_under_the_name_of_a_users_module_is_none_of_it(
     tmp_path: Path,
 ) -> None:
-    """Version 1 wrote it there for `linearizable` and `together`."""
+    """Version 1 recorded such digests for `linearizable` and `together`."""
     file = tmp_path / "search.checkpoint"
     with_files(lambda files: files.update({adding.__name__: files["happysim.spec.property"]}), file)
     assert resumed_copy(str(file), tmp_path / "copy").complete

@@ -1,4 +1,4 @@
-"""A verdict says what is true of the worlds there are, and within which bounds."""
+"""A verdict is true of the reachable states, and names its bounds."""
 
 from __future__ import annotations
 
@@ -174,7 +174,7 @@ def test_the_search_ends_when_everything_is_decided() -> None:
         (reaches_bad, 3, "holds", ""),
         (reaches_nowhere, 2, "unknown", ""),
         (reaches_nowhere, 3, "broken", ""),
-        # The good end lies at depth 2 and the bad one at depth 3: both are judged there.
+        # The good end is at depth 2 and the bad one at depth 3. Each is checked at its depth.
         (ends_well, 1, "unknown", ""),
         (ends_well, 2, "holds", "depth 2"),
         (ends_well, 3, "broken", ""),
@@ -349,7 +349,7 @@ def test_ctrl_c_in_a_property_keeps_what_another_has_just_found(policy: Any) -> 
 
     report = explore(fork, is_never_bad, slow, by=policy)
     assert report[slow].unknown
-    # Found in the very world at which the search was interrupted: kept or not, it must not crash.
+    # This is found in the interrupted state itself. It may be lost, but must not cause a crash.
     found = report[is_never_bad]
     assert found.unknown or path(found) == ["act n take_middle", "act n take_bad"]
 
@@ -437,7 +437,7 @@ def test_a_property_that_reads_the_history_never_sees_a_false_one(policy: Any) -
 
 
 def test_the_history_is_part_of_a_world_only_where_it_is_read() -> None:
-    # Without it a world forgets who asked first, not who got which answer.
+    # Without the history, a state records which client got which answer, but not the call order.
     without, kept = explore(served), explore(served, history=True)
 
     @always(served)
@@ -604,5 +604,5 @@ def test_deepening_finds_what_breadth_first_finds_as_short(max_depth: int | None
     for prop in judged:
         assert str(deepening[prop]) == str(near[prop])
     assert (deepening.worlds, deepening.steps) == (near.worlds, near.steps)
-    # Or else the test would show nothing: without it, the way round is the long one.
+    # Guard against a vacuous test: without deepening, depth-first search takes the long way round.
     assert str(deep[two_on]) != str(near[two_on]) or max_depth is not None

@@ -1,4 +1,4 @@
-"""Every check sees handlers, class attributes, globals and scenarios as they are now."""
+"""Every check uses the current handlers, class attributes, globals and scenarios."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ VOTES = 1
 
 
 class Candidate(Node):
-    """Leads with so many votes as its class says."""
+    """Becomes leader with the number of votes that the class attribute `quorum` requires."""
 
     quorum: ClassVar[int] = 2
     votes: int = 1

@@ -1,4 +1,4 @@
-"""Coverage says what never happened in a search."""
+"""Coverage reports the events that never occurred in a search."""
 
 from __future__ import annotations
 

@@ -99,7 +99,7 @@ def test_a_step_that_leaves_the_bound_is_checked_too(by: Any) -> None:
 
 
 def test_such_a_step_is_still_a_violation_inside_the_bound() -> None:
-    """It reads the same of both steps, and the one that leaves the bound comes first."""
+    """The property reads the same values in both steps, and the out-of-bounds step is first."""
 
     class Pair(Node):
         stage: int = 0

@@ -1,4 +1,4 @@
-"""A search without dead messages finds what a search with them finds, and what it is not for."""
+"""Removing dead messages does not change a search's results. Unsupported uses are rejected."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ WORLDS_MAX = 120
 
 
 class Sights(NamedTuple):
-    """All that can be told apart by local states and the history: worlds, steps, and ends."""
+    """The states, steps and terminal states that local states and the history distinguish."""
 
     worlds: set[str]
     steps: set[tuple[str, str]]
@@ -48,10 +48,10 @@ class Sights(NamedTuple):
 
 
 def looking(case: Case, seen: Sights) -> list[Property]:
-    """Properties that look at everything they may look at, and note what they see.
+    """Return properties that read everything they are allowed to, and record it in `seen`.
 
-    A search with `reduce` may be several; what the first ones show are worlds there are, but not
-    always ends.
+    A search with `reduce` may take several passes. The early passes visit only reachable states,
+    but their terminal states may be spurious.
     """
 
     @always(case.scenario)
@@ -73,7 +73,7 @@ def looking(case: Case, seen: Sights) -> list[Property]:
 
 
 def of_ends(case: Case, wanted: set[str]) -> list[Property]:
-    """That there is no other end than the wanted ones; then, of some, that they are none."""
+    """Return a property that all terminal states are in `wanted`, and some that deny one each."""
 
     @quiescent(case.scenario)
     def known_ends(world: World) -> bool:
@@ -104,7 +104,7 @@ def _fields(node: Any) -> list[Any]:
 
 
 def bound(case: Case) -> Callable[[Any], bool] | None:
-    """A bound of local states, where the case has any bound and its first world lies inside."""
+    """Return a bound on local states, if `case` has a bound and its initial state is inside."""
 
     def within(world: Any) -> bool:
         return bool(world["n1"].state != 1)
@@ -113,7 +113,7 @@ def bound(case: Case) -> Callable[[Any], bool] | None:
 
 
 def agrees(case: Case) -> None:
-    """Everything that may be looked at is the same with and without dead messages."""
+    """Assert that properties observe the same with and without dead messages."""
     if case.network == ordered():
         with pytest.raises(ScenarioError, match="ordered"):
             explore(case.scenario, by=bfs(reduce=True))
@@ -137,7 +137,7 @@ def agrees(case: Case) -> None:
         report = explore(case.scenario, *looking(case, seen), by=by, **options)
         assert (seen.worlds, seen.steps) == (wanted.worlds, wanted.steps)
         assert report.worlds <= full.worlds
-        # To drop a dead message is a step beyond the last depth too, but only of the full search.
+        # Only the full search counts dropping a dead message as a step beyond the depth limit.
         assert report.complete or not full.complete
         said = explore(case.scenario, *ends, by=by, **options)
         assert not said[ends[0]].broken
@@ -179,7 +179,7 @@ class Late:
 
 
 class Sleeper(Node):
-    """Hears nothing while it sleeps."""
+    """Ignores messages while it sleeps."""
 
     awake: bool = False
     heard: int = 0
@@ -203,7 +203,7 @@ class Caller(Node):
 
 
 class LateCaller(Node):
-    """Calls when it likes."""
+    """Sends its message at any time."""
 
     called: bool = False
 
@@ -214,7 +214,7 @@ class LateCaller(Node):
 
 
 class Noise(Node):
-    """Makes worlds: its timer fires once."""
+    """Adds states with a timer that fires once."""
 
     def on_start(self, host: Host) -> None:
         host.set_timer("noise")
@@ -276,8 +276,8 @@ def test_a_search_that_ends_before_it_knows_better_tells_the_way_all_the_same(
 
 
 def test_an_end_that_may_be_none_is_not_believed_where_the_search_breaks_off() -> None:
-    # The first search leaves the message out, and comes to an end to which its schedule does not
-    # lead: there the message is still in flight. The second has it ignored, and so used up.
+    # The first pass removes the message, and reaches a spurious terminal state: on replay the
+    # message is still in flight. The second pass delivers it, and it is ignored and consumed.
     props = in_the_end_it_is_heard, nothing_is_heard.over(noisy, name="nothing_is_heard")
     whole = explore(noisy, *props, by=dfs(reduce=True))
     assert [str(each)[:6] for each in map(whole.__getitem__, props)] == ["Broken", "Broken"]

@@ -1,4 +1,4 @@
-"""Where some runs rest and others go on for ever, the verdict says so."""
+"""If some runs become quiescent and others go on forever, the verdict says so."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Shop(Node):
 
 
 class Buyer(Node):
-    """Asks until the shop is open; or as often as it is patient."""
+    """Retries until the shop is open, or until `patience` runs out."""
 
     patience: int = 0
     asked: int = 0

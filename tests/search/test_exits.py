@@ -1,4 +1,4 @@
-"""`sys.exit(0)` in the code under test does not end a check as if all were well."""
+"""`sys.exit(0)` in the code under test does not end a check as a success."""
 
 import sys
 

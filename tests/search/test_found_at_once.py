@@ -1,4 +1,4 @@
-"""A search tells of a counterexample while it goes on, and tells the same at its end."""
+"""A search reports a counterexample as soon as it finds it, and the same one at the end."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ fine = always(clocks)(lambda world: world["a"].ticks >= 0)
 
 
 class Listener:
-    """Progress that notes what it hears, and after how many worlds."""
+    """A progress callback that records each verdict, and the number of states at that time."""
 
     def __init__(self) -> None:
         self.heard: dict[Property, Verdict] = {}

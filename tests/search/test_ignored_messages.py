@@ -1,4 +1,4 @@
-"""A message that is ignored is used up: what that means for each sort of property and search."""
+"""How consuming ignored messages affects each sort of property and search."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Done: ...
 
 
 class Busy(Node):
-    """Serves one at a time, and forgets who asks meanwhile."""
+    """Serves one client at a time, and ignores other requests meanwhile."""
 
     serves: str = ""
 

@@ -1,4 +1,4 @@
-"""The judge answers in bits: what a kernel may remember, what lies outside, and when to stop."""
+"""The checker returns flags: whether a result is cacheable, is out of bounds, or ends a search."""
 
 from __future__ import annotations
 

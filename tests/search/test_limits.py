@@ -1,4 +1,4 @@
-"""Budgets end what never returns, and say what that was."""
+"""Budgets stop code that never returns, and the verdict names that code."""
 
 from __future__ import annotations
 
@@ -34,19 +34,19 @@ from happysim.worlds.history import History
 from properties.support.sizes import thinned
 from tests.support.kernels import one_kernel
 
-# Far more than any of these takes, and far less than for ever.
+# Far longer than any of these tests takes, but finite.
 ENOUGH_SECONDS = 60.0
 
 
 @pytest.fixture(autouse=True)
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What spins takes a processor for as long as the watch waits."""
+    """Shorten the watchdog's intervals, because a spinning handler uses a CPU until then."""
     monkeypatch.setattr(watch, "_POLL_SECONDS", 0.01)
     monkeypatch.setattr(watch, "_HANG_SECONDS", 0.03)
 
 
 class Stubborn(Node):
-    """Its timer rings once, or again and again, and then does what it is told."""
+    """Its timer fires once or repeatedly, and the handler misbehaves as `habit` selects."""
 
     habit: str = ""
     kept: list[int] = []
@@ -77,7 +77,7 @@ def fine(habit: str) -> Property:
 
 
 def in_time(prop: Property, **options: Any) -> str:
-    """What an undecided check says, once it has ended."""
+    """Check `prop`, assert that it ends undecided within the limit, and return its text."""
     began = time.perf_counter()
     verdict: Verdict = check(prop, **options)
     assert time.perf_counter() - began < ENOUGH_SECONDS
@@ -86,7 +86,7 @@ def in_time(prop: Property, **options: Any) -> str:
 
 
 def ended_in(what: str, prop: Property, **options: Any) -> str:
-    """The same, with time enough to get to `what`: on a busy machine that is more."""
+    """Like `in_time`, but retry with more time until the text names `what`, for busy machines."""
     for seconds in (0.05, 0.5, 3, 15):
         if what in (said := in_time(prop, seconds=seconds, **options)):
             return said
@@ -121,7 +121,7 @@ def test_a_property_that_never_returns_is_ended_and_named(by: Policy | None) -> 
 
 
 class Buried:
-    """What goes on while Python throws it away, where no exception gets out."""
+    """Loops forever in its finalizer, from which no exception can escape."""
 
     def __del__(self) -> None:
         while True:

@@ -1,4 +1,4 @@
-"""A policy is a value with one method, whoever wrote it; `check` knows no policy by name."""
+"""A policy is any object with one method. `check` has no special cases for built-in ones."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def is_never_bad(world: World) -> bool:
 
 @monitor(fork)
 class MovesOnce:
-    """Judged along one run."""
+    """A monitor, which is checked along a single run."""
 
     moves = -1
 
@@ -95,7 +95,7 @@ def test_the_seed_of_random_runs_is_1_by_default(make: Callable[..., Policy]) ->
 
 @dataclass(frozen=True)
 class First:
-    """Asks one policy, and another where that does not know."""
+    """Tries the policy `first`, and falls back to `other` if the result is unknown."""
 
     first: Any
     other: Any
@@ -237,7 +237,7 @@ def test_no_code_tests_the_class_of_a_strategy() -> None:
 
 @dataclass(frozen=True)
 class DeliveriesFirst(RandomRuns):
-    """Random runs in which whatever can arrive does so before anything else happens."""
+    """Random runs that prefer deliveries to all other steps."""
 
     seed: int
     runs: int = 100

@@ -1,4 +1,4 @@
-"""One local step: fields, branches, the disk, and every mistake a handler can make, by its name."""
+"""One local step: fields, branches, the disk, and the error for each misuse in a handler."""
 
 from __future__ import annotations
 
@@ -382,7 +382,7 @@ def test_two_fields_of_a_node_may_not_share_a_list_when_the_world_is_made() -> N
 
 
 class Disk(Node):
-    """Writes 1, 2, 3 in turn; `synced` of them, and a sync in the middle of the third."""
+    """Writes 1, 2, 3 in turn. Syncs the first `synced` writes, and in the middle of the third."""
 
     value: int = durable(0)
     other: int = durable(0)
@@ -472,7 +472,7 @@ def test_a_node_that_never_syncs_still_has_finitely_many_states() -> None:
     toggle = World.of(Toggle("n"), faults=Faults(crashes=1, unsynced_loss=True))
     report = explore(toggle, max_worlds=100)
 
-    # What a crash may fall back to is one of two values, however often they were written.
+    # A crash can only fall back to one of two values, however often they were written.
     assert report.complete
     assert explore(World.of(Toggle("n"), faults=Faults(unsynced_loss=True)), max_worlds=9).complete
 

@@ -1,6 +1,6 @@
-"""Commands of `happysim`, each in a process of its own, forked from one that has imported it.
+"""Runs each `happysim` command in its own process, forked from a server that has imported it.
 
-To start Python and import takes several times as long as most commands of the docs.
+Starting Python and importing takes several times as long as most commands in the docs.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from happysim.front import cli
 from happysim.front.commands import check_results
 from happysim.front.reporting import progress, search_listener
 
-# From the folder and the arguments to the exit code and all that was printed.
+# Takes the folder and the arguments, and returns the exit code and the output.
 Command = Callable[[Path, list[str]], tuple[int, str]]
 
 
 @contextmanager
 def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]:
-    """What runs a command, until the block ends."""
+    """Yield a function that runs a command. The fork server stops when the block ends."""
     program, pipe = [sys.executable, "-P", __file__], subprocess.PIPE
     with subprocess.Popen(program, env=environment, stdin=pipe, stdout=pipe, text=True) as server:
 
@@ -41,7 +41,7 @@ def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]
 
 
 def _serve() -> None:
-    # What a long search prints while it runs depends on the speed of the machine.
+    # Turn off progress output, because it depends on the speed of the machine.
     search_listener.PATIENCE = check_results._LONG = progress._FIRST_SECONDS = math.inf
     gc.freeze()
     for line in sys.stdin:
@@ -54,7 +54,7 @@ def _serve() -> None:
             os.dup2(1, 2)
             code = cli.main(arguments)
             sys.stdout.flush()
-            os._exit(code)  # To take its modules apart would copy them all.
+            os._exit(code)  # A normal shutdown would copy every shared page.
         os.write(1, b"%d\n" % os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 
 

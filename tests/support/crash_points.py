@@ -112,7 +112,7 @@ class Listener(Node):
 
 
 class Promiser(Node):
-    """Tells its listeners, and then syncs that it has."""
+    """Notifies its listeners, and then syncs that it has."""
 
     has_told: bool = durable(False)
 

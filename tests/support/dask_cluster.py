@@ -1,4 +1,4 @@
-"""A cluster of Dask on this machine: it listens on the loopback alone, and has no dashboard."""
+"""A local Dask cluster that listens only on the loopback interface and has no dashboard."""
 
 import logging
 from contextlib import contextmanager
@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 import dask
 from distributed import Client, LocalCluster
 
-# What Dask does for its dashboard would take more of a busy machine than the tests.
+# On a busy machine, Dask's monitoring would use more CPU than the tests.
 QUIET = {
     "distributed.worker.profile.enabled": False,
     "distributed.admin.tick.interval": "1s",
@@ -18,7 +18,7 @@ QUIET = {
 
 @contextmanager
 def loopback_cluster(workers):
-    """The client of so many processes."""
+    """Yield a client of a cluster with `workers` processes."""
     with (
         dask.config.set(QUIET),
         TemporaryDirectory() as folder,
@@ -28,7 +28,7 @@ def loopback_cluster(workers):
             threads_per_worker=1,
             processes=True,
             dashboard_address=None,
-            # A scheduler serves HTTP all the same: at a free port, not at 8787.
+            # The scheduler still serves HTTP, so give it a free port instead of 8787.
             scheduler_kwargs={"dashboard_address": "127.0.0.1:0"},
             local_directory=folder,
             silence_logs=logging.CRITICAL,

@@ -354,7 +354,7 @@ def uses_sockets(program) -> bool:
 
 
 async def run_tasks(program, folder, jitter=int):
-    """Run each actor as a task. The outcome is taken when all else has come to rest."""
+    """Run each actor as a task, and take the outcome once everything is quiescent."""
     tasks = Tasks(Shared(folder, jitter))
     with contextlib.ExitStack() as ends:
         if uses_sockets(program):

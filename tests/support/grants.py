@@ -1,4 +1,4 @@
-"""A server whose answers can be used: a client script that was granted something may release it."""
+"""A server that responds with grants, which a client script can release."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""To call a node's handlers one at a time, without a world."""
+"""Helpers to call a node's handlers one at a time, without a world."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ SECOND = 10**9
 
 
 def host_of(name: str = "n1", **settings: Any) -> Any:
-    """A host that only notes what it is told. Its peers are the others of `NAMES`."""
+    """Return a mock host that records its calls. Its peers are the rest of `NAMES`."""
     peers = tuple(each for each in NAMES if each != name)
     usual = {"now": 0, "peers": peers, "operation": None, "is_posted": False, "random": Random(1)}
     made = Mock(spec=Host, **(usual | settings))
@@ -22,7 +22,7 @@ def host_of(name: str = "n1", **settings: Any) -> Any:
 
 
 def sent(host: Any, kind: Any = object) -> list[tuple[str, Any]]:
-    """The messages of a kind that were sent, each with its receiver, which is "" for a reply."""
+    """Return (receiver, message) for each sent message of `kind`. A reply's receiver is ""."""
     found = []
     for method, arguments, keywords in host.mock_calls:
         if method == "send":

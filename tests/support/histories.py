@@ -1,7 +1,7 @@
-"""Random histories with the verdict of the definition: is any order of the calls right?
+"""Random histories, and a brute-force linearizability check that tries every order of calls.
 
-What a register, a map, a queue and a lock do is written down here once more, so that no mistake of
-happysim's own objects is shared. `python -m tests.support.histories 100000` compares so many.
+The register, map, queue and lock are defined again here, so that they share no bug with happysim's
+own objects. `python -m tests.support.histories 100000` compares that many histories.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from happysim.spec.linearizability import numbering
 from happysim.spec.linearizability.calls import Calls
 from happysim.spec.linearizability.patterns import violation_in
 
-# Histories that were recorded from real systems, with their verdicts, where there are any.
+# Histories recorded from real systems, with their verdicts, if they are available.
 RECORDED = next(
     (
         folder / "shared/data/histories"
@@ -99,7 +99,7 @@ def step_lock(holder: Any, operation: Any) -> tuple[Any, Any]:
 
 
 def step_keyed(pairs: Any, operation: Any) -> tuple[Any, Any]:
-    """Queues and locks, one for each key."""
+    """Apply `operation` to the queue or lock of its key."""
     held = dict(pairs)
     value = held.get(operation.key, ())
     match operation:
@@ -127,7 +127,7 @@ class Lock(SequentialObject):
 
 
 class Bare(SequentialObject):
-    """What this file says of an object, without hints and parts."""
+    """An object with this file's semantics, and without hints or partitioning."""
 
     def __init__(self, kind: Kind) -> None:
         self.initial, self.apply = kind.initial, kind.step  # type: ignore[method-assign]
@@ -138,7 +138,7 @@ class Bare(SequentialObject):
 
 @dataclass(frozen=True)
 class Kind:
-    """An object, what it does by this file, from which state, and its operations."""
+    """A sequential object with its reference semantics, initial state and operations."""
 
     object: SequentialObject
     step: Step
@@ -203,7 +203,7 @@ KINDS = {
 
 
 def some_calls(random: Random, kind: Kind, calls_max: int) -> list[Timed]:
-    """Calls of a correct copy, of which some never returned and some results were exchanged."""
+    """Return calls on a correct object, with some left pending and some results swapped."""
     busy = [0] * (1 + random.below(5))
     span = random.choice((3, 8, 20))
     moments, open_share = [], random.choice((0, 0, 3))
@@ -232,7 +232,7 @@ def some_calls(random: Random, kind: Kind, calls_max: int) -> list[Timed]:
 
 
 def lagging_reads(clients: int, keys: int, count: int) -> list[Timed]:
-    """Calls on a map whose writes have one order; each client reads a replica that is behind."""
+    """Return calls on a map with totally ordered writes. Each client reads a lagging replica."""
     random, states = Random(1, "lagging"), [(0,) * keys]
     seen, free, times, calls = [0] * clients, [0] * clients, [], list[Timed]()
     for at in range(count):
@@ -252,7 +252,7 @@ def lagging_reads(clients: int, keys: int, count: int) -> list[Timed]:
 
 
 def placed_most(calls: Sequence[Timed], step: Step, state: Any) -> int:
-    """How many completed calls the longest right order has, by trying every order."""
+    """Return the number of completed calls in the longest valid order, trying every order."""
     most, wanted_most = 0, returned(calls)
     first = min((call[3] for call in calls if call[3] is not None), default=0)
     for at, (_, operation, begin, end, wanted) in enumerate(calls):
@@ -271,7 +271,7 @@ def returned(calls: Sequence[Timed]) -> int:
 
 @contextmanager
 def as_if_long() -> Iterator[None]:
-    """In here a search uses from the start the rules that are for long ones."""
+    """Make searches in this block use the heuristics for long searches from the start."""
     vars(numbering)["Calls"] = partial(Calls, helps_after=0, looks_ahead_after=0)
     try:
         yield
@@ -280,7 +280,7 @@ def as_if_long() -> Iterator[None]:
 
 
 def compare(seed: int, count: int, calls_max: int = 8) -> dict[bool, int]:
-    """Judge random histories of every object in both ways; returns how many are linearizable."""
+    """Check random histories of every object both ways, and return the count of each verdict."""
     random, found = Random(seed, "histories"), {True: 0, False: 0}
     for number in range(count):
         name = [*KINDS][number % len(KINDS)]
@@ -301,7 +301,7 @@ def compare(seed: int, count: int, calls_max: int = 8) -> dict[bool, int]:
 
 
 def check_witness(order: Sequence[Any], calls: Sequence[Timed], kind: Kind) -> None:
-    """Raise where an order lacks a completed call, or is not true to real time or to results."""
+    """Raise if `order` lacks a completed call, or contradicts real time or the results."""
     state, left = kind.initial, [*calls]
     for call in order:
         client = call.client.split("/")[0]
@@ -311,7 +311,7 @@ def check_witness(order: Sequence[Any], calls: Sequence[Timed], kind: Kind) -> N
             if each[:2] == (client, call.operation) and (each[3] is not None) is call.done
             if not call.done or same(each[4], call.result)
         ]
-        # Of calls that are alike, the first could have been meant.
+        # Among identical calls, assume the earliest.
         each = min(fits, key=lambda each: each[2])
         left.remove(each)
         assert not any(other[3] is not None and other[3] < each[2] for other in left), order

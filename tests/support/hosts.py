@@ -1,4 +1,4 @@
-"""A host for a handler that is called by itself, without a world."""
+"""A fake host for calling a handler directly, without a world."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from happysim import Host
 
 
 class Noting:
-    """Notes what a handler sends and answers, and which timers are set, for so many
-    seconds, and how often it writes to disk."""
+    """Records a handler's messages, responses, timers with their delays, and syncs."""
 
     operation = None
     now = 0
@@ -44,13 +43,13 @@ class Noting:
         return self
 
     def shuffle(self, items: list[Any]) -> None:
-        """They stay as they are."""
+        """Leave the order unchanged."""
 
     def sync(self) -> None:
         self.syncs += 1
 
 
 def noting(*peers: str) -> tuple[Host, list[tuple[str, Any]]]:
-    """Such a host, and the list that it keeps of (receiver, message)."""
+    """Return a `Noting` host and its list of (receiver, message)."""
     made = Noting(*peers)
     return cast(Host, made), made.sent

@@ -18,13 +18,13 @@ needs_native = pytest.mark.skipif(not NATIVE_IS_BUILT, reason="the native kernel
     scope="module", autouse=True, params=["reference", pytest.param("native", marks=needs_native)]
 )
 def kernel(request: pytest.FixtureRequest) -> Iterator[str]:
-    """The name of the kernel that searches run on."""
+    """Select each kernel in turn, and yield its name."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv(VARIABLE, request.param)
         yield request.param
 
 
-# For a test in such a folder to which the kernel is all the same, or which compares the two itself.
+# Marks a test in such a folder that does not depend on the kernel, or compares both itself.
 one_kernel = pytest.mark.parametrize(
     "kernel", ["native" if NATIVE_IS_BUILT else "reference"], indirect=True, scope="module"
 )

@@ -16,7 +16,7 @@ class Ping:
 
 
 def one_node(body: Body, **options: Any) -> World:
-    """A world of the node `n`, whose one action does whatever `body` says."""
+    """Return a world with the single node `n`, whose only action runs `body`."""
 
     class Actor(Node):
         value: Any = 0
@@ -38,7 +38,7 @@ def one_node(body: Body, **options: Any) -> World:
 
 
 class Counter(Node):
-    """Counts to `limit` by an action of its own: a chain of limit + 1 worlds."""
+    """Counts to `limit` with an action, which gives a chain of limit + 1 states."""
 
     limit: int = 3
     count: int = 0
@@ -53,7 +53,7 @@ def chain(limit: int = 3) -> World:
 
 
 class Fork(Node):
-    """start -> good, or start -> middle -> bad: 4 worlds, the two ends are quiescent."""
+    """start -> good, or start -> middle -> bad: 4 states, of which the two ends are quiescent."""
 
     at: str = "start"
 
@@ -75,7 +75,7 @@ def fork() -> World:
 
 
 class Ring(Node):
-    """Six places in a circle, to be walked either way: a world at distance 4 at most."""
+    """Walks either way round a circle of six places. No state is more than 3 steps away."""
 
     place: int = 0
 

@@ -11,12 +11,12 @@ from happysim.search.programs.until_raised import until_raised
 
 
 def verdict_on(*programs, **world):
-    """That they neither raise nor wait for ever, with the notes of the search."""
+    """Check that `programs` neither raise nor block forever. The verdict has the search's notes."""
     return until_raised(lambda: World.of(*programs, **world), max_worlds=20_000, samples=2)[0]
 
 
 def assert_holds(verdict) -> None:
-    """Also, no error went unheard, and all states were told by their content."""
+    """Assert a pass without unawaited errors, in which all states were identified by value."""
     assert verdict.holds, verdict
     assert not [
         each for each in verdict.notes if "nobody awaited" in each or "input history" in each

@@ -99,7 +99,7 @@ unfenced = tokens_reach_the_store_in_order.over(two_clients, fenced=False)
 caught = must_break(tokens_reach_the_store_in_order.over(two_clients, fenced=False))
 '''.lstrip()
 
-# The head of every small file below: one node that counts to three.
+# The beginning of every small file below: one node that counts to three.
 COUNTER = """
 from happysim import Node, World, action, always, bounded, must_break, quiescent, reachable, uniform
 
@@ -117,7 +117,7 @@ def counting(name="a"):
 
 @contextmanager
 def fresh_imports(root: Path) -> Iterator[None]:
-    """Forget at the end what was imported from below a folder: a changed file is read again."""
+    """Unload the modules under `root` when the block ends, so that changed files are reread."""
     path, folder = list(sys.path), f"{root}{os.sep}"
     before = dict(sys.modules)
     importlib.invalidate_caches()
@@ -131,7 +131,7 @@ def fresh_imports(root: Path) -> Iterator[None]:
 
 
 def _is_below(folder: str, module: ModuleType) -> bool:
-    # Past any `__getattr__`, which might import more.
+    # Bypass any `__getattr__`, which might import more modules.
     known = getattr(module, "__dict__", {})
     if file := known.get("__file__"):
         return str(file).startswith(folder)
@@ -139,7 +139,7 @@ def _is_below(folder: str, module: ModuleType) -> bool:
 
 
 class Said(NamedTuple):
-    """What a command printed, and its exit code."""
+    """A command's exit code and output."""
 
     code: int
     out: str
@@ -152,25 +152,25 @@ class Said(NamedTuple):
 
 
 class Project:
-    """A folder with files of properties, and `happysim` run in it."""
+    """A folder of property files in which tests run `happysim`."""
 
     def __init__(self, root: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self.root, self.capsys = root, capsys
 
     def write(self, name: str, text: str) -> Path:
-        """A file of the project."""
+        """Write `text` to the file `name`, and return its path."""
         path = self.root / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")
         return path
 
     def count(self, name: str, text: str = "") -> Path:
-        """A file that begins with the counter."""
+        """Write the file `name` with `COUNTER` followed by `text`."""
         return self.write(name, COUNTER + text)
 
     @contextmanager
     def imported(self, name: str) -> Iterator[ModuleType]:
-        """A file of the project as a module, until the block ends."""
+        """Import the file `name` as a module for the duration of the block."""
         with fresh_imports(self.root):
             yield import_file(self.root / name, self.root)
 
@@ -185,20 +185,20 @@ class Project:
         return Said(code, *self.capsys.readouterr())
 
     def trace(self, target: str = "properties/lock.py::unfenced") -> Path:
-        """The trace that a check of a broken property saves."""
+        """Check the broken property `target`, and return the path of its saved trace."""
         assert self.run("check", target, "--save", "traces").code == 1
         (path,) = self.root.glob("traces/*/*.trace")
         return path.relative_to(self.root)
 
     def witness(self, file: str, name: str) -> Path:
-        """The trace of how a reachable property is reached."""
+        """Save a witness trace for the reachability property `name`, and return its path."""
         with self.imported(file) as module:
             verdict = check(getattr(module, name))
             assert isinstance(verdict, Holds)
             return save(trace_of(verdict), self.root / "traces").relative_to(self.root)
 
     def edit(self, name: str, *changes: tuple[str, str]) -> None:
-        """Replace texts that a file has."""
+        """Apply each (old, new) replacement to the file `name`."""
         text = (self.root / name).read_text(encoding="utf-8")
         for old, new in changes:
             assert old in text
@@ -206,6 +206,6 @@ class Project:
         self.write(name, text)
 
     def files(self) -> dict[str, str]:
-        """Every file, with its text."""
+        """Return the text of every file, by path."""
         found = sorted(path for path in self.root.rglob("*") if path.is_file())
         return {str(path.relative_to(self.root)): path.read_text() for path in found}

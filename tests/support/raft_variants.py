@@ -460,7 +460,7 @@ class AlwaysUsesJointConsensus(RaftNode):
 
 @correct
 class HandsOverWhenRemoved(RaftNode):
-    """A leader that has removed itself tells the most up-to-date voter to take over."""
+    """A leader that has removed itself asks the most up-to-date voter to take over."""
 
     def become_follower(self, host):
         voters = sorted(self.configuration.voters)

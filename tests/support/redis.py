@@ -1,4 +1,4 @@
-"""What tests of the real Redis server share."""
+"""Shared helpers for tests of the real Redis server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Classes of each sort that a field may hold a value of."""
+"""One class of each sort that a node's field may hold."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Slotted:
 
 
 class Hooked:
-    """Says itself how it is frozen."""
+    """Defines its own freeze hooks."""
 
     def __init__(self, items: Iterable[Any] = ()) -> None:
         self.items = list(items)

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 
 class _Jobs(ThreadPoolExecutor):
-    """Counts the jobs whose result the loop has not been told yet."""
+    """Tracks the jobs whose results have not yet reached the loop."""
 
     def __init__(self):
         super().__init__(8)
@@ -62,7 +62,7 @@ class SkippingLoop(asyncio.SelectorEventLoop):
         return future
 
     def finish(self):
-        """Cancel what is left, and close. A task that is deadlocked may ignore that for ever."""
+        """Cancel the remaining tasks, and close. A deadlocked task may ignore cancellation."""
         self.set_exception_handler(lambda loop, context: None)
         for _ in range(30):
             left = [each for each in self.tasks if not each.done()]

@@ -1,4 +1,4 @@
-"""The Raft of pysyncobj, unmodified, in nodes: by the transport that it lets its users write."""
+"""The unmodified Raft of pysyncobj, run in nodes through its pluggable transport."""
 
 from __future__ import annotations
 

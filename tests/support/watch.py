@@ -1,4 +1,4 @@
-"""A node that notes what its clock shows at each beat, for tests of clocks and of slow nodes."""
+"""A node that records its clock at each tick, for tests of clocks and of slow nodes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from happysim.worlds.world import World
 
 
 class Watch(Node):
-    """Notes what its clock shows at each beat of a timer of one second."""
+    """Records its clock each time that a one-second timer fires."""
 
     seen: list[int] = []
 
@@ -25,7 +25,7 @@ class Watch(Node):
 
 
 def beats(*faults: object, seconds: float = 6) -> tuple[list[float], list[float]]:
-    """What the clock showed at each beat, and when that was, in seconds."""
+    """Return the node's clock readings and the true times of its ticks, in seconds."""
     simulation = Simulation(World.of(Watch("n1")), faults=faults, trace=True)  # type: ignore[arg-type]
     simulation.run(seconds)
     times = [(each.at or 0) / NS for each in simulation.schedule if each.kind is Kind.FIRE]

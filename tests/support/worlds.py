@@ -1,4 +1,4 @@
-"""What a test asks of a world."""
+"""Helpers to inspect a world in tests."""
 
 from __future__ import annotations
 
@@ -8,5 +8,5 @@ from happysim import World
 
 
 def answers(world: World, client: str) -> list[Any]:
-    """The results that a client has got so far, in order."""
+    """Return the results that `client` has received so far, in order."""
     return [call.result for call in world.history.of(client) if call.done]

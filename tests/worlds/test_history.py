@@ -1,4 +1,4 @@
-"""A history keeps what real time means to clients, and nothing more."""
+"""A history keeps the real-time precedence of calls, and no other timing."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Event = tuple[str, str]
 
 
 def record(events: list[Event]) -> History:
-    """The history of a run; a client's events alternate between invoking and returning."""
+    """Return the history of `events`. A client's events alternate between invoke and return."""
     history = History()
     for client, operation in events:
         if client in history.open:
@@ -33,7 +33,7 @@ def record(events: list[Event]) -> History:
 
 
 def precedence(events: list[Event]) -> set[tuple[Event, Event]]:
-    """Which call returned before which was invoked, from the places of the events."""
+    """Return the pairs of calls in which the first returned before the second was invoked."""
     places: dict[Event, list[int]] = {}
     for place, event in enumerate(events):
         places.setdefault(event, []).append(place)
@@ -239,7 +239,7 @@ def test_a_history_prints_a_call_a_line_with_what_is_new_before_it() -> None:
 def test_a_history_of_recorded_times_says_who_was_first_where_the_times_do() -> None:
     recorded = [
         ("a", "w", 1, 2, "W"),
-        ("a", "x", 2, 5, "X"),  # invoked as the one before returned: perhaps earlier
+        ("a", "x", 2, 5, "X"),  # invoked as w returned, so they may overlap
         ("b", "y", 3, None, None),  # no answer came
         ("b", "z", 6, 7, "Z"),
     ]

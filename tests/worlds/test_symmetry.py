@@ -1,4 +1,4 @@
-"""Interchangeable nodes: what is renamed with them, and what is refused."""
+"""Symmetric nodes: which values are renamed with them, and which models are rejected."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ SWAPPED = {"n1": "n2", "n2": "n1"}
 
 @message
 class Claim:
-    """A claim of its sender, with the sender's name as text that is no name."""
+    """A claim. `text` may spell the sender's name as plain text, which is not renamed."""
 
     number: int = 0
     text: str = ""
@@ -73,7 +73,7 @@ class Listing(Claimant):
 
 
 class Favours(Claimant):
-    """Claims to one node only, which it knows by a text."""
+    """Sends its claim to one node, whose name is hard-coded as text."""
 
     text: str = "n1"
 
@@ -186,7 +186,7 @@ def test_a_protocol_that_tells_nodes_apart_is_refused(
     kind: type[Node], text: str, said: str
 ) -> None:
     broken = world(kind, text)
-    for _ in range(2):  # what was refused once is refused again
+    for _ in range(2):  # the second attempt is rejected too
         with pytest.raises(
             ScenarioError, match=f"(?s)declared symmetric, but {kind.__name__}"
         ) as no:

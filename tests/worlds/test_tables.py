@@ -1,4 +1,4 @@
-"""Numbers are private: they remember every local step, and show in nothing that a user sees."""
+"""The tables cache every local step by number, and those numbers never reach the user."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_equal_values_have_one_number_and_it_leads_back() -> None:
 
 def test_no_two_values_have_one_number_whenever_ctrl_c_came() -> None:
     class Interrupted(dict[Any, int]):
-        """Adds a value, and then there is an interrupt, once."""
+        """Raises one interrupt, right after it has added a value."""
 
         def setdefault(self, value: Any, number: int) -> int:  # type: ignore[override]
             known = super().setdefault(value, number)

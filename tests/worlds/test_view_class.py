@@ -1,4 +1,4 @@
-"""A view answers like the node that it shows, and whatever it answers from is logged as read."""
+"""A view behaves like its node, and logs every field that it reads."""
 
 import abc
 import copy

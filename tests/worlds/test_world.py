@@ -51,7 +51,7 @@ class Sender(Node):
 
 
 class Receiver(Node):
-    """Keeps what it gets; ignores the letter x."""
+    """Records the letters that it receives, and ignores the letter x."""
 
     got: str = ""
     kept: str = durable("")
@@ -181,7 +181,7 @@ def test_two_messages_that_read_the_same_are_refused_by_name() -> None:
     [
         (unordered, ["aab", "aba", "baa"]),
         (ordered, ["aba"]),
-        # A set: two a's are one message, and each may come again for ever. Three deliveries of it:
+        # A set: two a's are one message, and each can be redelivered forever. After 3 deliveries:
         (duplicating, ["aaa", "aab", "aba", "abb", "baa", "bab", "bba", "bbb"]),
     ],
 )
@@ -490,7 +490,7 @@ class Role(enum.Enum):
 
 
 class Rich(Node):
-    """Has everything that a view may be asked for."""
+    """Has every kind of attribute that a view must support."""
 
     votes: list[int] = [1, 2]
     _hidden: int = 7
@@ -644,7 +644,7 @@ def test_a_split_that_is_listed_twice_or_from_both_sides_is_one_choice() -> None
 
 
 class Watcher(Node):
-    """Notes the time when it is woken."""
+    """Records the time at which it is woken."""
 
     seen: int | None = None
 

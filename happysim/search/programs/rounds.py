@@ -125,7 +125,7 @@ class ProgramRounds:
         if self.narrows and not is_last:
             if worlds >= _SECOND_WORLDS:
                 last = self._search_narrowed(worlds)
-                if self._is_decided:  # Only its counts: what holds in it says nothing.
+                if self._is_decided:  # Keep only its counts: a pass in it proves nothing.
                     return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
             elif any(len(each.kind.happysim_members) > 2 for each in _nodes(self.scenario)):
                 return report  # In a larger cluster, the first narrowed search pays best.

@@ -222,7 +222,7 @@ def content(value: Any, names: dict[str, str]) -> Any:
 
 
 def told(world: World, names: dict[str, str]) -> Any:
-    """All that is in a world, with its names replaced."""
+    """Return everything in `world`, with its node names replaced according to `names`."""
     nodes = {
         names.get(node.name, node.name): (
             node.is_up,

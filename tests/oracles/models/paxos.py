@@ -1,4 +1,4 @@
-"""Single-decree Paxos whose value is a register's, written once.
+"""Single-decree Paxos that implements a write-once register.
 
 **Source**: Lamport, "Paxos made simple", 2001. **Assumes**: an asynchronous network; no crash.
 **Deviates**: a server proposes once, for the first client that asks; once it knows the decision it
@@ -62,7 +62,7 @@ class PaxosServer(Node):
             return
         self.proposal = (put.request, sender, put.value)
         self.ballot = (self.ballot[0] + 1, self.id)
-        # As if it had sent Prepare to itself, and answered.
+        # Act as if it had sent Prepare to itself and answered.
         self.prepares = {(host.name, self.accepted)}
         self.accepts = set()
         host.broadcast(Prepare(self.ballot))

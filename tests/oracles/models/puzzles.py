@@ -1,4 +1,4 @@
-"""Textbook systems without a network, each as one node: jugs, and a ring that mends itself."""
+"""Textbook systems without a network, each as one node: jugs and a self-stabilizing ring."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from happysim import Host, Node, World, action, step_always
 
 
 class Jugs(Node):
-    """A jug of 3 gallons, one of 5, a tap and a drain. To fill a full jug is a step too."""
+    """A 3-gallon jug, a 5-gallon jug, a tap and a drain. Filling a full jug counts as a step."""
 
     small: int = 0
     big: int = 0
@@ -43,7 +43,7 @@ def die_hard() -> World:
 
 
 class Ring(Node):
-    """Privileges that go round a ring, whatever state it begins in.
+    """A self-stabilizing token ring: privileges circulate from any initial state.
 
     **Source**: Dijkstra, "Self-stabilizing systems in spite of distributed control", 1974: the
     solution with K-state machines.
@@ -52,7 +52,7 @@ class Ring(Node):
     states: list[int]
 
     def privileged(self) -> list[int]:
-        """The machines that may move; there is always one."""
+        """Return the machines that may move. There is always at least one."""
         return [i for i, each in enumerate(self.states) if (i == 0) == (each == self.states[i - 1])]
 
     @action
@@ -63,7 +63,7 @@ class Ring(Node):
 
 
 def token_ring(machines: int = 4) -> dict[str, World]:
-    """As many states as machines; it may begin in any."""
+    """Return every initial state of a ring in which K equals the number of machines."""
     starts = product(range(machines), repeat=machines)
     return {f"states {states}": World.of(Ring("ring", list(states))) for states in starts}
 

@@ -1,7 +1,7 @@
-"""A register served to clients: the client that all its servers share, one server, and ABD.
+"""Replicated registers: a shared client, a single-copy server and ABD.
 
-A client writes once and then reads once, each from the next server in turn, and keeps the history
-of what it asked and got. What it does not await changes nothing.
+A client writes once and then reads once, each time at the next server, and records its requests and
+responses in the history. It ignores responses that it is not waiting for.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class Client(Node):
 def with_clients(
     kind: type[Node], servers: int, clients: int, network: Delivery | None = None
 ) -> World:
-    """Servers 0 .. S-1 of a kind, and clients S .. S+C-1."""
+    """Return a world with servers 0 .. S-1 of class `kind`, and clients S .. S+C-1."""
     names = tuple(f"s{i}" for i in range(servers))
     return World.of(
         *(kind(name, i) for i, name in enumerate(names)),
@@ -93,7 +93,7 @@ def with_clients(
 
 
 class SingleCopy(Node):
-    """One copy of the register, which knows of no other."""
+    """One copy of the register, without replication."""
 
     id: int
     value: str | None = None
@@ -143,8 +143,8 @@ class Abd(Node):
     id: int
     seq: Seq = (0, 0)
     value: str | None = None
-    # (1, request, client, is a write, value to write, answers) while it asks,
-    # (2, request, client, is a write, value read, acks) while it records; else None.
+    # During the query phase: (1, request, client, is a write, value to write, answers).
+    # During the record phase: (2, request, client, is a write, value read, acks). Otherwise None.
     phase: tuple[Any, ...] | None = None
 
     def on_start(self, host: Host) -> None:

@@ -47,7 +47,7 @@ class Ewd840(Node):
 
 
 def ewd840(nodes: int = 3) -> dict[str, World]:
-    """Every activity, every colour, every place of the token; the token is black."""
+    """Return an initial state for each activity, colouring and position of the black token."""
     flags = list(product([False, True], repeat=nodes))
     starts = product(flags, flags, range(nodes))
     return {
@@ -112,7 +112,7 @@ class ChangRoberts(Node):
 
 
 def chang_roberts() -> dict[str, World]:
-    """Three nodes with the ids 1, 2, 3 along the ring; every set of initiators."""
+    """Return a ring with the ids 1, 2, 3 for each set of initiators."""
     starts = product([False, True], repeat=3)
     return {
         f"initiators {flags}": World.of(ChangRoberts("ring", [1, 2, 3], list(flags)))

@@ -1,4 +1,4 @@
-"""Small models of networks and faults: ping-pong, nodes that do nothing, a message nobody minds."""
+"""Small models of networks and faults: ping-pong, idle nodes and an ignored message."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Player(Node):
 
 
 def ping_pong(most: int = 1) -> World:
-    """A rally on a network that loses and repeats; to be searched with counts of at most `most`."""
+    """Return a rally on a lossy, duplicating network. Callers bound the counts by `most`."""
     faults = Faults(drops=unlimited)
     return World.of(Player("p0", True), Player("p1", False), faults=faults, network=duplicating())
 
@@ -67,7 +67,7 @@ def inert(nodes: int = 3, down_max: int = 1) -> World:
 
 
 class Ticking(Node):
-    """Counts its ticks since it started, and all of them. A crash shows only once it is over."""
+    """Counts its ticks since the last start, and in total. Only a restart reveals a crash."""
 
     since: int = durable(0)
     ever: int = durable(0)
@@ -112,7 +112,7 @@ class Server(Node):
 
 
 class Sender(Node):
-    """Sends one of each."""
+    """Sends one message of each type."""
 
     def on_start(self, host: Host) -> None:
         host.send("server", Ignored())

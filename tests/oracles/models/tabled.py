@@ -1,4 +1,4 @@
-"""A node that is a table: what it does in each local state, to be drawn at random."""
+"""A node driven by a table of rules, so that tests can generate protocols at random."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Red:
 
 @message
 class Blue:
-    """As Red, but another value."""
+    """Has the same fields as Red, but is never equal to it."""
 
     kind: int
 
@@ -43,7 +43,7 @@ class Rule(NamedTuple):
 
 
 class Tabled(Node):
-    """Does what its rules say. `sends_left` keeps the number of worlds finite."""
+    """Follows its rules. `sends_left` keeps the state space finite."""
 
     rules: tuple[Rule, ...]
     state: int = 0
@@ -144,7 +144,7 @@ class Tabled(Node):
 
 @dataclass(frozen=True)
 class Grant:
-    """An answer that a client can do something with."""
+    """A response that binds to its client as a `Held`."""
 
     to: str
 
@@ -153,7 +153,7 @@ class Grant:
 
 
 class Held:
-    """A grant as its client has it: releasing it sends a message, or yields a request."""
+    """The client's side of a grant. Releasing it sends a message or yields a request."""
 
     def __init__(self, to: str, outbox: list[Any]) -> None:
         self.to, self.outbox = to, outbox
@@ -164,10 +164,10 @@ class Held:
 
 
 def asks(plan: tuple[tuple[Any, ...], ...]) -> Any:
-    """A client: its requests in turn; one answer ends it, another one makes it fail.
+    """Make the requests of `plan` in order. One answer ends the client, another makes it fail.
 
-    An entry is (to, asked), or (to, asked, how): `call`, `try` (with a timeout), `post` or `sleep`.
-    A grant that came is released at once, or at the end; where both are done, the first is awaited.
+    An entry is (to, asked) or (to, asked, how), where how is `call`, `try` (with a timeout), `post`
+    or `sleep`. A grant is released at once or at the end. If both happen, the first is awaited.
     """
     held = None
     for to, asked, *rest in plan:

@@ -47,7 +47,7 @@ class Coordinator(Node):
 
 
 class Manager(Node):
-    """Works, then prepares or aborts by itself; what the coordinator says is final."""
+    """Works, then prepares or aborts on its own. The coordinator's decision is final."""
 
     state: str = "working"
 

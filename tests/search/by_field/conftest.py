@@ -20,7 +20,7 @@ _WORK = "handler_calls", "evaluations"
 
 @dataclass
 class Compared:
-    """What all ways agree on.
+    """The result on which all three searches agree.
 
     `is_by_field` says that the search by fields ran to its end, and `is_same_work` that both
     kernels called handlers and properties equally often.

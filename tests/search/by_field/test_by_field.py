@@ -1,6 +1,6 @@
-"""What the search by fields must get right, one case each. `compared` checks it against the tables.
+"""Edge cases of the search by fields. `compared` checks each against the ordinary search.
 
-A model does its unusual thing only late, so that the search by fields is what meets it.
+Each model behaves unusually only late, after the search by fields has taken over.
 """
 
 from __future__ import annotations

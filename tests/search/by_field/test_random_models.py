@@ -26,7 +26,7 @@ def test_random_models_give_the_same_counts_verdicts_and_schedules(
         path = tmp_path / f"model_{seed}.py"
         path.write_text(source_of(seed))
         model = runpy.run_path(str(path))
-        # Every third search empties its cache again and again.
+        # Every third search has a tiny cache, which is cleared repeatedly.
         monkeypatch.setattr(by_field, "CACHE", (250_000, 3) if seed % 3 else (40, 0))
         try:
             found = compared(model["scenario"], *model["PROPERTIES"], **model["OPTIONS"])
@@ -35,5 +35,5 @@ def test_random_models_give_the_same_counts_verdicts_and_schedules(
             error.add_note(f"the model is {path}")
             raise
         by_fields += found.is_by_field
-    # The others end within their first states.
+    # The other searches finish before the search by fields takes over.
     assert by_fields >= len(SEEDS) // 2

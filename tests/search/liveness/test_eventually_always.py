@@ -1,4 +1,4 @@
-"""`eventually_always` beyond small graphs: tests/oracles compares those with brute force."""
+"""Cases of `eventually_always` beyond the small graphs that tests/oracles covers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which runs count. Most cases here are ones in which a simpler search would say `Holds`."""
+"""Which runs are fair. In most of these cases a simpler search would report `Holds`."""
 
 from __future__ import annotations
 
@@ -232,7 +232,7 @@ def test_timers_that_await_their_own_answers_can_still_expire_together() -> None
 
 
 class Climber(Node):
-    """Counts for ever; it may finish while it is below a number, and must at another."""
+    """Counts forever. It may finish while below `may_below`, and must finish at `must_at`."""
 
     may_below: int = 0
     must_at: int = -1

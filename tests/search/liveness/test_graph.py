@@ -1,4 +1,4 @@
-"""Both graphs against brute force: every set of steps that a run could repeat is tried."""
+"""Compares both graphs with brute force, which tries every set of steps that could repeat."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Case(NamedTuple):
     steps: list[list[tuple[int, int]]]
     starts: int
     anew: bool
-    # Of each label, and then of each variant: its base, and the labels that it sets anew.
+    # For each label and then each variant: its base label, and the labels that it resets.
     paid: list[list[int]]
 
     def put_into(self, graph: Graph) -> Graph:
@@ -38,7 +38,7 @@ class Case(NamedTuple):
         return graph
 
     def is_fair(self, worlds: set[int], edges: Sequence[Edge]) -> bool:
-        """By the definition, of a run that visits just these for ever."""
+        """Apply the definition of fairness to a run that repeats exactly these forever."""
         for label, flags in enumerate(self.flags):
             offers = [
                 [to for to, each in self.steps[at] if self.paid[each][0] == label] for at in worlds
@@ -70,7 +70,7 @@ def drawn(seed: int, worlds_max: int) -> Case:
 
 
 def is_tour(edges: Sequence[Edge]) -> bool:
-    """True where one closed walk takes all of these steps."""
+    """Return whether one closed walk takes all of `edges`."""
     for pairs in ([(a, b) for a, b, _ in edges], [(b, a) for a, b, _ in edges]):
         reached = {edges[0][0]}
         for _ in pairs:

@@ -1,4 +1,4 @@
-"""Monitors without time: what they remember is part of the state of a search."""
+"""Untimed monitors: a monitor's state is part of the state of a search."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Turns:
 
 
 class TakeTurns:
-    """The same world is reached on runs that break this, and on runs that do not."""
+    """A monitor that breaks on some runs to a state, and holds on other runs to it."""
 
     def __init__(self) -> None:
         self.turns = Turns()

@@ -1,4 +1,4 @@
-"""Retries to a node that is down or cut off never come back to a world, and go on for ever."""
+"""Retries to a crashed or partitioned node pile up forever, so no state repeats."""
 
 from __future__ import annotations
 

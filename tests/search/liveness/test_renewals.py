@@ -1,4 +1,4 @@
-"""A timer that is set anew again and again need not fire."""
+"""A timer that is reset repeatedly need not fire."""
 
 from __future__ import annotations
 

@@ -105,7 +105,7 @@ def wins(first_term: int) -> list[str]:
     return [step for term in range(5) for step in election("a", "b", first_term + term)]
 
 
-# An election of c's raises the term in all messages that follow.
+# An election by c raises the term in all later messages.
 NEEDLESS = ["act c campaign", "deliver c -> a Ask(term=1)", *wins(2)]
 
 
@@ -122,7 +122,7 @@ def verdict_of(prop: Property, schedule: list[str]) -> Broken:
 
 
 def searched(prop: Property, schedule: list[str], effort: int = 4_000) -> list[Run]:
-    """Return what the local search alone yields, each replayed by text."""
+    """Return the runs that the local search alone yields, each replayed from its text."""
     search = LocalSearch(run_of(prop, schedule), prop, lambda _: True, prop.scenario.bounds.within)
     return [run_of(prop, each) for each in search.improvements(effort, Deadline())]
 

@@ -1,6 +1,6 @@
-"""Shrinking: what comes out breaks the property, is 1-minimal, and is the same every time.
+"""A shrunk schedule breaks the property, is 1-minimal and is deterministic.
 
-Minimality is checked by brute force: each single choice is left out in turn, and the rest followed.
+Minimality is checked by brute force: remove each choice in turn, and replay the rest.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ from happysim.spec.property import no_handler_raises
 from properties.support.sizes import sized, thinned
 from tests.support.kernels import one_kernel
 
-# -- protocols that can do everything ------------------------------------------------------------
+# -- protocols with every kind of choice ---------------------------------------------------------
 
 
 @message
@@ -122,7 +122,7 @@ def busy(script: bool = True) -> World:
     )
 
 
-# For each kind of choice, what can only come about by one of that kind.
+# For each kind of choice, a condition that cannot be reached without it.
 NEEDS: dict[Kind, Callable[[World], bool]] = {
     Kind.START: lambda world: world["b"].mode != "",
     Kind.FIRE: lambda world: world["b"].ticks == 3,
@@ -162,7 +162,7 @@ EVERY = [*(pytest.param(never(kind), id=kind.value) for kind in NEEDS),
 
 
 def wander(prop: Property, seed: int, steps: int) -> Broken | None:
-    """A run of random choices up to the first violation, all kinds of choices equally likely."""
+    """Make a random run up to the first violation, with all kinds of choice equally likely."""
     random = Random(seed, "wander")
     first = world = first_world(prop.scenario, "")
     schedule: list[Choice] = []
@@ -183,7 +183,7 @@ def wander(prop: Property, seed: int, steps: int) -> Broken | None:
 
 @cache
 def long_ones(prop: Property, count: int = 1) -> list[Broken]:
-    """The longest of the first four random runs that break a property."""
+    """Return the `count` longest of the first four random runs that break `prop`."""
     runs = (wander(prop, seed, steps=120) for seed in range(99))
     found = list(islice((run for run in runs if run is not None), 4))
     return sorted(found, key=lambda each: -len(schedule_of(each)))[:count]
@@ -195,7 +195,7 @@ def schedule_of(broken: Broken) -> tuple[Choice, ...]:
 
 
 def broken_by(prop: Property, *schedule: str) -> Broken:
-    """The verdict of a schedule that breaks a property in its last choice."""
+    """Return the verdict for `schedule`, whose last choice must break `prop`."""
     run = follow(first_world(prop.scenario, ""), schedule, prop)
     assert run.wrong is not None
     assert len(run.schedule) == len(schedule)
@@ -275,12 +275,12 @@ def test_faults_are_left_out_first() -> None:
     def two_pings_and_work(world: World) -> bool:
         return world["c"].pings < 2 or world["b"].done < 3
 
-    # c hears a's first word twice, by a copy, and then its second word as well.
+    # c receives a's first ping twice, because it is duplicated, and then its second ping.
     start = [f"start {name} choosing 'fast'" for name in "abc"]
     copied = ["fire a tick", "duplicate a -> c Ping(number=1)"]
     heard = [*["deliver a -> c Ping(number=1)"] * 2, "fire a tick", "deliver a -> c Ping(number=2)"]
     broken = broken_by(two_pings_and_work, *start, *copied, *heard, *["act b work"] * 3)
-    # Ten choices either way; leaving out the second word would keep the copy.
+    # Both candidates have ten choices, but removing the second ping would keep the duplicate.
     assert measure(schedule_of(shrink(broken, prove_worlds=0)))[:2] == (0, 10)
 
 
@@ -525,7 +525,7 @@ def test_shrinking_stays_inside_the_bound_of_the_search(prop: Any, options: Any)
 
 
 class TwoWays(Node):
-    """Is wrong after three small steps, or after one large one."""
+    """Breaks the property after three small steps or one large one."""
 
     step: int = 0
 
@@ -570,7 +570,7 @@ def test_with_little_effort_the_best_so_far_is_returned_and_says_that_it_is_not_
 
 
 class Diary(Node):
-    """Writes and never syncs, so that a crash may lose as many writes as were made."""
+    """Writes and never syncs, so a crash may lose any number of its writes."""
 
     pages: int = durable(0)
 
@@ -592,7 +592,7 @@ def test_a_crash_that_loses_fewer_writes_stands_in_for_one_that_loses_more() -> 
 
 
 class Tick(Node):
-    """Counts, as often as it likes."""
+    """Counts its ticks without a limit."""
 
     ticks: int = 0
 
@@ -611,7 +611,7 @@ def two_clocks() -> World:
 
 @monitor(two_clocks)
 class never_ten_turns:
-    """It is not ten times that the other clock ticks than the one before."""
+    """The ticking clock changes fewer than ten times."""
 
     def __init__(self) -> None:
         self.seen: list[str] = []
@@ -623,7 +623,7 @@ class never_ten_turns:
 
 @monitor(two_clocks)
 class never_ten_turns_of_an_iterator:
-    """The same, by something of which there is no copy."""
+    """The same monitor with a generator in its state, so that it cannot be copied."""
 
     def __init__(self) -> None:
         self.seen: list[str] = []
@@ -659,6 +659,6 @@ def test_a_monitor_that_can_be_copied_shrinks_to_the_same_with_less_effort(
         found.append((small.schedule, sum(len(run.schedule) for run in made)))
     (slow, most), (fast, less) = found
     assert fast == slow
-    # A monitor is told of each node of the first world, and that was the first turn.
+    # A monitor is called for each node of the initial state, which counts as the first turn.
     assert len(slow) == 9
     assert less < 0.8 * most

@@ -1,4 +1,4 @@
-"""`delays`: messages arrive in order of age, but for a few."""
+"""`delays` delivers messages oldest first, with a few exceptions."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def some_note_is_in_time(world: World) -> bool:
 
 
 def test_one_message_is_overtaken_by_many_on_its_own_link() -> None:
-    # By equal chances the note is passed over 23 times in one run of 2^23.
+    # With uniform choices, only one run in 2^23 skips the note 23 times.
     assert check(some_note_is_in_time, by=uniform(1, runs=100)).unknown
     assert check(some_note_is_in_time, by=delays(1, runs=100)).broken
 

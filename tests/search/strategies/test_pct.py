@@ -1,4 +1,4 @@
-"""PCT keeps the odds that its paper promises, where uniform chance has worse ones."""
+"""PCT achieves the probability that its paper guarantees, and uniform random runs do not."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ RUNS = 600
 
 
 class Walker(Node):
-    """Takes nine steps; a message that comes right after the eighth one finds it there."""
+    """Takes nine steps. The bug needs a message to arrive right after the eighth."""
 
     at: int = 0
     met_at: int | None = None
@@ -53,12 +53,12 @@ def hits(policy: Any, runs: int = RUNS) -> int:
 @one_kernel
 @pytest.mark.slow
 def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
-    # Two strands of 10 steps in all. The walker's comes first in 1/2 of all runs, and it falls
-    # behind right after its eighth step in 1/10 of those: 1 / (n k^(d-1)) = 1/20, 30 of 600.
+    # There are two threads with 10 steps in all. The walker has priority in 1/2 of the runs, and
+    # loses it right after its eighth step in 1/10 of those: 1 / (n k^(d-1)) = 1/20, or 30 of 600.
     # The standard deviation is 5.3.
     found = hits(lambda seed: pct(seed, runs=1, depth=2, steps=STEPS + 1))
     assert 14 <= found <= 46
-    # Uniform chance must prefer the step to the message 8 times, and then the message: 1/512.
+    # A uniform run must pick the step over the message 8 times, and then the message: 1/512.
     by_chance = hits(lambda seed: uniform(seed, runs=1, steps=STEPS + 1), sized(200, RUNS))
     assert by_chance <= sized(2, 5)
 

@@ -1,4 +1,4 @@
-"""The portfolio: what a search finds, and what lies too deep for it; the same on every kernel."""
+"""The portfolio finds the bugs of an exhaustive search and deeper ones, on either kernel."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def told(*properties: Property, **options: Any) -> Any:
 
 
 def test_without_a_policy_a_mistake_too_deep_for_a_search_is_found() -> None:
-    prop = below(38, count=4)  # C(41, 4) = 101,270 worlds are nearer
+    prop = below(38, count=4)  # C(41, 4) = 101,270 states are shallower
     verdict = check(prop, max_worlds=100_000)
     assert isinstance(verdict, Broken)
     assert not verdict.shortest
@@ -172,7 +172,7 @@ def test_what_a_run_finds_is_told_at_once() -> None:
 def test_an_unknown_verdict_says_what_was_covered() -> None:
     holds, at_rest = below(2000), quiescent(dials)(lambda world: False)
     far = reachable(dials)(lambda world: world["d0"].at == 2000)
-    # C(13, 8) = 1,287 worlds lie within 5 choices, and 3,003 within 6.
+    # C(13, 8) = 1,287 states lie within 5 choices, and 3,003 within 6.
     report = explore(dials, holds, at_rest, far, by=EAGER, max_worlds=3000)
     runs = r"(\d+) random runs and (\d+) guided runs of up to \d+ steps; new states were still"
     for prop, complete in (

@@ -1,4 +1,4 @@
-"""A random search is its seed; it stays inside its bounds, and never claims to have seen all."""
+"""A random search depends only on its seed, stays in bounds and never claims completeness."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from tests.support.nodes import Ping, chain, fork, ring
 
 
 class Chatter(Node):
-    """Nodes that send to each other what they draw."""
+    """Sends randomly chosen values to its peers."""
 
     heard: tuple[int, ...] = ()
 

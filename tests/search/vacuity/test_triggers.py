@@ -1,4 +1,4 @@
-"""An invariant is called vacuous if, and only if, each check waits for what never happens."""
+"""An invariant is vacuous if, and only if, each of its checks has a trigger that never fires."""
 
 from __future__ import annotations
 
