@@ -48,7 +48,7 @@ def test_every_fault_of_a_simulation_and_of_a_search_has_a_row() -> None:
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0])
-def test_a_row_links_to_a_protocol_with_a_mistake(row: list[str]) -> None:
+def test_a_row_links_to_a_protocol_with_a_bug(row: list[str]) -> None:
     links = re.findall(r'\]\((\S+) "(\w+)"\)', row[-1])
     assert links, "end the row with a link to a protocol that breaks under this fault alone"
     for path, name in links:
@@ -76,7 +76,7 @@ NEEDED: dict[str, Any] = {"Degrade": {"link": lossy_network(0.5)}, "Upgrade": {"
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_a_fault_that_names_nobody_befalls_somebody_again_and_again(name: str) -> None:
+def test_a_fault_without_targets_is_injected_repeatedly(name: str) -> None:
     fault = FAULTS[name](**NEEDED.get(name, {}))
     upgrades = tuple((each, Member2) for each in NAMES)
     world = World.of(*map(Member, NAMES), faults=Faults(crashes=1, upgrades=upgrades))

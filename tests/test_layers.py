@@ -320,7 +320,7 @@ def test_imports_follow_the_arrows(rule) -> None:
     assert not broken, "\n".join([*broken, REMEDY])
 
 
-def test_every_package_says_what_it_holds() -> None:
+def test_every_package_has_a_description() -> None:
     packages = [path for path in MODULES.values() if path.name == "__init__.py"]
     assert not [path for path in packages if not ast.get_docstring(ast.parse(path.read_bytes()))]
 
@@ -340,7 +340,7 @@ def test_the_order_inside_a_layer_is_enforced(name: str, imported: str, is_allow
     assert (not against_the_order(f"happysim.{name}", imports)) == is_allowed
 
 
-def test_no_modules_import_each_other_in_a_ring() -> None:
+def test_there_are_no_import_cycles() -> None:
     imports = {name: imports_of_file(name, path, MODULES) for name, path in MODULES.items()}
     cycle = find_cycle(imports)
     remedy = "move what two of them need into a module that imports neither"
@@ -352,7 +352,7 @@ KNOTTED = {"worlds", "protocols", "smt"}
 
 
 @pytest.mark.parametrize("layer", sorted({*ARROWS} - KNOTTED))
-def test_no_modules_of_a_layer_know_each_other_in_a_ring(layer: str) -> None:
+def test_no_layer_has_an_import_cycle_even_for_type_checking(layer: str) -> None:
     """Type-checking imports count too. Break a cycle with a protocol that one module owns."""
     own = {name: path for name, path in MODULES.items() if layer_of(name) == layer}
     imports = {name: imports_of_file(name, path, MODULES) for name, path in own.items()}
@@ -446,7 +446,7 @@ TOP_RULE = "rule: imports stand at the top of the file, not in a function"
         ),
     ],
 )
-def test_each_rule_catches_its_breach(name: str, source: str, broken: list[str]) -> None:
+def test_each_rule_catches_its_violation(name: str, source: str, broken: list[str]) -> None:
     is_package = name in ("happysim", "happysim.content")
     assert broken_rules(name, imports_of(source, name, KNOWN, is_package)) == broken
 
@@ -463,7 +463,7 @@ FOR_TYPES = "if TYPE_CHECKING:\n    import a"
         pytest.param(FOR_TYPES, True, ["a", "b", "a"], id="such a ring where none may be"),
     ],
 )
-def test_a_ring_of_imports_is_found(b_source: str, typing_too: bool, cycle: list[str]) -> None:
+def test_an_import_cycle_is_found(b_source: str, typing_too: bool, cycle: list[str]) -> None:
     imports = {
         name: imports_of(source, name, {"a", "b"}, is_package=False)
         for name, source in {"a": "import b", "b": b_source}.items()

@@ -25,7 +25,7 @@ def run(code: str) -> str:
 LOADED = "\nimport sys; print(*sys.modules)"
 
 
-def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
+def test_the_pytest_plugin_imports_almost_nothing() -> None:
     loaded = {*run(f"import happysim.front.pytest_plugin{LOADED}").split()}
     assert {name for name in loaded if name.startswith("happysim")} == {
         "happysim",
@@ -42,7 +42,7 @@ def test_what_every_run_of_pytest_loads_is_next_to_nothing() -> None:
     assert not loaded & {"rich", "z3", "hypothesis"}
 
 
-def test_a_first_file_waits_for_no_simulation_solver_or_protocol() -> None:
+def test_a_first_file_imports_no_simulation_solver_or_protocol() -> None:
     names = "Faults, Host, Node, World, always, call, check, message, on, quiescent"
     loaded = {*run(f"from happysim import {names}{LOADED}").split()}
     assert not loaded & {"happysim.sim", "happysim.smt", "happysim.protocols", "happysim.trace"}
@@ -66,11 +66,11 @@ def test_a_first_file_waits_for_no_simulation_solver_or_protocol() -> None:
         2,
     ),
 )
-def test_every_way_to_a_name_leads_there(code: str) -> None:
+def test_every_way_to_import_a_name_works(code: str) -> None:
     assert run(code) == "True"
 
 
-def test_a_name_that_is_not_there_is_named() -> None:
+def test_a_missing_name_is_named_in_the_error() -> None:
     with pytest.raises(AttributeError, match="module 'happysim' has no attribute 'chek'"):
         _ = happysim.chek  # type: ignore[attr-defined]
 

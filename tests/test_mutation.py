@@ -80,7 +80,7 @@ def test_a_bare_return_is_left_out_and_one_with_a_value_is_not() -> None:
         "if TYPE_CHECKING:\n x = 7",
     ],
 )
-def test_what_is_not_behaviour_has_no_mutants(text: str) -> None:
+def test_code_without_behaviour_has_no_mutants(text: str) -> None:
     assert changes(text) == []
 
 
@@ -211,7 +211,9 @@ SURVIVORS = {"Counter: 0 -> -1 (no. 2)", "Counter: 0 -> 1 (no. 2)", "Counter: 0 
 
 
 @pytest.mark.slow
-def test_a_trial_tells_what_caught_a_mutant_and_which_survive(project: Path) -> None:
+def test_a_trial_reports_which_check_caught_a_mutant_and_which_mutants_survive(
+    project: Path,
+) -> None:
     endless = Mistake(
         "", "return a + a", "while True: pass", 0, 0, TWICE.lines, False, title="loop"
     )
@@ -223,7 +225,7 @@ def test_a_trial_tells_what_caught_a_mutant_and_which_survive(project: Path) -> 
 
 
 @pytest.mark.slow
-def test_what_an_earlier_run_found_is_no_verdict(project: Path) -> None:
+def test_the_result_of_an_earlier_run_is_not_a_verdict(project: Path) -> None:
     assert tried(project, TWICE)[TWICE.name].by
     (project / "test_counter.py").write_text(TESTS.replace("== 6", "in (0, 6)"))
     assert not tried(project, TWICE)[TWICE.name].by
@@ -232,7 +234,7 @@ def test_what_an_earlier_run_found_is_no_verdict(project: Path) -> None:
         tried(project, TWICE)
 
 
-def test_a_change_that_cannot_be_put_in_place_is_refused(project: Path) -> None:
+def test_a_change_that_cannot_be_swapped_in_is_rejected(project: Path) -> None:
     alone(changes_are_refused, project)
 
 
@@ -282,7 +284,7 @@ def test_a_survivor_is_reported_until_it_has_a_reason(
     assert [lived.name in each for each in wanting] == [True] * (not is_explained)
 
 
-def test_every_reason_is_about_a_mutant_that_there_is_and_admits_no_harm() -> None:
+def test_every_reason_is_about_an_existing_mutant_and_admits_no_harm() -> None:
     for file, explained in mutation.reasons().items():
         there = {each.name for each in mutants((ROOT / file).read_text(), assignments=True)}
         assert not explained.keys() - there, f"{file}: take these out of benchmarks/survivors.toml"
@@ -290,7 +292,7 @@ def test_every_reason_is_about_a_mutant_that_there_is_and_admits_no_harm() -> No
             assert why.startswith(("Equivalent: ", "Harmless: ")), "write a property for it"
 
 
-def test_every_mistake_can_be_made() -> None:
+def test_every_planted_bug_can_be_applied() -> None:
     for file, listed in mistakes(mutation.MISTAKES, ROOT).items():
         source = (ROOT / file).read_text()
         for mistake in listed:
@@ -298,7 +300,7 @@ def test_every_mistake_can_be_made() -> None:
 
 
 @pytest.mark.parametrize("text", ["a * a", "count"])
-def test_a_mistake_names_a_text_that_is_there_once(project: Path, text: str) -> None:
+def test_a_planted_bug_names_a_text_that_occurs_once(project: Path, text: str) -> None:
     (project / "listed.toml").write_text(f'["{FILE}"]\nwrong = ["{text}", "0"]')
     with pytest.raises(ValueError, match="give a text that it has once"):
         mistakes(project / "listed.toml", project)

@@ -135,7 +135,7 @@ def test_a_distributed_lock_is_granted_and_released(kind: Any) -> None:
     assert run.world["node-0"].state.held == ()
 
 
-def test_a_detector_suspects_who_is_silent() -> None:
+def test_a_detector_suspects_a_silent_node() -> None:
     detector = PhiAccrualDetector()
     for second in range(10):
         detector.heartbeat(float(second))

@@ -40,7 +40,7 @@ def it_stays_smaller(world: World) -> bool:
 """
 
 
-def test_a_row_tells_of_a_search_and_its_verdicts(
+def test_a_row_describes_a_search_and_its_verdicts(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "properties_of_counters.py"

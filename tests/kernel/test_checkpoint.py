@@ -150,7 +150,7 @@ def not_both(world: World) -> bool:
     return not (world["a"].is_set and world["b"].is_set)
 
 
-def test_a_step_out_of_the_bounds_is_none_after_an_interrupt_either(tmp_path: Path) -> None:
+def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path) -> None:
     """The state was already checked via another parent, which the checkpoint does not record."""
 
     def found(left: int, by: Bfs) -> Report:
@@ -172,7 +172,7 @@ def test_a_step_out_of_the_bounds_is_none_after_an_interrupt_either(tmp_path: Pa
 
 
 @pytest.mark.parametrize("fingerprints", [False, True])
-def test_an_interrupt_ends_a_search_on_several_threads_where_it_ends_one(
+def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
     monkeypatch: pytest.MonkeyPatch, fingerprints: bool
 ) -> None:
     run = Tables.effects_of
@@ -216,7 +216,7 @@ def inside(world: World) -> bool:
 
 @pytest.mark.parametrize("within", [inside, None], ids=["bounded", "not bounded"])
 @pytest.mark.usefixtures("_same_code")
-def test_an_interrupt_within_a_world_counts_no_step_twice(
+def test_an_interrupt_while_expanding_a_state_counts_no_step_twice(
     tmp_path: Path, within: Callable[[World], bool] | None
 ) -> None:
     def counts(by: Bfs) -> Any:
@@ -267,7 +267,7 @@ class Fork(Node):
     ],
     ids=["depth", "within"],
 )
-def test_that_bounds_left_worlds_out_before_is_told_after(
+def test_a_resumed_search_still_reports_that_bounds_excluded_states(
     tmp_path: Path, bounds: dict[str, Any], said: str
 ) -> None:
     def judged(by: Bfs) -> tuple[str | None, str, int]:
@@ -301,7 +301,7 @@ def first_worlds(file: Path, **bounds: Any) -> Report:
     return explore(scenario.scenario, scenario, by=by, progress=stop, **bounds)
 
 
-def test_a_resumed_search_counts_as_one_that_was_not_interrupted(tmp_path: Path) -> None:
+def test_a_resumed_search_has_the_counts_of_an_uninterrupted_one(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     part = first_worlds(file)
     assert part.stopped == "interrupt"
@@ -335,7 +335,7 @@ def later_version(data: bytes) -> bytes:
         (lambda data: b"a text\n" * 9, "not a happysim checkpoint"),
     ],
 )
-def test_a_damaged_file_is_refused(
+def test_a_damaged_file_is_rejected(
     tmp_path: Path, damage: Callable[[bytes], bytes], said: str
 ) -> None:
     file = tmp_path / "search.checkpoint"
@@ -350,7 +350,7 @@ def with_checksum(data: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("flips", [sized(6, 20), pytest.param(2000, marks=pytest.mark.slow)])
-def test_a_made_up_file_does_no_harm(tmp_path: Path, flips: int) -> None:
+def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path, flips: int) -> None:
     file, damaged = tmp_path / "search.checkpoint", tmp_path / "damaged"
     first_worlds(file)
     whole = file.read_bytes()[:-4]
@@ -370,7 +370,7 @@ def test_a_made_up_file_does_no_harm(tmp_path: Path, flips: int) -> None:
     assert refused > flips / 3
 
 
-def test_parts_that_do_not_fit_together_are_refused(tmp_path: Path) -> None:
+def test_an_inconsistent_checkpoint_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     first_worlds(file)
     file.write_bytes(with_checksum(file.read_bytes()[:-12]))
@@ -379,7 +379,7 @@ def test_parts_that_do_not_fit_together_are_refused(tmp_path: Path) -> None:
         explore(prop.scenario, prop, by=bfs(resume=file))
 
 
-def test_a_missing_file_is_refused(tmp_path: Path) -> None:
+def test_a_missing_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(CheckpointError, match="cannot be read: No such file"):
         explore(two_phase.messages, by=bfs(resume=tmp_path / "none"))
 
@@ -393,7 +393,7 @@ def test_a_missing_file_is_refused(tmp_path: Path) -> None:
         ({"within": lambda world: True}, "another search; within"),
     ],
 )
-def test_a_checkpoint_of_another_search_is_refused(
+def test_a_checkpoint_of_another_search_is_rejected(
     tmp_path: Path, options: dict[str, Any], said: str
 ) -> None:
     file = tmp_path / "search.checkpoint"
@@ -440,7 +440,7 @@ def protocol(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callab
     sys.modules.pop("counting_up", None)
 
 
-def test_handlers_that_do_something_else_are_refused_by_name(
+def test_a_changed_handler_is_rejected_by_name(
     protocol: Callable[[str], Path],
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
@@ -456,7 +456,7 @@ def test_handlers_that_do_something_else_are_refused_by_name(
     assert "a behaves differently than when" in capsys.readouterr().err
 
 
-def test_the_command_line_goes_on_from_a_checkpoint(
+def test_the_command_line_resumes_from_a_checkpoint(
     protocol: Callable[[str], Path], capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = protocol("1")
@@ -476,7 +476,7 @@ PLACES = {
 
 
 @pytest.mark.parametrize(("place", "why"), PLACES.values(), ids=PLACES)
-def test_a_place_for_no_checkpoint_is_refused_before_the_search(
+def test_an_unwritable_checkpoint_path_is_rejected_before_the_search(
     tmp_path: Path, place: str, why: str
 ) -> None:
     for name in ("folder", "taken.part"):
@@ -496,7 +496,7 @@ def test_a_place_for_no_checkpoint_is_refused_before_the_search(
     assert sorted(tmp_path.iterdir()) == before
 
 
-def test_a_full_disk_is_told_before_the_search_and_the_older_checkpoint_stays(
+def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "search.checkpoint"
@@ -525,7 +525,7 @@ def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     assert file.read_bytes() == before
 
 
-def test_what_was_found_before_is_told_after(tmp_path: Path) -> None:
+def test_a_violation_found_before_the_interrupt_is_reported_after_resuming(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     world = two_phase.messages(5)
 
@@ -549,7 +549,7 @@ def test_what_was_found_before_is_told_after(tmp_path: Path) -> None:
     assert (report.worlds, report.steps) == (wanted.worlds, wanted.steps)
 
 
-def test_the_reference_kernel_says_that_it_writes_none(
+def test_the_reference_kernel_rejects_checkpoints(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv(VARIABLE, "reference")

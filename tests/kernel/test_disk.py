@@ -34,7 +34,7 @@ def memory(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> M
 
 
 @needs_native
-def test_the_worlds_are_the_same_and_no_file_is_left(tmp_path: Path, memory: Memory) -> None:
+def test_the_counts_are_the_same_and_no_file_is_left(tmp_path: Path, memory: Memory) -> None:
     folder = tmp_path / "made" / "here"
     world = two_phase.messages(5)
     wanted = explore(world, by=bfs())
@@ -58,7 +58,7 @@ def test_a_counterexample_is_the_same(tmp_path: Path, memory: Memory) -> None:
 
 @needs_native
 @pytest.mark.parametrize("bound", ["max_depth", "max_worlds"])
-def test_a_bound_is_met_at_the_same_place(tmp_path: Path, memory: Memory, bound: str) -> None:
+def test_a_limit_is_reached_at_the_same_point(tmp_path: Path, memory: Memory, bound: str) -> None:
     bounds: dict[str, Any] = {bound: {"max_depth": 12, "max_worlds": 5_000}[bound]}
     world = two_phase.messages(5)
     wanted = explore(world, by=bfs(), **bounds)
@@ -82,7 +82,7 @@ class Twice(Node):
 
 
 @needs_native
-def test_where_worlds_run_out_a_step_to_one_not_met_is_not_counted(
+def test_a_step_to_a_state_beyond_the_state_limit_is_not_counted(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv(VARIABLE, "native")
@@ -142,7 +142,7 @@ print(report.stopped, report[found].schedule == check(found, by=bfs()).schedule)
 
 @needs_native
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="limits its files on Linux only")
-def test_a_full_disk_ends_the_search_with_what_is_known(tmp_path: Path) -> None:
+def test_a_full_disk_stops_the_search_and_keeps_its_results(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-c", FULL, str(tmp_path)],
         env={**os.environ, "PYTHONPATH": str(ROOT), VARIABLE: "native"},
@@ -168,7 +168,7 @@ def test_the_reference_kernel_says_that_it_keeps_all_in_memory(
 
 
 @needs_native
-def test_worlds_without_dead_messages_go_to_the_disk_as_others_do(
+def test_dead_message_reduction_works_on_a_disk(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv(VARIABLE, "native")
@@ -179,7 +179,7 @@ def test_worlds_without_dead_messages_go_to_the_disk_as_others_do(
     assert told == (wanted.worlds, wanted.steps, wanted.depth, wanted.reduction, ())
 
 
-def test_a_folder_in_which_no_file_can_be_made_is_refused(tmp_path: Path) -> None:
+def test_an_unwritable_folder_is_rejected(tmp_path: Path) -> None:
     blocked = tmp_path / "file"
     blocked.touch()
     with pytest.raises(ScenarioError, match="no file can be made there"):
@@ -187,6 +187,6 @@ def test_a_folder_in_which_no_file_can_be_made_is_refused(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("options", [{"spill_mib": 1}, {"disk": ".", "spill_mib": 0}])
-def test_a_size_that_means_nothing_is_refused(options: dict[str, Any]) -> None:
+def test_an_invalid_spill_size_is_rejected(options: dict[str, Any]) -> None:
     with pytest.raises(ScenarioError, match="spill_mib"):
         bfs(**options)

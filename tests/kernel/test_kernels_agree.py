@@ -233,7 +233,7 @@ def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any
 
 
 @pytest.mark.parametrize("examples", FEW_AND_MANY)
-def test_a_world_has_the_same_number_and_path_whatever_the_number_of_threads(examples: int) -> None:
+def test_state_numbers_and_paths_do_not_depend_on_the_number_of_threads(examples: int) -> None:
     native = kernel_named("native")
 
     @drawn(examples)
@@ -257,7 +257,7 @@ class Switch(Node):
         self.on = not self.on
 
 
-def test_a_step_to_a_world_met_before_is_judged_whatever_the_number_of_threads() -> None:
+def test_a_step_to_a_visited_state_is_checked_on_any_number_of_threads() -> None:
     names = "abcdefgh"
 
     def found(explorer: Any, threads: int | None = None) -> Any:
@@ -281,7 +281,7 @@ def test_a_step_to_a_world_met_before_is_judged_whatever_the_number_of_threads()
 
 
 @pytest.mark.parametrize("examples", [sized(15, 40), pytest.param(3000, marks=pytest.mark.slow)])
-def test_worlds_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_path: Path) -> None:
+def test_states_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_path: Path) -> None:
     native = kernel_named("native")
 
     @drawn(examples)
@@ -300,7 +300,7 @@ def test_worlds_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_pat
 
 
 @pytest.mark.parametrize("depth", range(4, 10))
-def test_a_world_met_again_nearer_to_the_start_takes_the_shorter_path(depth: int) -> None:
+def test_a_state_revisited_at_a_smaller_depth_takes_the_shorter_path(depth: int) -> None:
     def paths(explorer: Any) -> Any:
         first = start(unordered, Faults(crashes=1, crashable=("a",)))
         judge = PropertyJudge(first.tables, [], None, False)

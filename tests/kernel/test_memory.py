@@ -34,7 +34,7 @@ def policies(memory: Memory) -> list[Policy]:
 
 @needs_native
 @pytest.mark.parametrize("memory", FINGERPRINTS)
-def test_the_worlds_are_the_same(native: None, memory: Memory) -> None:
+def test_the_counts_are_the_same(native: None, memory: Memory) -> None:
     for policy in policies(memory):
         # Depth counts differ between the policies, so each is compared with its own exact search.
         exact = explore(paxos.paxos, by=type(policy)())
@@ -56,7 +56,7 @@ def test_a_counterexample_has_its_trace(native: None, memory: Memory) -> None:
 
 
 @needs_native
-def test_a_verdict_says_with_what_probability_a_world_was_left_out(native: None) -> None:
+def test_a_verdict_states_the_collision_probability(native: None) -> None:
     holds = check(two_phase.managers_agree, by=bfs("fingerprint"))
     # 288 ** 2 / 2 ** 65
     assert str(holds) == (
@@ -72,7 +72,9 @@ def test_a_verdict_says_with_what_probability_a_world_was_left_out(native: None)
     )
 
 
-def test_the_reference_kernel_is_exact_whatever_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_reference_kernel_is_exact_in_every_memory_mode(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv(VARIABLE, "reference")
     holds = check(two_phase.managers_agree, by=bfs("fingerprint without traces"))
     assert str(holds) == "Holds (exhaustive)"
@@ -87,7 +89,7 @@ def bytes_a_world(world: World, history: bool, **plan: Any) -> float:
 
 
 @needs_native
-def test_a_world_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -> None:
+def test_a_state_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -> None:
     # These searches have 8,832 to 296,448 states.
     for managers in (5, 6, 7):
         world = two_phase.messages(managers)
@@ -115,6 +117,6 @@ def test_fingerprints_do_not_depend_on_the_number_of_threads(threads: int) -> No
 
 
 @pytest.mark.parametrize("policy", [bfs, dfs])
-def test_another_word_is_refused(policy: Any) -> None:
+def test_an_unknown_memory_mode_is_rejected(policy: Any) -> None:
     with pytest.raises(ScenarioError, match="write one of 'exact', 'fingerprint', 'fingerprint w"):
         policy("hash")

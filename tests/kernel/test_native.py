@@ -105,7 +105,7 @@ class Silent:
 @pytest.mark.parametrize("memory", [{}, {"fingerprints": True}], ids=["exact", "fingerprints"])
 @pytest.mark.parametrize("places", [1, 600])
 @pytest.mark.parametrize("processes", [2, 3, 5, 12, 30, 60, 150])
-def test_worlds_of_any_width_are_counted(
+def test_states_of_any_width_are_counted(
     native: None, processes: int, places: int, memory: dict[str, bool]
 ) -> None:
     # The two counters cross several powers of two, which forces the kernel to repack its states.
@@ -118,7 +118,7 @@ def test_worlds_of_any_width_are_counted(
 
 
 @needs_native
-def test_ctrl_c_keeps_what_is_known(native: None) -> None:
+def test_ctrl_c_keeps_the_partial_results(native: None) -> None:
     timer = threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGINT))
     timer.start()
     report = explore(dials(8, 100), max_worlds=50_000_000)
@@ -127,7 +127,7 @@ def test_ctrl_c_keeps_what_is_known(native: None) -> None:
 
 
 @needs_native
-def test_an_error_in_a_property_is_raised_as_it_is(native: None) -> None:
+def test_a_base_exception_in_a_property_propagates_unchanged(native: None) -> None:
     class Odd(BaseException):
         """Not an Exception, so that no layer turns it into one of its own."""
 
@@ -170,19 +170,19 @@ def test_a_search_that_gets_no_more_memory_stops_and_says_so() -> None:
     assert done.stdout == "memory\n", done.stderr
 
 
-def test_the_reference_can_be_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_reference_kernel_can_be_selected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(VARIABLE, "reference")
     assert kernel() is reference
 
 
-def test_an_unknown_kernel_is_refused_by_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unknown_kernel_is_rejected_by_name(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(VARIABLE, "fast")
     with pytest.raises(ImportError, match="fast is not a kernel; use reference or native"):
         kernel()
 
 
 @needs_native
-def test_a_kernel_built_for_another_version_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kernel_built_for_another_version_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     switch.native.cache_clear()
     monkeypatch.setattr(contract, "VERSION", contract.VERSION + 1)
     monkeypatch.delenv(VARIABLE, raising=False)

@@ -79,7 +79,7 @@ def slowly(seed: int) -> Slow:
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_neither_threads_nor_what_was_searched_before_change_a_count(seed: int) -> None:
+def test_counts_do_not_depend_on_threads_or_on_earlier_searches(seed: int) -> None:
     start, _ = some_world(seed)
     counts = set()
     for plan in (Plan(depth=5), Plan(depth=5, threads=2), Plan(depth=5, fingerprints=True)):
@@ -109,7 +109,7 @@ def two_phase_commit(managers: int) -> World:
         pytest.param(6, 553, 50_816, 20, marks=pytest.mark.slow),
     ],
 )
-def test_two_phase_commit_has_as_many_orbits_as_others_count(
+def test_two_phase_commit_has_the_published_number_of_orbits(
     managers: int, orbits: int, worlds: int, depth: int
 ) -> None:
     start = two_phase_commit(managers)
@@ -121,14 +121,14 @@ def test_two_phase_commit_has_as_many_orbits_as_others_count(
         assert by != bfs() or found.depth == depth
 
 
-def test_a_search_from_a_world_that_tells_nodes_apart_finds_the_same() -> None:
+def test_a_search_from_an_asymmetric_state_reaches_the_same_depth() -> None:
     start = two_phase_commit(4).after("act rm2 prepare", "deliver rm2 -> tm Prepared()")
     reduced, full = explore(start), explore(start, symmetry=False)
     assert (reduced.in_full, reduced.depth) == (None, full.depth)
     assert reduced.worlds < full.worlds
 
 
-def test_a_counterexample_is_found_shrunk_and_replayed_as_any_other() -> None:
+def test_a_counterexample_is_found_shrunk_and_replayed_under_symmetry() -> None:
     def commit(managers: int = 4) -> World:
         return two_phase_commit(managers)
 
@@ -145,7 +145,7 @@ def test_a_counterexample_is_found_shrunk_and_replayed_as_any_other() -> None:
 
 
 @pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
-def test_a_property_that_tells_nodes_apart_is_refused(by: Policy) -> None:
+def test_an_asymmetric_property_is_rejected(by: Policy) -> None:
     def commit() -> World:
         return two_phase_commit(4)
 
@@ -200,7 +200,7 @@ def verdicts(report: Report, by: Policy) -> list[str]:
 
 
 @pytest.mark.parametrize("seed", range(CASES))
-def test_one_world_of_each_orbit_is_visited_whatever_the_order(seed: int, kernel: str) -> None:
+def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
     slow = slowly(seed)
     policies: list[Policy] = [bfs(), dfs()] if slow.whole else [bfs(), dfs(deepening=True)]
@@ -226,7 +226,7 @@ def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str)
                 assert follow(start, verdict.schedule, prop).wrong is not None
 
 
-def test_orbits_may_lie_on_a_disk(tmp_path: Path) -> None:
+def test_symmetry_reduction_works_on_a_disk(tmp_path: Path) -> None:
     world = two_phase.messages(sized(4, 5), symmetric=True)
     found = explore(world, by=bfs(disk=tmp_path, spill_mib=1e-6))
     assert found.reduction == explore(world, by=bfs()).reduction

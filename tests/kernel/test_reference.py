@@ -157,7 +157,7 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     ("histories", "network", "faults"),
     thinned([(histories, *shape) for histories in (False, True) for shape in SHAPES], 3),
 )
-def test_the_kernel_counts_what_a_search_by_the_rules_counts(
+def test_the_kernel_has_the_counts_of_a_naive_search(
     network: Any, faults: str, histories: bool
 ) -> None:
     declared, depth = FAULTS[faults]
@@ -192,7 +192,7 @@ class Talker(Node):
 
 
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating])
-def test_what_two_nodes_send_under_one_name_arrives_in_either_order(network: Any) -> None:
+def test_messages_of_two_nodes_under_one_sender_name_arrive_in_either_order(network: Any) -> None:
     liar = byzantine(Talker, forges=1)
     world = World.of(Talker("a"), liar("b"), Talker("c"), network=network())
     report = explore(world)
@@ -200,7 +200,7 @@ def test_what_two_nodes_send_under_one_name_arrives_in_either_order(network: Any
 
 
 @pytest.mark.parametrize("faults", ["none", "crash"])
-def test_depth_first_and_breadth_first_meet_the_same_worlds_within_a_depth(faults: str) -> None:
+def test_dfs_and_bfs_visit_the_same_states_within_a_depth(faults: str) -> None:
     world = start(unordered, FAULTS[faults][0])
     for depth in range(1, 8):
         near, deep = (explore(world, by=by, max_depth=depth) for by in (bfs(), dfs()))
@@ -222,7 +222,7 @@ def test_a_handler_runs_once_for_each_local_state_and_event() -> None:
     assert again.handler_calls == first.handler_calls
 
 
-def test_an_end_is_judged_once_though_it_is_met_again_nearer_to_the_start() -> None:
+def test_a_terminal_state_is_checked_once_even_if_revisited_at_a_smaller_depth() -> None:
     ways = {"start": ["long", "short"], "long": ["longer"], "longer": ["end"], "short": ["end"]}
 
     class Walker(Node):

@@ -147,7 +147,7 @@ SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
 
 
 @pytest.mark.parametrize("search", [*QUICK, SYMMETRIC])
-def test_any_number_of_threads_does_what_the_reference_does(search):
+def test_any_number_of_threads_matches_the_reference_kernel(search):
     planned, judged = SEARCHES[search]
     plan = Plan(histories=False, **planned)
     wanted = found_by(reference, plan, **judged)
@@ -221,7 +221,7 @@ def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name
 
 
 @pytest.mark.parametrize("search", thinned([each for each in SEARCHES if each != "interrupted"], 3))
-def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tmp_path):
+def test_a_search_on_a_disk_matches_except_that_it_runs_handlers_earlier(search, tmp_path):
     planned, judged = SEARCHES[search]
     plan, native = Plan(histories=False, threads=1, **planned), kernel_named("native")
     wanted = found_by(native, plan, **judged)
@@ -233,7 +233,9 @@ def test_so_does_a_search_on_a_disk_but_that_it_runs_handlers_earlier(search, tm
 
 
 @pytest.mark.parametrize("memory", ["exact", "fingerprint"])
-def test_worlds_that_a_round_claimed_and_never_came_to_are_met_later(memory, monkeypatch, tmp_path):
+def test_states_claimed_by_an_interrupted_round_are_visited_after_resuming(
+    memory, monkeypatch, tmp_path
+):
     native, file = kernel_named("native"), tmp_path / "checkpoint"
     monkeypatch.setenv(VARIABLE, "native")
     whole, search = explore(adders, holds, by=bfs(memory)), native.start
@@ -265,7 +267,7 @@ class Late(Node):
             host.invoke("anything")
 
 
-def test_so_are_those_of_a_round_in_which_worlds_are_packed_anew():
+def test_states_claimed_by_a_round_are_not_lost_when_states_are_repacked():
     first = World.of(Dial("d0"), Late("late"), *map(Dial, DIALS))
     judge, plan = PropertyJudge(first.tables, [], None), Plan(histories=True, threads=3)
     found = kernel_named("native").explore(first.tables, [first.numbers], judge, plan)

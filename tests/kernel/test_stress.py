@@ -65,7 +65,7 @@ SLOW_NATIVE = [needs_native, pytest.mark.slow]
         ("reference", "bfs()"),
     ],
 )
-def test_ctrl_c_tells_what_is_known(tmp_path: Path, name: str, how: str) -> None:
+def test_ctrl_c_reports_the_partial_results(tmp_path: Path, name: str, how: str) -> None:
     process = subprocess.Popen(
         [sys.executable, "-c", INTERRUPTED.format(how=how)],
         env={**os.environ, "PYTHONPATH": str(ROOT), VARIABLE: name},

@@ -13,7 +13,7 @@ from tests.oracles.test_naive_agrees import Case, cases, properties
 
 
 @pytest.mark.parametrize("examples", [sized(2, 30), pytest.param(1000, marks=pytest.mark.slow)])
-def test_verdicts_are_those_of_a_search_and_schedules_replay(examples: int) -> None:
+def test_verdicts_match_an_exhaustive_search_and_schedules_replay(examples: int) -> None:
     drew = []
 
     @drawn(examples)

@@ -243,12 +243,12 @@ def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> N
     "known",
     [each for each in ROWS if each.values[0].depth and each.values[0].unique < 500],
 )
-def test_a_search_that_deepens_tells_the_depth_too(known: Row) -> None:
+def test_iterative_deepening_reports_the_depth_too(known: Row) -> None:
     assert known.explored(dfs(deepening=True)).depth == known.depth
 
 
 @pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
-def test_first_worlds_outside_the_bound_are_not_generated(by: Policy, kernel: str) -> None:
+def test_initial_states_outside_the_bound_are_not_generated(by: Policy, kernel: str) -> None:
     """With the first machine in state 0 the other three have 4^3 states.
 
     Each differs from the machine before it, and may copy that, in three quarters of them.

@@ -164,7 +164,7 @@ def found(report: Report) -> Any:
         "the bound",
     ],
 )
-def test_a_change_of_what_was_found_is_refused(
+def test_a_change_that_affects_earlier_results_is_rejected(
     project: Project, name: str, old: str, new: str, said: str
 ) -> None:
     project.begin()
@@ -183,7 +183,7 @@ def test_a_change_of_what_was_found_is_refused(
     ],
     ids=["a comment", "a rule broken later", "a property broken later", "a step not taken yet"],
 )
-def test_after_any_other_change_a_search_finds_what_a_new_one_finds(
+def test_after_any_other_change_a_resumed_search_matches_a_new_one(
     project: Project, name: str, old: str, new: str
 ) -> None:
     project.begin()
@@ -192,7 +192,7 @@ def test_after_any_other_change_a_search_finds_what_a_new_one_finds(
     assert found(resumed) == found(project.search())
 
 
-def test_what_was_judged_is_judged_again_only_where_some_text_has_changed(
+def test_properties_are_reevaluated_only_if_some_source_has_changed(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     worlds = project.begin()
@@ -216,7 +216,7 @@ def resumed_copy(name: str, folder: Path) -> Report:
 
 
 @pytest.mark.parametrize("name", ["version_1.checkpoint", "version_2.checkpoint"])
-def test_the_checkpoints_of_older_versions_go_on(tmp_path: Path, name: str) -> None:
+def test_checkpoints_of_older_versions_resume(tmp_path: Path, name: str) -> None:
     """A failure means that states are composed differently now: see `checkpoint/__init__.py`."""
     report = resumed_copy(name, tmp_path)
     assert (report.worlds, report.steps, report.depth) == (1020, 1862, 15)
@@ -241,14 +241,14 @@ def with_files(change: Callable[[dict[str, str]], None], to: Path) -> None:
     to.write_bytes(made + zlib.crc32(made).to_bytes(4, "little"))
 
 
-def test_a_checkpoint_of_version_1_goes_on_with_the_same_text_of_the_users(tmp_path: Path) -> None:
+def test_a_version_1_checkpoint_resumes_if_the_users_source_is_unchanged(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
     with_files(lambda files: files.update({adding.__name__: "of another text"}), file)
     with pytest.raises(CheckpointError, match="adding has changed since the checkpoint was writ"):
         resumed_copy(str(file), tmp_path / "copy")
 
 
-def test_a_digest_of_happysims_under_the_name_of_a_users_module_is_none_of_it(
+def test_a_happysim_digest_recorded_under_a_users_module_name_is_ignored(
     tmp_path: Path,
 ) -> None:
     """Version 1 recorded such digests for `linearizable` and `together`."""

@@ -181,7 +181,7 @@ def test_the_search_ends_when_everything_is_decided() -> None:
         (ends, 3, "holds", ""),
     ],
 )
-def test_a_depth_counts_the_first_world_and_everything_up_to_it_is_judged(
+def test_depth_counts_the_initial_state_and_all_states_up_to_it_are_checked(
     policy: Any, prop: Property, depth: int, kind: str, bound: str
 ) -> None:
     verdict = check(prop, by=policy, max_depth=depth)
@@ -191,7 +191,7 @@ def test_a_depth_counts_the_first_world_and_everything_up_to_it_is_judged(
 
 
 @pytest.mark.parametrize("depth", [1, 2, 3, 4, 5, 6, 7, None])
-def test_depth_first_finds_the_worlds_that_breadth_first_finds_within_a_depth(
+def test_dfs_finds_the_same_states_as_bfs_within_a_depth(
     depth: int | None,
 ) -> None:
     @reachable(ring)
@@ -215,9 +215,7 @@ def test_a_bounded_depth_first_search_takes_each_step_once(depth: int) -> None:
 @pytest.mark.parametrize(
     ("budget", "worlds", "complete"), [(1, 1, False), (2, 2, False), (3, 3, False), (4, 4, True)]
 )
-def test_a_budget_of_worlds_is_exact_and_enough_is_enough(
-    policy: Any, budget: int, worlds: int, complete: bool
-) -> None:
+def test_a_state_budget_is_exact(policy: Any, budget: int, worlds: int, complete: bool) -> None:
     report = explore(fork, true, by=policy, max_worlds=budget)
 
     assert report.worlds == worlds
@@ -228,13 +226,13 @@ def test_a_budget_of_worlds_is_exact_and_enough_is_enough(
 
 
 @exhaustive
-def test_worlds_outside_the_bound_cost_no_budget(policy: Any) -> None:
+def test_states_outside_the_bound_cost_no_budget(policy: Any) -> None:
     verdict = check(true, by=policy, within=lambda world: world["n"].at != "bad", max_worlds=3)
     assert str(verdict) == "Holds (exhaustive within the state constraint)"
 
 
 @exhaustive
-def test_within_leaves_worlds_out_and_says_so(policy: Any) -> None:
+def test_within_excludes_states_and_says_so(policy: Any) -> None:
     def outside_bad(world: World) -> bool:
         return bool(world["n"].at != "bad")
 
@@ -263,11 +261,11 @@ def test_within_may_look_at_messages_in_flight(policy: Any) -> None:
     assert report.worlds == 6
 
 
-def test_a_bound_that_leaves_no_world_holds_nothing() -> None:
+def test_a_bound_that_excludes_every_state_gives_no_pass() -> None:
     assert check(true, within=lambda world: False).unknown
 
 
-def test_a_bound_that_returns_no_judgement_is_named() -> None:
+def test_a_bound_with_an_invalid_return_value_is_named() -> None:
     with pytest.raises((PropertyError, ScenarioError), match=r"within.*None"):
         check(true, within=lambda world: None)  # type: ignore[arg-type,return-value]
 
@@ -282,7 +280,7 @@ def test_a_bound_that_raises_is_named() -> None:
     [{"max_depth": 0}, {"max_depth": -1}, {"max_worlds": 0}, {"seconds": -1}, {"memory_mib": 0}],
     ids=str,
 )
-def test_a_bound_that_allows_nothing_is_refused(bounds: dict[str, Any]) -> None:
+def test_a_bound_that_allows_nothing_is_rejected(bounds: dict[str, Any]) -> None:
     ((name, value),) = bounds.items()
     with pytest.raises(ScenarioError) as refused:
         check(true, **bounds)
@@ -342,7 +340,7 @@ def test_ctrl_c_in_a_progress_callback_keeps_what_is_known() -> None:
 
 
 @exhaustive
-def test_ctrl_c_in_a_property_keeps_what_another_has_just_found(policy: Any) -> None:
+def test_ctrl_c_in_a_property_keeps_the_finding_of_another(policy: Any) -> None:
     @always(fork)
     def slow(world: World) -> bool:
         return interrupt() if world["n"].at == "bad" else True
@@ -394,7 +392,9 @@ def never_one(world: World) -> bool:
 
 
 @exhaustive
-def test_a_handler_that_raises_breaks_what_is_not_broken_otherwise(policy: Any) -> None:
+def test_a_handler_that_raises_breaks_every_property_that_is_not_already_broken(
+    policy: Any,
+) -> None:
     verdict = check(anything, by=policy)
     assert verdict.broken
     assert "Fragile.up on n raised AssertionError: two" in verdict.reason  # type: ignore[attr-defined]
@@ -436,7 +436,7 @@ def test_a_property_that_reads_the_history_never_sees_a_false_one(policy: Any) -
     assert not verdict.broken
 
 
-def test_the_history_is_part_of_a_world_only_where_it_is_read() -> None:
+def test_the_history_is_part_of_a_state_only_if_it_is_read() -> None:
     # Without the history, a state records which client got which answer, but not the call order.
     without, kept = explore(served), explore(served, history=True)
 
@@ -455,7 +455,7 @@ def several() -> dict[str, World]:
     return {"near": World.of(Counter("n", 3, 2)), "far": World.of(Counter("n", 3))}
 
 
-def test_a_search_starts_from_every_world_and_says_from_which() -> None:
+def test_a_search_starts_from_every_initial_state_and_names_the_one_it_used() -> None:
     @always(several)
     def below_three(world: World) -> bool:
         return bool(world["n"].count < 3)
@@ -467,7 +467,7 @@ def test_a_search_starts_from_every_world_and_says_from_which() -> None:
 
 
 @pytest.mark.parametrize("policy", [bfs(), dfs(), uniform(3, runs=40)], ids=str)
-def test_a_finding_of_several_starts_can_be_followed_from_its_own(policy: Any) -> None:
+def test_a_finding_replays_from_its_own_initial_state(policy: Any) -> None:
     @reachable(several)
     def one(world: World) -> bool:
         return bool(world["n"].count == 1)
@@ -510,12 +510,12 @@ def test_a_fault_that_is_declared_and_never_happens_is_reported(
     ],
     ids=["function as property", "lambda as property", "text as policy", "policy not called"],
 )
-def test_misuse_is_an_error_of_ours(use: Callable[[], Any]) -> None:
+def test_misuse_raises_a_happysim_error(use: Callable[[], Any]) -> None:
     with pytest.raises((ScenarioError, PropertyError), match=r"bfs\(\)|@always"):
         use()
 
 
-def test_properties_of_one_scenario_share_a_search_and_arguments_tell_scenarios_apart() -> None:
+def test_properties_share_a_search_unless_their_scenario_arguments_differ() -> None:
     longer, same = true.over(chain, limit=4), true.over(chain, limit=4)
     other = true.over(chain, limit=True)
 
@@ -527,7 +527,7 @@ def test_properties_of_one_scenario_share_a_search_and_arguments_tell_scenarios_
     ]
 
 
-def test_an_argument_without_content_hides_no_other_property() -> None:
+def test_an_unfreezable_argument_hides_no_other_property() -> None:
     odd = true.over(chain, limit=object())
 
     assert [props for _, props in group_by_scenario([odd, true, odd])] == [[odd, odd], [true]]
@@ -565,7 +565,7 @@ def nothing_moves(before: World, after: World) -> bool:
     ],
     ids=["unanswered", "still", "still, over worlds"],
 )
-def test_a_property_that_had_nothing_to_judge_is_reported(prop: Property, warning: str) -> None:
+def test_a_property_that_had_nothing_to_check_is_reported(prop: Property, warning: str) -> None:
     assert warning in check(prop).notes[0]
 
 
@@ -583,7 +583,7 @@ def test_a_search_without_a_budget_ends_before_the_memory_and_says_how_to_bound_
 
 
 @pytest.mark.parametrize("max_depth", [None, 3])
-def test_deepening_finds_what_breadth_first_finds_as_short(max_depth: int | None) -> None:
+def test_iterative_deepening_finds_counterexamples_as_short_as_bfs(max_depth: int | None) -> None:
     @always(ring)
     def never_opposite(world: World) -> bool:
         return world["n"].place != 3

@@ -65,7 +65,7 @@ def test_a_global_that_changed_counts_for_handlers_and_scenarios(monkeypatch: An
     assert check(few_votes).broken
 
 
-def test_a_world_that_was_made_before_takes_steps_of_the_code_as_it_is(
+def test_an_existing_world_steps_with_the_current_code(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     made = election()

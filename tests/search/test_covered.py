@@ -98,7 +98,7 @@ def test_each_thing_that_never_happened_is_listed_by_its_first_cause() -> None:
     assert str(coverage).splitlines()[0] == head
 
 
-def test_two_searches_cover_what_either_does() -> None:
+def test_the_coverage_of_two_searches_is_their_union() -> None:
     assert never(covered(visit(1)) | covered(visit(2))) == [
         "`for ... in range(times - 2)` is always empty",
         "Door.overlook: Kick is never sent to it",
@@ -106,7 +106,7 @@ def test_two_searches_cover_what_either_does() -> None:
     ]
 
 
-def test_what_a_property_calls_does_not_count() -> None:
+def test_calls_made_by_a_property_do_not_count() -> None:
     prop = always(visit, times=1)(lambda world: world["door"].is_loud(2))
     assert covered(prop.scenario, prop) == covered(visit(1))
 
@@ -131,13 +131,13 @@ def test_the_branches_of_a_program_are_counted() -> None:
     assert never(coverage) == ["`if await asyncio.sleep(1, result=True)` is never false"]
 
 
-def test_a_handler_is_named_that_no_whole_search_ran() -> None:
+def test_a_handler_that_no_complete_search_ran_is_named() -> None:
     quiet, loud = explore(visit(1)), explore(visit(2))
     assert never_ran([quiet]).startswith("never ran in a search: Door.close, Door.creak;")
     assert never_ran([quiet, loud]) == never_ran([explore(visit(2), max_worlds=1)]) == ""
 
 
-def test_what_coverage_does_not_speak_of_is_said() -> None:
+def test_coverage_names_what_it_does_not_measure() -> None:
     short = explore(visit(2), max_worlds=1, coverage=True)
     proved = explore(visit(2), by=smt(), coverage=True)
     assert coverage_text([short, proved]).splitlines()[-2:] == [

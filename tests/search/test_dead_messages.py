@@ -159,7 +159,7 @@ def agrees(case: Case) -> None:
     phases=[Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink],
 )
 @given(cases())
-def test_nothing_that_may_be_looked_at_differs_without_dead_messages(case: Case) -> None:
+def test_properties_observe_the_same_without_dead_messages(case: Case) -> None:
     agrees(case)
 
 
@@ -262,7 +262,7 @@ def test_a_message_that_does_nothing_yet_is_not_dead() -> None:
 
 @pytest.mark.parametrize("by", [bfs(reduce=True), dfs(reduce=True)], ids=["bfs", "dfs"])
 @pytest.mark.parametrize("caller", [Caller, LateCaller], ids=["at first", "on the way"])
-def test_a_search_that_ends_before_it_knows_better_tells_the_way_all_the_same(
+def test_a_search_that_stops_before_refinement_still_gives_a_valid_schedule(
     by: Any, caller: type[Node]
 ) -> None:
     @always(lambda: World.of(Sleeper("sleeper"), caller("caller")))
@@ -275,7 +275,7 @@ def test_a_search_that_ends_before_it_knows_better_tells_the_way_all_the_same(
     assert check(it_sleeps_on, by=replay(found.schedule)).broken
 
 
-def test_an_end_that_may_be_none_is_not_believed_where_the_search_breaks_off() -> None:
+def test_a_possibly_spurious_terminal_state_is_not_trusted_if_the_search_stops_early() -> None:
     # The first pass removes the message, and reaches a spurious terminal state: on replay the
     # message is still in flight. The second pass delivers it, and it is ignored and consumed.
     props = in_the_end_it_is_heard, nothing_is_heard.over(noisy, name="nothing_is_heard")
@@ -294,7 +294,7 @@ def test_a_verdict_says_what_was_left_out() -> None:
 
 
 @pytest.mark.parametrize("managers", [3, 5])
-def test_two_phase_commit_without_dead_messages_has_as_many_worlds_as_on_paper(
+def test_two_phase_commit_without_dead_messages_has_the_calculated_state_count(
     managers: int,
 ) -> None:
     # Undecided, a manager is working, aborted, or prepared with its message noted or not: 4^N.
@@ -307,12 +307,12 @@ def test_two_phase_commit_without_dead_messages_has_as_many_worlds_as_on_paper(
 # -- what it is not for ----------------------------------------------------------------------------
 
 
-def test_a_property_of_what_is_in_flight_is_refused() -> None:
+def test_a_property_of_messages_in_flight_is_rejected() -> None:
     with pytest.raises(PropertyError, match="little_is_in_flight reads messages in flight"):
         check(little_is_in_flight, by=bfs(reduce=True))
 
 
-def test_a_bound_of_what_is_in_flight_is_refused() -> None:
+def test_a_bound_on_messages_in_flight_is_rejected() -> None:
     with pytest.raises(
         PropertyError, match="the state constraint `within` reads messages in flight"
     ):
@@ -322,7 +322,7 @@ def test_a_bound_of_what_is_in_flight_is_refused() -> None:
 @pytest.mark.parametrize(
     "faults", [Faults(drops=1), Faults(duplicates=1)], ids=["drops", "duplicates"]
 )
-def test_a_property_of_steps_is_refused_where_messages_may_be_lost_or_copied(
+def test_a_property_of_steps_is_rejected_where_messages_may_be_lost_or_copied(
     faults: Faults,
 ) -> None:
     lossy = nobody_falls_asleep.over(sleeper, faults=faults)
@@ -331,7 +331,7 @@ def test_a_property_of_steps_is_refused_where_messages_may_be_lost_or_copied(
     assert check(nobody_falls_asleep, by=bfs(reduce=True)).holds
 
 
-def test_an_ordered_network_is_refused() -> None:
+def test_an_ordered_network_is_rejected() -> None:
     in_order = nothing_is_heard.over(sleeper, network=ordered())
     with pytest.raises(ScenarioError, match="on an ordered network such a message blocks later"):
         check(in_order, by=bfs(reduce=True))
@@ -342,6 +342,6 @@ def test_reduce_is_true_or_false() -> None:
         bfs(reduce="dead messages")  # type: ignore[arg-type]
 
 
-def test_a_search_that_learns_from_the_one_before_has_no_checkpoint() -> None:
+def test_a_search_with_several_passes_has_no_checkpoint() -> None:
     with pytest.raises(ScenarioError, match="a checkpoint cannot record"):
         bfs(reduce=True, checkpoint="search.saved")

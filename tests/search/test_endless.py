@@ -88,7 +88,7 @@ FOR_EVER = "some runs never become quiescent, because they can repeat: "
 
 
 @pytest.mark.parametrize("by", [bfs(), dfs(), bfs(reduce=True), bfs(memory="fingerprint")])
-def test_a_run_that_never_rests_is_told(by: Policy) -> None:
+def test_a_run_that_never_becomes_quiescent_is_reported(by: Policy) -> None:
     verdict = check(everyone_is_in, by=by)
     assert verdict.holds
     assert "; some runs never become quiescent)" in str(verdict)
@@ -108,14 +108,14 @@ def test_a_run_that_never_rests_is_told(by: Policy) -> None:
     ],
     ids=["two", "two that are alike", "within a bound"],
 )
-def test_it_is_told_however_worlds_are_counted(prop: Property) -> None:
+def test_an_endless_run_is_reported_however_states_are_counted(prop: Property) -> None:
     verdict = check(prop)
     assert verdict.holds
     assert any(note.startswith(FOR_EVER) for note in verdict.notes)
 
 
 @pytest.mark.parametrize("faults", [{}, {"crashes": unlimited, "crashable": ("shop",)}])
-def test_where_only_faults_go_on_for_ever_nothing_is(faults: dict[str, Any]) -> None:
+def test_endless_faults_alone_are_not_reported(faults: dict[str, Any]) -> None:
     prop = everyone_is_in.over(shopping, patience=2, faults=faults)
     verdict = check(quiescent(prop.scenario)(lambda world: True))
     assert verdict.holds

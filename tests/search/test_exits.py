@@ -60,6 +60,6 @@ def test_a_property_that_exits_is_an_error(by):
     ],
     ids=["guard", "bound"],
 )
-def test_so_is_whatever_else_exits(scenario, within):
+def test_any_other_code_that_exits_is_an_error(scenario, within):
     with pytest.raises(HappysimError, match="raised SystemExit"):
         explore(scenario, within=within)

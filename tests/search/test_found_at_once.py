@@ -74,7 +74,7 @@ class Listener:
         2,
     ),
 )
-def test_it_tells_at_once_what_it_tells_at_its_end(by: Policy, symmetry: bool) -> None:
+def test_the_early_report_matches_the_final_one(by: Policy, symmetry: bool) -> None:
     listener = Listener()
     report = explore(
         clocks,

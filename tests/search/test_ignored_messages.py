@@ -101,7 +101,7 @@ def some_ask_is_on_its_way_or_was_granted(world: World) -> bool:
     [bfs(), dfs(), uniform(seed=1), pct(seed=1), simulated(seed=1, runs=20, until=60)],
     ids=["bfs", "dfs", "uniform", "pct", "simulated"],
 )
-def test_who_was_ignored_waits_for_ever_on_every_network(by: Any, network: Any) -> None:
+def test_an_ignored_client_waits_forever_on_every_network(by: Any, network: Any) -> None:
     asked = all_are_served.over(two_guests, network=network)
     verdict = check(asked, by=by)
     assert verdict.broken
@@ -117,7 +117,7 @@ def test_a_search_without_dead_messages_finds_it_too(by: Any, network: Any) -> N
 
 
 @pytest.mark.parametrize("network", NETWORKS[:2])
-def test_what_reads_fields_alone_keeps_its_smaller_space(network: Any) -> None:
+def test_a_property_that_reads_only_fields_keeps_the_smaller_state_space(network: Any) -> None:
     fields = one_is_served_at_a_time.over(two_guests, network=network)
     alone = explore(fields.scenario, fields)
     counted = explore(fields.scenario)
@@ -126,7 +126,7 @@ def test_what_reads_fields_alone_keeps_its_smaller_space(network: Any) -> None:
     assert alone.worlds < at_rest.worlds
 
 
-def test_what_reads_messages_in_flight_sees_them_used_up() -> None:
+def test_a_property_that_reads_messages_in_flight_sees_them_consumed() -> None:
     @always(two_guests)
     def both_were_heard_or_wait(world: World) -> bool:
         asked = sum(isinstance(each.message, Ask) for each in world.in_flight)
@@ -138,7 +138,7 @@ def test_what_reads_messages_in_flight_sees_them_used_up() -> None:
     assert str(verdict) == "Broken (in 2 steps, shortest)"
 
 
-def test_that_a_message_is_ignored_is_no_step_for_properties_of_steps() -> None:
+def test_ignoring_a_message_is_not_a_step_for_step_properties() -> None:
     @step_always(two_guests)
     def something_happens(before: World, after: World) -> bool:
         return any(
@@ -153,14 +153,14 @@ def test_that_a_message_is_ignored_is_no_step_for_properties_of_steps() -> None:
     assert beside.holds
 
 
-def test_a_world_offers_no_delivery_that_would_be_ignored_and_takes_it() -> None:
+def test_an_ignored_delivery_is_not_offered_but_can_be_taken() -> None:
     world = two_guests().step("deliver g1 -> busy Ask()")
     assert [str(each) for each in world.choices()] == ["deliver busy -> g1 Granted()"]
     world = world.step("deliver g2 -> busy Ask()")
     assert [type(each.message) for each in world.in_flight] == [Granted]
 
 
-def test_a_partition_holds_back_what_would_be_ignored() -> None:
+def test_a_partition_holds_back_messages_that_would_be_ignored() -> None:
     def cut() -> World:
         faults = Faults(partitions=1)
         return World.of(Busy("busy"), Guest("g1"), Guest("g2"), faults=faults).after(
@@ -181,7 +181,7 @@ def shallow() -> World:
     return two_guests()
 
 
-def test_a_depth_limit_leaves_out_what_is_still_to_be_ignored() -> None:
+def test_a_depth_limit_leaves_out_pending_ignored_deliveries() -> None:
     @quiescent(shallow)
     def nothing(world: World) -> bool:
         return True
@@ -189,7 +189,7 @@ def test_a_depth_limit_leaves_out_what_is_still_to_be_ignored() -> None:
     assert not check(nothing).broken
 
 
-def test_known_limit_on_a_duplicating_network_what_is_in_flight_depends_on_who_else_is_judged() -> (
+def test_known_limit_on_a_duplicating_network_messages_in_flight_depend_on_other_properties() -> (
     None
 ):
     @always(two_guests, network=duplicating)

@@ -14,7 +14,7 @@ def judge_of(world: World, *properties: Property, within: Any = None) -> Propert
     return PropertyJudge(world.tables, properties, within)
 
 
-def test_a_judgement_of_local_states_is_local_and_one_of_messages_or_faults_is_not() -> None:
+def test_a_result_is_local_if_it_reads_local_states_but_no_messages_or_faults() -> None:
     world = one_node(lambda node, host: host.send("n", Ping()))
 
     def bits(judge: Any) -> int:
@@ -26,7 +26,7 @@ def test_a_judgement_of_local_states_is_local_and_one_of_messages_or_faults_is_n
     assert bits(lambda world: world.partition is None) == 0
 
 
-def test_a_finding_is_kept_with_its_place_and_the_property_is_asked_no_more() -> None:
+def test_a_finding_keeps_its_position_and_the_property_is_not_evaluated_again() -> None:
     world = chain()
     asked = []
 
@@ -45,7 +45,7 @@ def test_a_finding_is_kept_with_its_place_and_the_property_is_asked_no_more() ->
     assert judge.findings[wrong].at == 7
 
 
-def test_the_judge_is_done_when_every_property_is_decided() -> None:
+def test_the_checker_is_done_when_every_property_is_decided() -> None:
     world = chain()
     one, other = (always(chain)(lambda world: False) for _ in range(2))
     late = always(chain)(lambda world: world["n"].count == 0)
@@ -56,14 +56,14 @@ def test_the_judge_is_done_when_every_property_is_decided() -> None:
     assert judge.world(1, world.step("act n up").numbers) & DONE
 
 
-def test_what_lies_outside_is_not_judged() -> None:
+def test_states_outside_the_bound_are_not_evaluated() -> None:
     judge = judge_of(chain(), always(chain)(lambda world: False), within=lambda world: False)
 
     assert judge.world(0, chain().numbers) & OUTSIDE
     assert not judge.findings
 
 
-def test_a_judge_asks_for_steps_and_ends_only_where_some_property_does() -> None:
+def test_the_checker_asks_for_steps_and_terminal_states_only_if_a_property_needs_them() -> None:
     world = chain()
     step = step_always(chain)(lambda before, after: True)
     end = quiescent(chain)(lambda world: True)

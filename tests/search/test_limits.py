@@ -128,7 +128,7 @@ class Buried:
             pass
 
 
-def test_what_python_swallows_is_raised_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupt_that_python_swallows_is_raised_again(monkeypatch: pytest.MonkeyPatch) -> None:
     heard: list[Any] = []
     monkeypatch.setattr(sys, "unraisablehook", heard.append)
 
@@ -156,12 +156,12 @@ def test_a_timer_without_delay_is_ended_and_named() -> None:
 
 @one_kernel
 @pytest.mark.parametrize("by", [None, simulated(until=1e6)])
-def test_what_grows_is_ended_by_a_memory_budget(by: Policy | None) -> None:
+def test_unbounded_growth_is_ended_by_a_memory_budget(by: Policy | None) -> None:
     budget = watch.used_mib() + 10
     assert "the memory budget ran out" in in_time(fine("hoard"), by=by, memory_mib=budget)
 
 
-def test_judging_a_history_is_ended_too() -> None:
+def test_checking_a_history_is_ended_too() -> None:
     class Slow(SequentialObject):
         initial: Any = 0
 
@@ -185,7 +185,7 @@ def test_a_thread_that_is_not_the_main_one_is_ended_as_well() -> None:
     assert "Stubborn.tick of n1" in said[0]
 
 
-def test_without_a_limit_what_runs_for_long_is_named_and_goes_on(
+def test_without_a_limit_long_running_code_is_named_and_continues(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(watch, "_WARNING_SECONDS", 0.05)

@@ -73,12 +73,12 @@ class MovesOnce:
 
 
 @pytest.mark.parametrize("policy", [*OF_WORLDS, *OF_RUNS], ids=lambda each: type(each).__name__)
-def test_every_policy_is_asked_in_the_same_way(policy: Policy) -> None:
+def test_every_policy_is_called_in_the_same_way(policy: Policy) -> None:
     report = policy.explore(is_never_bad.scenario, [is_never_bad], Bounds())
     assert report[is_never_bad].broken or policy == induction()
 
 
-def test_what_is_judged_along_one_run_has_a_search_of_its_own_where_a_policy_refuses_it() -> None:
+def test_a_monitor_gets_its_own_search_if_a_policy_rejects_it() -> None:
     properties = [is_never_bad, MovesOnce]
     assert {len(group_by_scenario(properties, policy)) for policy in OF_WORLDS} == {2}
     assert {len(group_by_scenario(properties, policy)) for policy in OF_RUNS} == {1}
@@ -114,7 +114,7 @@ class First:
 
 
 @pytest.mark.parametrize("runs", [1, 500])
-def test_a_policy_of_a_users_own_may_ask_others(runs: int) -> None:
+def test_a_custom_policy_may_delegate_to_others(runs: int) -> None:
     verdict = check(is_never_bad, by=First(uniform(4, runs=runs, steps=1), bfs()))
     assert [str(choice) for choice in verdict.schedule] == [  # type: ignore[attr-defined]
         "act n take_middle",
@@ -153,7 +153,7 @@ def test_a_policy_need_not_know_which_property_reads_the_history() -> None:
     assert histories == [None, True]
 
 
-def test_a_policy_may_refuse_what_is_judged_along_one_run() -> None:
+def test_a_policy_may_reject_monitors() -> None:
     class OfWorlds(First):
         judges_runs = False
 
@@ -276,7 +276,7 @@ def never_early(world: World) -> bool:
     return not world["n"].early
 
 
-def test_a_random_policy_says_how_a_choice_is_picked_and_no_more() -> None:
+def test_a_random_policy_only_defines_how_a_choice_is_picked() -> None:
     verdict = check(never_early, by=DeliveriesFirst(1))
     assert str(verdict) == "Unknown (no violation in 100 random runs)"
     assert check(never_early, by=uniform(1, runs=100)).broken

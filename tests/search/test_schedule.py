@@ -49,7 +49,7 @@ def test_following_ends_where_a_handler_raises() -> None:
     assert (len(run.schedule), len(run.worlds)) == (1, 1)
 
 
-def test_only_a_world_at_rest_is_judged_for_quiescence() -> None:
+def test_only_a_quiescent_state_is_checked_by_quiescent_properties() -> None:
     @quiescent(fork)
     def ends_well(world: World) -> bool:
         return bool(world["n"].at == "good")
@@ -78,7 +78,7 @@ def test_a_replay_begins_where_the_schedule_does() -> None:
     assert again.broken
 
 
-def test_a_first_world_is_found_by_its_name() -> None:
+def test_an_initial_state_is_found_by_its_name() -> None:
     scenario = Scenario(lambda: {"a": chain(), "b": World.of(Counter("n", 3, 1))})
 
     assert first_world(scenario, "b")["n"].count == 1
@@ -86,7 +86,7 @@ def test_a_first_world_is_found_by_its_name() -> None:
         first_world(scenario, "c")
 
 
-def test_choices_along_a_path_lead_along_it() -> None:
+def test_the_choices_of_a_path_replay_that_path() -> None:
     run = follow(chain(), [UP, UP])
     path = [world.numbers for world in run.worlds]
 

@@ -61,14 +61,14 @@ def test_equal_options_are_one_branch_and_a_single_option_is_no_choice() -> None
     ]
 
 
-def test_options_from_a_set_are_tried_in_order_of_content() -> None:
+def test_options_from_a_set_are_tried_in_order_of_value() -> None:
     words = {f"word{number}" for number in range(9)}
     world = one_node(lambda node, host: setattr(node, "value", host.choose(words)))
 
     assert texts(world) == [f"act n act choosing 'word{number}'" for number in range(9)]
 
 
-def test_a_broadcast_to_a_set_sends_in_order_of_content() -> None:
+def test_a_broadcast_to_a_set_sends_in_order_of_value() -> None:
     class Hub(Node):
         @action
         def send(self, host: Host) -> None:
@@ -94,7 +94,7 @@ def test_a_handler_that_raises_on_one_branch_keeps_the_others() -> None:
         world.step("act n act choosing 2")
 
 
-def test_what_a_handler_raises_in_generated_code_is_told_with_its_own_line() -> None:
+def test_an_exception_in_generated_code_is_reported_with_the_handlers_own_line() -> None:
     def body(node: Any, host: Host) -> None:
         Ping(1).value = 2  # type: ignore[misc]
 
@@ -283,7 +283,7 @@ def generator(node: Any, host: Host) -> Any:
         (lambda node, host: host.set_timer("tick", (1,)), ["seconds=(1,)"]),  # type: ignore[arg-type]
     ],
 )
-def test_a_mistake_of_a_handler_is_named_with_its_place_and_the_remedy(
+def test_misuse_in_a_handler_is_reported_with_its_location_and_the_remedy(
     body: Body, parts: list[str]
 ) -> None:
     with pytest.raises(ProtocolError) as refused:
@@ -303,7 +303,7 @@ def undeclared(node: Any, host: Host) -> None:
 
 
 @pytest.mark.parametrize("body", [undeclared, delete, rename, share, raw])
-def test_fields_that_are_only_checked_are_refused_as_those_that_are_frozen(body: Any) -> None:
+def test_checked_fields_are_rejected_like_frozen_ones(body: Any) -> None:
     node = Fields("n")
     check_fields(node, "n", "here")
     body(node, None)
@@ -316,7 +316,7 @@ def test_fields_that_are_only_checked_are_refused_as_those_that_are_frozen(body:
     assert said[0] == said[1]
 
 
-def test_an_async_handler_is_refused_and_leaves_no_warning_behind() -> None:
+def test_an_async_handler_is_rejected_and_leaves_no_warning_behind() -> None:
     class Actor(Node):
         @action
         async def act(self, host: Host) -> None: ...
@@ -325,7 +325,7 @@ def test_an_async_handler_is_refused_and_leaves_no_warning_behind() -> None:
         World.of(Actor("n")).choices()
 
 
-def test_a_host_is_of_no_use_after_its_handler() -> None:
+def test_a_host_is_unusable_after_its_handler_returns() -> None:
     kept: list[Any] = []
 
     def body(node: Any, host: Host) -> None:
@@ -360,7 +360,7 @@ def test_a_guard_cannot_change_its_node() -> None:
     assert world["n"].log == []
 
 
-def test_a_field_that_cannot_be_frozen_is_refused_when_the_world_is_made() -> None:
+def test_a_field_that_cannot_be_frozen_is_rejected_when_the_world_is_made() -> None:
     class Holding(Node):
         value: Any = None
 
@@ -453,7 +453,7 @@ def test_without_unsynced_loss_a_crash_loses_no_durable_write() -> None:
     assert world["n"].value == 1
 
 
-def test_what_survived_a_crash_is_on_disk() -> None:
+def test_writes_that_survived_a_crash_are_on_disk() -> None:
     world = World.of(Disk("n"), faults=Faults(crashes=2, unsynced_loss=True))
     world = world.after("act n write", "act n write", "crash n losing 1", "restart n")
 

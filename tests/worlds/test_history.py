@@ -106,7 +106,7 @@ def test_two_runs_are_one_history_exactly_if_they_have_one_precedence(
 
 
 @given(runs())
-def test_spans_are_an_order_of_events_that_makes_the_history_again(events: list[Event]) -> None:
+def test_spans_give_an_order_of_events_that_rebuilds_the_history(events: list[Event]) -> None:
     history = record(events)
 
     places = {}
@@ -148,7 +148,7 @@ def test_spans_are_an_order_of_events_that_makes_the_history_again(events: list[
         ),
     ],
 )
-def test_a_history_that_no_run_makes_has_no_spans(
+def test_an_impossible_history_has_no_spans(
     lanes: tuple[tuple[str, tuple[Call, ...]]],
 ) -> None:
     with pytest.raises(HistoryError, match=r"no order of events .* invoke\(\) and complete\(\)"):
@@ -199,7 +199,7 @@ OPEN = History().invoke("a", "write")
         (lambda: OPEN.invoke("b", (1, len)), FreezeError, r"operation of client 'b'\[1\] holds"),
     ],
 )
-def test_what_a_client_cannot_do_is_an_error(act, error, message) -> None:
+def test_an_impossible_client_event_is_an_error(act, error, message) -> None:
     with pytest.raises(error, match=message):
         act()
 
@@ -228,7 +228,7 @@ def test_calls_are_found_by_client_and_by_whether_they_returned() -> None:
     assert history.open == ("a", "b")
 
 
-def test_a_history_prints_a_call_a_line_with_what_is_new_before_it() -> None:
+def test_a_history_prints_one_call_per_line_with_its_new_predecessors() -> None:
     history = record([("a", "w"), ("a", "w"), ("b", "r"), ("b", "r"), ("b", "s"), ("a", "x")])
 
     assert str(history) == (
@@ -236,7 +236,7 @@ def test_a_history_prints_a_call_a_line_with_what_is_new_before_it() -> None:
     )
 
 
-def test_a_history_of_recorded_times_says_who_was_first_where_the_times_do() -> None:
+def test_a_timed_history_orders_calls_if_their_times_do() -> None:
     recorded = [
         ("a", "w", 1, 2, "W"),
         ("a", "x", 2, 5, "X"),  # invoked as w returned, so they may overlap
@@ -262,12 +262,12 @@ def test_a_history_of_recorded_times_says_who_was_first_where_the_times_do() -> 
         ("a", "x", math.nan, None, 3),
     ],
 )
-def test_what_is_no_call_with_its_times_is_refused(call: object) -> None:
+def test_a_malformed_timed_call_is_rejected(call: object) -> None:
     with pytest.raises(HistoryError, match="invoked, returned, result"):
         History.timed([call])  # type: ignore[list-item]
 
 
-def test_a_history_with_times_is_the_one_that_its_events_make() -> None:
+def test_a_timed_history_equals_the_history_of_its_events() -> None:
     random = Random(1, "times")
     for _ in range(300):
         calls = []
@@ -294,6 +294,6 @@ def test_times_of_any_kind_are_put_in_the_same_order(monkeypatch, unit: Any) -> 
     assert [[*column] for column in found[0]] == [[*column] for column in found[1]]
 
 
-def test_what_cannot_be_compared_is_no_time() -> None:
+def test_incomparable_times_are_rejected() -> None:
     with pytest.raises(HistoryError, match="cannot be compared with each other; give them all"):
         History.timed([("a", "x", 1, 2, None), ("b", "x", "1", "2", None)])

@@ -134,7 +134,7 @@ def ask(text: str) -> object:
     ],
     ids=lambda value: describe(freeze(value)),
 )
-def test_names_are_renamed_and_no_text_that_reads_the_same(given: object, expected: object) -> None:
+def test_names_are_renamed_but_equal_text_is_not(given: object, expected: object) -> None:
     assert rename(freeze(given), SWAPPED) == freeze(expected)
 
 
@@ -182,9 +182,7 @@ def test_an_ordinary_text_equal_to_a_name_is_left_alone() -> None:
     ],
     ids=["compares names", "knows the first", "knows the last", "raises on one", "sends itself"],
 )
-def test_a_protocol_that_tells_nodes_apart_is_refused(
-    kind: type[Node], text: str, said: str
-) -> None:
+def test_an_asymmetric_protocol_is_rejected(kind: type[Node], text: str, said: str) -> None:
     broken = world(kind, text)
     for _ in range(2):  # the second attempt is rejected too
         with pytest.raises(
@@ -235,12 +233,14 @@ def test_a_protocol_that_tells_nodes_apart_is_refused(
         ),
     ],
 )
-def test_nodes_that_start_unalike_are_refused(make: Callable[[], World], said: str) -> None:
+def test_nodes_with_different_initial_states_are_rejected(
+    make: Callable[[], World], said: str
+) -> None:
     with pytest.raises(ScenarioError, match=said):
         make()
 
 
-def test_clients_may_be_interchangeable_and_may_be_given_their_names() -> None:
+def test_clients_may_be_symmetric_and_may_be_given_their_names() -> None:
     def clients(name: type[str]) -> World:
         scripts = [Script(each, ask, "") for each in ("c1", "c2", "c3")]
         return World.of(Server("server"), *scripts, network=ordered(), symmetric=("c1", "c2", "c3"))
@@ -251,7 +251,7 @@ def test_clients_may_be_interchangeable_and_may_be_given_their_names() -> None:
     assert reduced.worlds * 3 < full.worlds
 
 
-def test_crashes_of_one_node_alone_are_refused() -> None:
+def test_crashes_of_one_node_alone_are_rejected() -> None:
     faults = Faults(crashes=1, crashable=("n1",))
     declared = World.of(*map(Claimant, NAMES), faults=faults, symmetric=NAMES)
     with pytest.raises(

@@ -11,7 +11,7 @@ from happysim.worlds.rows import Numbering
 from tests.support.nodes import Counter, Ping
 
 
-def test_equal_values_have_one_number_and_it_leads_back() -> None:
+def test_equal_values_have_one_number_that_maps_back_to_them() -> None:
     numbering = Numbering("zero")
     numbers = [numbering.number(value) for value in ("one", "zero", "one", ("one",))]
 
@@ -20,7 +20,7 @@ def test_equal_values_have_one_number_and_it_leads_back() -> None:
     assert len(numbering) == 3
 
 
-def test_no_two_values_have_one_number_whenever_ctrl_c_came() -> None:
+def test_no_two_values_share_a_number_after_ctrl_c_at_any_point() -> None:
     class Interrupted(dict[Any, int]):
         """Raises one interrupt, right after it has added a value."""
 
@@ -42,7 +42,7 @@ def test_no_two_values_have_one_number_whenever_ctrl_c_came() -> None:
     assert [numbering.values[number] for number in numbers] == ["one", "lost", "two"]
 
 
-def test_two_messages_that_read_the_same_are_refused_each_time() -> None:
+def test_two_messages_that_read_the_same_are_rejected_each_time() -> None:
     def message_class() -> Any:
         @message
         class Same: ...
@@ -114,7 +114,7 @@ def test_no_order_depends_on_what_was_seen_first(warm_up: tuple[str, ...]) -> No
     assert [sent.message.value for sent in both.in_flight] == [1, 2]
 
 
-def test_the_lines_of_a_world_are_all_its_content_in_a_fixed_order() -> None:
+def test_the_lines_of_a_world_show_its_whole_state_in_a_fixed_order() -> None:
     faults = Faults(drops=1, crashes=1, partitions=1, unsynced_loss=True)
     world = World.of(Counter("a"), Counter("b", 0, 7), faults=faults).after("partition b | a")
 

@@ -94,7 +94,7 @@ def test_a_world_is_a_value_that_a_step_leaves_alone() -> None:
     assert {before, pair()} == {before}
 
 
-def test_two_ways_to_the_same_content_end_in_equal_worlds() -> None:
+def test_two_paths_to_the_same_state_end_in_equal_worlds() -> None:
     start = World.of(Counter("a"), Counter("b"))
     one, other = start.after("act a up", "act b up"), start.after("act b up", "act a up")
 
@@ -141,7 +141,7 @@ def test_a_world_in_which_nothing_can_happen_says_so() -> None:
         World.of(Counter("n", 0)).step("act n up")
 
 
-def test_two_messages_that_read_the_same_are_refused_by_name() -> None:
+def test_two_messages_that_read_the_same_are_rejected_by_name() -> None:
     def made(number: int) -> type:
         @message
         class Same: ...
@@ -200,7 +200,7 @@ def test_a_network_allows_these_orders_and_no_others(network: Any, arrivals: lis
 
 
 @pytest.mark.parametrize("network", [unordered, duplicating])
-def test_a_delivery_without_effect_is_no_choice_where_nothing_waits_behind_it(network: Any) -> None:
+def test_a_delivery_without_effect_is_not_a_choice_if_nothing_waits_behind_it(network: Any) -> None:
     world = pair("x", network=network()).after("act s send", "fire r wait")
 
     assert texts(world) == []
@@ -268,7 +268,7 @@ def test_a_node_may_send_to_itself(network: Any) -> None:
 # -- 5: crash and restart --------------------------------------------------------------------------
 
 
-def test_a_crash_takes_what_is_not_durable_and_a_restart_starts_again() -> None:
+def test_a_crash_loses_volatile_fields_and_a_restart_starts_again() -> None:
     up = pair(faults=Faults(crashes=1)).after("act s send", "deliver s -> r Note(text='a')")
     assert (up["r"].got, up["r"].kept, up["r"].timers) == ("a", "a", ("wait",))
 
@@ -283,13 +283,13 @@ def test_a_crash_takes_what_is_not_durable_and_a_restart_starts_again() -> None:
     assert not [text for text in texts(again) if text.startswith(("crash", "restart"))]
 
 
-def test_a_crash_goes_back_to_what_the_node_was_made_with() -> None:
+def test_a_crash_restores_the_constructor_arguments() -> None:
     world = World.of(Counter("n", limit=5, count=2), faults=Faults(crashes=1))
     assert world.after("act n up", "crash n")["n"].count == 2
 
 
 @pytest.mark.parametrize("network", [unordered, duplicating])
-def test_what_was_sent_to_a_node_that_is_down_waits_for_it(network: Any) -> None:
+def test_messages_to_a_node_that_is_down_wait_for_it(network: Any) -> None:
     world = pair("ab", network=network(), faults=Faults(crashes=1)).after(
         "act s send", "crash r", "act s send"
     )
@@ -473,7 +473,7 @@ def test_a_restart_chooses_too() -> None:
     assert texts(down) == ["restart n choosing 1", "restart n choosing 2"]
 
 
-def test_a_start_that_raises_without_a_choice_is_told_when_the_world_is_made() -> None:
+def test_a_start_that_raises_without_a_choice_is_reported_when_the_world_is_made() -> None:
     class Failing(Node):
         def on_start(self, host: Host) -> None:
             raise RuntimeError("no")
@@ -537,7 +537,7 @@ def test_a_view_has_the_fields_properties_and_methods_of_its_class(
     assert read(World.of(Rich("n"))["n"]) == expected
 
 
-def test_what_a_view_hands_out_is_a_copy() -> None:
+def test_a_view_returns_copies() -> None:
     world = World.of(Rich("n"))
     world["n"].votes.append(3)
 
@@ -557,7 +557,7 @@ def test_what_a_view_hands_out_is_a_copy() -> None:
         ),
     ],
 )
-def test_reading_what_is_not_there_names_it_and_what_is(
+def test_reading_a_missing_name_lists_the_existing_ones(
     read: Any, error: type[Exception], parts: list[str]
 ) -> None:
     def script() -> Any:
@@ -627,7 +627,7 @@ def idle() -> Any:
         ),
     ],
 )
-def test_a_world_that_cannot_be_meant_is_refused(make: Any, parts: list[str]) -> None:
+def test_an_invalid_world_is_rejected(make: Any, parts: list[str]) -> None:
     with pytest.raises((ScenarioError, ProtocolError)) as refused:
         make()
     assert [part for part in parts if part not in str(refused.value)] == []
@@ -663,7 +663,7 @@ def test_a_step_that_reads_a_clock_is_run_on_the_time_that_it_names(ns: int) -> 
 
 
 @pytest.mark.parametrize("text", ["fire w wake", "fire w wake reading 1, 2 choosing 3", "fire w"])
-def test_a_step_without_the_times_that_it_reads_is_none(text: str) -> None:
+def test_a_step_that_lacks_the_times_that_it_reads_is_not_enabled(text: str) -> None:
     assert find(World.of(Watcher("w")), text) is None
 
 
@@ -675,7 +675,7 @@ def test_a_step_without_the_times_that_it_reads_is_none(text: str) -> None:
         ("pause w", r"pause w: this step exists only in a simulation.* by=replay\(run.schedule\)"),
     ],
 )
-def test_what_needs_a_clock_says_so(text: str, says: str) -> None:
+def test_a_step_that_needs_a_clock_says_so(text: str, says: str) -> None:
     with pytest.raises(HappysimError, match=says):
         World.of(Watcher("w")).step(text)
 

@@ -248,7 +248,7 @@ def test_a_property_that_keeps_state_is_caught_late_in_a_search() -> None:
         explore(grid, moody, by=bfs())
 
 
-def test_an_error_in_a_property_is_reported_as_ever(compared: Compare) -> None:
+def test_an_error_in_a_property_is_reported_as_usual(compared: Compare) -> None:
     broken = always(grid)(lambda world: 1 / (4 - world["grid"].x) > 0)
     assert "ZeroDivisionError" in str(compared(grid, broken, by=bfs()).result)
 

@@ -111,7 +111,7 @@ def test_both_kernels_make_the_same_runs(monkeypatch, case):
 
 @pytest.mark.slow
 @one_kernel
-def test_refused_requests_do_not_use_up_the_search():
+def test_rejected_requests_do_not_exhaust_the_search():
     # The client must reach the leader three times in a row, and most runs get a refusal instead.
     def initial_state():
         tables = leases.reads_by_lease().tables

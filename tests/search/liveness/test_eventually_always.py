@@ -53,7 +53,7 @@ def is_on(world: World) -> bool | str:
     return world["lamp"].is_on or "the lamp is off"
 
 
-def test_what_recurs_but_does_not_stay_is_a_lasso_that_names_the_bad_state() -> None:
+def test_a_condition_that_recurs_but_does_not_stay_gives_a_lasso_with_the_bad_state() -> None:
     assert check(eventually(lamp, blinks=unlimited)(is_on)).holds
     verdict = shrink(check(eventually_always(lamp, blinks=unlimited)(is_on)))
     assert sorted(each.what for each in verdict.schedule) == ["switch"] * 2 + ["tick"] * 3
@@ -77,7 +77,7 @@ def test_a_view_makes_the_graph_finite() -> None:
 
 
 @pytest.mark.parametrize("wraps", [True, False])
-def test_random_runs_report_only_what_keeps_becoming_false(wraps: bool) -> None:
+def test_random_runs_report_only_a_condition_that_keeps_becoming_false(wraps: bool) -> None:
     converges = eventually_always(lamp, blinks=20, wraps=wraps)(is_on)
     by = uniform(seed=0, runs=1, steps=10)
     assert check(converges, by=by).unknown

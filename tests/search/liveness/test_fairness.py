@@ -121,13 +121,13 @@ def done(*nodes: Node, **how: Any) -> Property:
         (["strong", unfair("n blink")], False),
     ],
 )
-def test_what_is_possible_now_and_then_needs_strong_fairness(fair: Any, holds: bool) -> None:
+def test_an_intermittently_enabled_step_needs_strong_fairness(fair: Any, holds: bool) -> None:
     verdict = check(done(Blinker("n"), Blinker("other"), fair=fair))
     assert (verdict.holds, verdict.broken) == (holds, not holds)
 
 
 @pytest.mark.parametrize("counts", [False, True])
-def test_no_draw_is_owed_but_an_outcome_without_effect_does_not_take_the_action(
+def test_fairness_forces_no_draw_but_an_outcome_without_effect_does_not_take_the_action(
     counts: bool,
 ) -> None:
     class Tosser(Node):
@@ -151,7 +151,7 @@ def test_a_message_that_came_too_early_is_gone(network: Any) -> None:
     assert verdict.cycle == 0
 
 
-def test_a_duplicating_network_owes_each_sending_once_and_no_copy() -> None:
+def test_a_duplicating_network_must_deliver_each_send_once_but_no_copy() -> None:
     assert check(heard(wants=2, network=duplicating())).broken
     assert check(heard(wants=2, network=duplicating(), repeats=True)).holds
 
@@ -171,13 +171,13 @@ def test_loss_that_only_links_declare_is_named() -> None:
     assert "assuming that no link loses a message" in verdict.notes
 
 
-def test_a_partition_heals_only_where_that_is_declared() -> None:
+def test_a_partition_must_heal_only_if_that_is_declared() -> None:
     prop = heard(faults=Faults(partitions=1))
     assert "unless fair=weakly_fair('heal')" in check(prop.assuming("strong")).reason
     assert check(prop.assuming(weakly_fair("heal"))).holds
 
 
-def test_what_a_fault_undoes_is_owed_again() -> None:
+def test_progress_that_a_fault_undoes_must_be_made_again() -> None:
     how: Any = {"faults": Faults(crashes=1, crashable=("b",))}
     fair = weakly_fair("restart"), patient()
     verdict = check(heard(**how).assuming(*fair))
@@ -189,7 +189,7 @@ def test_what_a_fault_undoes_is_owed_again() -> None:
     "by",
     [None, bfs(), bfs(reduce=True), bfs("fingerprint without traces"), dfs(), uniform(1), pct(1)],
 )
-def test_neither_symmetry_nor_a_policy_hides_who_starves(by: Any) -> None:
+def test_neither_symmetry_nor_a_policy_hides_starvation(by: Any) -> None:
     def workers() -> World:
         nodes = livelocks.Lock("lock", False), livelocks.Worker("w1"), livelocks.Worker("w2")
         return World.of(*nodes, network=ordered(), symmetric=("w1", "w2"))
@@ -221,7 +221,7 @@ def waited(repeats: bool, echoes: bool, *fair: Any) -> Verdict:
     return check(eventually(world, fair=fair)(lambda world: world["b"].is_done))
 
 
-def test_a_patient_timer_fires_between_messages_but_not_where_they_never_cease() -> None:
+def test_a_patient_timer_fires_between_messages_but_not_if_they_never_cease() -> None:
     assert waited(True, False, patient()).holds
     assert "`fire b quiet` is patient, and messages never" in waited(False, True, patient()).reason
 
@@ -250,7 +250,9 @@ class Climber(Node):
 
 
 @pytest.mark.parametrize("bound", [{"max_depth": 4}, {"within": lambda w: w["n"].count < 4}])
-def test_the_edge_of_a_bound_is_no_end_and_the_verdict_names_what_leaves(bound: Any) -> None:
+def test_the_edge_of_a_bound_is_not_terminal_and_the_verdict_names_the_step_that_leaves_it(
+    bound: Any,
+) -> None:
     verdict = check(done(Climber("n", may_below=2)), **bound)
     assert not verdict.exhaustive
     assert "no fair cycle lies inside the bound; runs that leave it were not" in str(verdict)
@@ -262,7 +264,7 @@ def test_a_budget_ends_in_unknown(budget: Any) -> None:
     assert "ran out" in check(done(Climber("n", may_below=2)), **budget).reason
 
 
-def test_ctrl_c_passes_nothing() -> None:
+def test_ctrl_c_never_gives_a_pass() -> None:
     def interrupt(_: object) -> None:
         raise KeyboardInterrupt
 
@@ -272,11 +274,11 @@ def test_ctrl_c_passes_nothing() -> None:
     assert all(report[each].unknown for each in both)
 
 
-def test_a_cycle_is_found_among_worlds_without_end() -> None:
+def test_a_cycle_is_found_in_an_infinite_state_space() -> None:
     assert check(done(Blinker("n"), Climber("c"), fair=unfair("climb")), by=bfs()).cycle == 2
 
 
-def test_the_default_finds_by_random_runs_what_is_too_far_for_the_graph() -> None:
+def test_the_default_finds_cycles_beyond_the_graph_by_random_runs() -> None:
     class Tiring(Node):
         draws: tuple[int, ...] = ()
         is_done: bool = False
@@ -295,13 +297,13 @@ def test_a_view_closes_a_cycle_of_growing_counters() -> None:
 
 
 @pytest.mark.parametrize("node", [Climber("n", must_at=9), Climber("n", may_below=99)])
-def test_a_view_that_hides_what_matters_gives_no_verdict(node: Node) -> None:
+def test_a_view_that_hides_relevant_state_gives_no_verdict(node: Node) -> None:
     verdict = check(done(node, view=lambda world: []))
     assert verdict.unknown
     assert "not a sound abstraction" in verdict.reason
 
 
-def test_known_limit_a_view_is_tried_on_some_worlds_only() -> None:
+def test_known_limit_a_view_is_validated_on_some_states_only() -> None:
     verdict = check(done(Climber("n", may_below=10**6), view=by_rank("count")))
     assert "assuming the view is a sound abstraction" in str(verdict)
 
@@ -331,7 +333,7 @@ def test_a_run_that_stays_hot_is_reported_by_random_runs_and_said_to_be_unproved
     assert check(done(Climber("n", must_at=50)), by=uniform(1, runs=8, steps=5)).unknown
 
 
-def test_what_never_waits_is_vacuous() -> None:
+def test_a_property_that_never_has_to_wait_is_vacuous() -> None:
     assert "true from the start" in check(heard(wants=0)).notes[0]
     never = leads_to(livelocks.workers, when=lambda world: False)(lambda world: False)
     assert "never had anything to wait for" in check(never).notes[0]
@@ -345,7 +347,7 @@ def calls(wants: int, timeout: float | None = None) -> World:
     return World.of(Hearer("b", wants), Script("c", client))
 
 
-def test_every_call_is_answered_and_to_give_up_is_no_answer() -> None:
+def test_every_call_is_answered_and_giving_up_does_not_count() -> None:
     assert check(every_call_is_answered(calls, wants=2)).holds
     forgotten = every_call_is_answered(calls, wants=1)
     for verdict in shrink(check(forgotten)), check(forgotten, by=simulated(until=1.0)):
@@ -356,7 +358,7 @@ def test_every_call_is_answered_and_to_give_up_is_no_answer() -> None:
     assert check(every_call_is_answered(calls, may_give_up=True, wants=1, timeout=1)).holds
 
 
-def test_recovers_forgives_bad_luck_and_not_what_is_lost() -> None:
+def test_recovers_tolerates_bad_luck_but_not_permanent_loss() -> None:
     for prop, holds in ((broken.backing_off_in_step, True), (broken.answer_lost, False)):
         verdict = check(recovers(prop.scenario, calm_worlds=50)(prop.function))
         assert (verdict.holds, verdict.broken) == (holds, not holds)
@@ -397,13 +399,13 @@ def test_a_scenario_keeps_its_own_parameters_fair_and_view() -> None:
         ({"view": lambda world: 1 / 0}, "view of .* raised ZeroDivisionError"),
     ],
 )
-def test_bad_input_says_what_to_write(how: Any, said: str) -> None:
+def test_bad_input_gets_an_error_with_the_remedy(how: Any, said: str) -> None:
     with pytest.raises((PropertyError, ScenarioError), match=said):
         check(done(Blinker("n"), **how))
 
 
 @pytest.mark.parametrize("prop", [broken.overtaken, broken.token_lost_for_good])
-def test_what_only_a_search_judges_is_refused_in_time(prop: Property) -> None:
+def test_search_only_properties_are_rejected_in_a_simulation(prop: Property) -> None:
     with pytest.raises(PropertyError, match="a search"):
         check(prop, by=simulated(until=1.0))
     with pytest.raises(PropertyError, match="a search"):

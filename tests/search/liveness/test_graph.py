@@ -104,7 +104,7 @@ def shortest_stem(case: Case) -> int | None:
 
 
 @pytest.mark.parametrize("cases", [sized(250, 3000), pytest.param(50_000, marks=pytest.mark.slow)])
-def test_a_lasso_is_found_where_brute_force_finds_one_and_it_is_one(cases: int) -> None:
+def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one(cases: int) -> None:
     seen: Counter[str] = Counter()
     for seed in range(cases):
         case = drawn(seed, 5)
@@ -126,7 +126,7 @@ def test_a_lasso_is_found_where_brute_force_finds_one_and_it_is_one(cases: int) 
     assert min(seen[each] for each in ("none", "cycle", "end")) > cases / 10
 
 
-def test_the_twins_find_the_same_paths_in_larger_graphs(kernel: str) -> None:
+def test_both_implementations_find_the_same_paths_in_larger_graphs(kernel: str) -> None:
     for seed in range(1000 if kernel == "native" else 1):
         case = drawn(seed, 40)
         one, other = case.put_into(Graph()), case.put_into(new_graph())

@@ -61,7 +61,7 @@ class Waits:
 
 
 @pytest.mark.parametrize("by", [None, bfs(), uniform(1), pct(1)])
-def test_a_monitor_is_broken_by_what_it_remembers(by: Any) -> None:
+def test_a_monitor_can_be_broken_by_its_own_state(by: Any) -> None:
     verdict = shrink(check(monitor(workers, queues=False)(TakeTurns), by=by))
     assert "for the third time" in verdict.reason
     # Twice Acquire, Granted, done, Release; then Acquire and Granted.
@@ -85,13 +85,13 @@ class Moves:
         return self.moves["b"] < 2
 
 
-def test_a_monitor_does_not_hear_of_what_befalls_the_network() -> None:
+def test_a_monitor_is_not_called_for_network_faults() -> None:
     world = World.of(Pinger("a"), Hearer("b"), faults=Faults(drops=1, partitions=1))
     assert str(check(monitor(world)(Moves))) == "Holds (exhaustive)"
 
 
 @pytest.mark.parametrize("network", [unordered(), duplicating()])
-def test_a_monitor_hears_of_ignored_messages_in_a_replay_too(network: Any) -> None:
+def test_a_monitor_is_called_for_ignored_messages_in_a_replay_too(network: Any) -> None:
     world = World.of(Pinger("a", repeats=True), Hearer("b", wants=0), network=network)
     assert len(shrink(check(monitor(world)(Moves))).schedule) == 3
 
@@ -193,7 +193,7 @@ def test_a_monitor_that_cannot_be_copied_is_rejected(by: Any) -> None:
         check(monitor(workers)(Odd), by=by)
 
 
-def test_a_memory_in_the_class_is_refused() -> None:
+def test_monitor_state_in_a_class_attribute_is_rejected() -> None:
     class Shared:
         seen: ClassVar[list[str]] = []
 
@@ -205,7 +205,7 @@ def test_a_memory_in_the_class_is_refused() -> None:
         check(monitor(workers)(Shared))
 
 
-def test_a_simulation_says_that_it_does_not_judge_hot_states() -> None:
+def test_a_simulation_says_that_it_does_not_check_hot_states() -> None:
     class Hot(Moves):
         def is_hot(self) -> bool:
             return True

@@ -72,7 +72,7 @@ def are_few(world: World) -> bool:
 
 @pytest.mark.parametrize("network", [unordered, ordered])
 @pytest.mark.parametrize("is_cut", [False, True])
-def test_retries_go_on_for_ever_unless_the_fault_has_to_end(is_cut: bool, network: Any) -> None:
+def test_retries_go_on_forever_unless_the_fault_has_to_end(is_cut: bool, network: Any) -> None:
     prop = answered.over(pair, is_cut=is_cut, network=network)
     for bounds in {"within": are_few}, {"max_worlds": 5000}:
         found = shrink(check(prop, **bounds))
@@ -81,12 +81,12 @@ def test_retries_go_on_for_ever_unless_the_fault_has_to_end(is_cut: bool, networ
     assert check(prop.assuming(patient(), weakly_fair("restart", "heal")), within=are_few).holds
 
 
-def test_a_pile_counts_where_the_property_looks_at_it() -> None:
+def test_piled_up_messages_count_if_the_property_reads_them() -> None:
     prop = eventually(pair, fair=patient())(lambda w: w["a"].is_done or len(w.in_flight) > 50)
     assert check(prop, by=uniform(1, runs=10)).unknown
 
 
-def test_steps_that_use_a_pile_up_are_no_cycle() -> None:
+def test_steps_that_consume_piled_up_messages_are_not_a_cycle() -> None:
     faults = Faults(crashes=1, drops=unlimited)
     world = World.of(Asker("a"), Echo("b"), faults=faults)
     prop = eventually(world)(lambda world: False)

@@ -77,7 +77,7 @@ def is_done(world: World, **how: Any) -> Property:
 
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating])
 @pytest.mark.parametrize("fair", ["weak", "strong", patient()], ids=str)
-def test_heartbeats_put_an_election_off_for_as_long_as_they_come(network: Any, fair: Any) -> None:
+def test_heartbeats_postpone_an_election_as_long_as_they_arrive(network: Any, fair: Any) -> None:
     rules = [fair, patient("beat")]
     verdict = check(is_done(pair(network=network), fair=rules))
     assert "step 2 resets the timer `election` of b" in verdict.reason
@@ -85,13 +85,13 @@ def test_heartbeats_put_an_election_off_for_as_long_as_they_come(network: Any, f
     assert check(is_done(pair(renews=(False,), network=network), fair=rules)).holds
 
 
-def test_a_rule_that_names_the_timer_has_it_fire_all_the_same() -> None:
+def test_a_fairness_rule_that_names_the_timer_still_makes_it_fire() -> None:
     assert check(stands.assuming(patient("beat"), strongly_fair("election"))).holds
 
 
 @pytest.mark.parametrize("view", [None, lambda world: len(world.in_flight)])
 @pytest.mark.parametrize("by", [bfs(), uniform(1)], ids=["bfs", "uniform"])
-def test_of_two_steps_to_one_world_a_lasso_takes_that_which_sets_the_timer(
+def test_of_two_steps_to_one_state_a_lasso_takes_the_one_that_sets_the_timer(
     view: Any, by: Any
 ) -> None:
     prop = is_done(pair(renews=(False, True)), fair=patient("beat"), view=view)
@@ -118,7 +118,7 @@ class Holder(Node):
         self.is_done |= lease == 0
 
 
-def test_a_timer_with_other_data_is_not_put_off() -> None:
+def test_a_timer_with_other_data_is_not_postponed() -> None:
     assert check(is_done(World.of(Holder("b", 0)), fair=patient())).broken
     assert check(is_done(World.of(Holder("b", 1)), fair=patient())).holds
     assert not check(is_done(World.of(Holder("b", 1)), view=by_rank("renewed"))).broken
@@ -139,5 +139,5 @@ class Restless(Node):
         self.is_done = True
 
 
-def test_under_a_view_a_timer_is_put_off_by_one_that_takes_its_place() -> None:
+def test_under_a_view_a_timer_is_postponed_by_its_replacement() -> None:
     assert check(is_done(World.of(Restless("b")), view=lambda world: world["b"].term > 0)).broken

@@ -258,7 +258,7 @@ def counts_in_redis():
 @needs_redis
 @pytest.mark.parametrize("count", [6, pytest.param(60, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("faults", [Faults(), Faults(pauses=1, drops=1)], ids=["calm", "faulty"])
-def test_it_does_so_where_only_the_search_makes_a_step_of_a_reply(faults, count):
+def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(faults, count):
     def scenario():
         clients = (program(name, counts_in_redis) for name in "ab")
         return World.of(redis_server("cache"), *clients, faults=faults)
@@ -315,7 +315,7 @@ def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
     assert any(are_abroad) == (place != "threads")
 
 
-def test_an_executor_must_be_one():
+def test_an_invalid_executor_is_rejected():
     with pytest.raises(ScenarioError, match=r"concurrent\.futures\.Executor"):
         portfolio(executor=4)
 

@@ -70,7 +70,7 @@ def both():
 
 @pytest.mark.parametrize("kind", [always, quiescent])
 @pytest.mark.parametrize("scenario", [nodes, programs, both])
-def test_runs_come_to_the_states_of_a_search_and_no_others(scenario, kind):
+def test_runs_reach_exactly_the_states_of_a_search(scenario, kind):
     def seen_by(policy):
         seen = set()
         prop = kind(scenario)(lambda world: seen.add(str(world)) or True)

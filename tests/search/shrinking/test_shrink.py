@@ -231,7 +231,7 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
 
 
 @pytest.mark.parametrize("kind", NEEDS, ids=lambda kind: kind.value)
-def test_what_needs_a_kind_of_choice_keeps_it(kind: Kind) -> None:
+def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))
     small = schedule_of(shrink(broken, prove_worlds=0))
     assert kind in [choice.kind for choice in small]
@@ -249,7 +249,7 @@ def test_choices_of_one_node_are_moved_together() -> None:
     assert sum(here.node != there.node for here, there in pairwise(together)) == 1
 
 
-def test_a_choice_is_moved_to_where_there_are_fewer_switches_and_to_no_other_place() -> None:
+def test_a_choice_is_moved_only_to_reduce_context_switches() -> None:
     draw = random.Random(1)
     found = 0
     for _ in range(500):
@@ -284,7 +284,7 @@ def test_faults_are_left_out_first() -> None:
     assert measure(schedule_of(shrink(broken, prove_worlds=0)))[:2] == (0, 10)
 
 
-def test_the_empty_schedule_is_what_is_broken_from_the_start() -> None:
+def test_a_violation_in_the_initial_state_shrinks_to_the_empty_schedule() -> None:
     @always(busy)
     def never_true(world: World) -> str:
         return "as always"
@@ -311,7 +311,7 @@ class Fails(Busy):
             raise RuntimeError("three")
 
 
-def test_what_raises_goes_on_raising_in_the_same_handler() -> None:
+def test_an_exception_stays_in_the_same_handler() -> None:
     scenario = always(lambda: World.of(Fails("a"), Fails("b")))(bool).scenario
     schedule = ["start b choosing 'fast'", "fire b tick", "act b work", *["fire b tick"] * 2]
     broken = broken_by(no_handler_raises(scenario), "start a choosing 'slow'", *schedule)
@@ -327,7 +327,7 @@ def test_what_raises_goes_on_raising_in_the_same_handler() -> None:
 
 @pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]])
 @one_kernel
-def test_progress_is_told_and_never_gets_worse(prop: Property) -> None:
+def test_progress_is_reported_and_never_gets_worse(prop: Property) -> None:
     told: list[tuple[Choice, ...]] = []
     (broken,) = long_ones(prop)
     small = shrink(broken, progress=told.append)
@@ -339,7 +339,7 @@ def test_progress_is_told_and_never_gets_worse(prop: Property) -> None:
     assert all(breaks(small.of, each) for each in told)
 
 
-def test_a_shorter_schedule_that_the_search_finds_is_told_too() -> None:
+def test_a_shorter_schedule_that_the_search_finds_is_reported_too() -> None:
     told: list[tuple[Choice, ...]] = []
     small = shrink(broken_by(is_small, *["act a up"] * 3), progress=told.append)
     assert told == [small.schedule]
@@ -403,7 +403,7 @@ def is_small_and_up(world: World) -> bool:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_what_is_said_to_be_shortest_is_as_short_as_bfs_finds(seed: int) -> None:
+def test_a_schedule_marked_shortest_is_as_short_as_that_of_bfs(seed: int) -> None:
     best = check(is_small, by=bfs())
     found = check(is_small, by=uniform(seed, runs=50, steps=30))
     assert isinstance(best, Broken)
@@ -426,7 +426,7 @@ def test_a_search_that_was_cut_short_proves_nothing() -> None:
     assert (small.minimal, small.shortest) == (True, False)
 
 
-def test_a_shorter_one_with_more_faults_does_not_replace_it_but_takes_away_shortest() -> None:
+def test_a_shorter_schedule_with_more_faults_only_clears_the_shortest_flag() -> None:
     assert schedule_of(checked(is_small_and_up))[0].kind is Kind.CRASH
     small = shrink(broken_by(is_small_and_up, "act a up", "act a twice"))
     assert list(map(str, schedule_of(small))) == ["act a up", "act a twice"]
@@ -451,7 +451,7 @@ def test_a_schedule_of_bfs_stays_shortest_without_another_search(prop: Property)
 # -- what cannot be shrunk -----------------------------------------------------------------------
 
 
-def test_a_schedule_that_breaks_nothing_is_refused() -> None:
+def test_a_schedule_that_breaks_nothing_is_rejected() -> None:
     harmless = follow(first_world(is_small.scenario, ""), ["act a up"]).schedule
     with pytest.raises(
         ValueError, match=r"the schedule does not violate is_small when it is replayed"
@@ -459,12 +459,12 @@ def test_a_schedule_that_breaks_nothing_is_refused() -> None:
         shrink(Broken(is_small, schedule=harmless))
 
 
-def test_what_holds_is_not_shrunk() -> None:
+def test_a_passing_verdict_is_not_shrunk() -> None:
     with pytest.raises(ValueError, match=r"<is_small: Holds \(exhaustive\)> is not broken"):
         shrink(Holds(is_small))  # type: ignore[arg-type]
 
 
-def test_what_is_broken_without_a_schedule_is_refused() -> None:
+def test_a_violation_without_a_schedule_is_rejected() -> None:
     @reachable(counting)
     def nine(world: World) -> bool:
         return world["a"].n == 9
@@ -546,7 +546,7 @@ def two_ways() -> World:
     ("prove_by", "length", "shortest"),
     [(None, 3, False), (smt(), 1, True), (smt(seconds=1e-9), 3, False)],
 )
-def test_where_too_many_worlds_are_in_the_way_another_policy_is_asked(
+def test_another_policy_is_tried_if_there_are_too_many_states(
     prove_by: Any, length: int, shortest: bool
 ) -> None:
     prop = always(two_ways)(lambda world: world["n"].step < 3)
@@ -579,7 +579,7 @@ class Diary(Node):
         self.pages += 1
 
 
-def test_a_crash_that_loses_fewer_writes_stands_in_for_one_that_loses_more() -> None:
+def test_a_crash_is_replaced_by_one_that_loses_fewer_writes() -> None:
     faults = Faults(crashes=1, unsynced_loss=True)
 
     @step_always(World.of(Diary("d"), faults=faults))
@@ -638,7 +638,7 @@ class never_ten_turns_of_an_iterator:
 
 
 @pytest.mark.parametrize("every", [1, 7])
-def test_a_monitor_that_can_be_copied_shrinks_to_the_same_with_less_effort(
+def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
     monkeypatch: pytest.MonkeyPatch, every: int
 ) -> None:
     random = Random(1)

@@ -84,6 +84,6 @@ def test_no_more_messages_are_held_back_than_the_depth_says() -> None:
 
 
 @pytest.mark.parametrize("name", ["runs", "depth", "steps"])
-def test_a_count_below_one_is_refused(name: str) -> None:
+def test_a_count_below_one_is_rejected(name: str) -> None:
     with pytest.raises(ScenarioError, match=rf"delays\({name}=0\): give a whole number"):
         delays(1, **{name: 0})

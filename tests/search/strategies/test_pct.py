@@ -70,20 +70,20 @@ def test_a_run_without_changes_keeps_to_its_priorities() -> None:
     assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1), sized(150, RUNS)) == 0
 
 
-def test_a_run_that_is_bound_to_its_first_world_has_nothing_to_change() -> None:
+def test_a_run_confined_to_its_initial_state_has_no_change_points() -> None:
     verdict = check(met_after_eight_steps, by=pct(1, runs=2, depth=3), max_depth=1)
     assert str(verdict) == "Unknown (not reached in 2 random runs)"
 
 
 @pytest.mark.parametrize("counts", [{"runs": 0}, {"depth": 0}, {"steps": -1}, {"runs": 1.5}])
-def test_a_count_below_one_is_refused(counts: Any) -> None:
+def test_a_count_below_one_is_rejected(counts: Any) -> None:
     with pytest.raises(ScenarioError, match="give a whole number of at least 1"):
         pct(1, **counts)
 
 
 @pytest.mark.parametrize("policy", [uniform, pct])
 @pytest.mark.parametrize("seed", ["7", 1.5, None])
-def test_a_seed_that_is_no_whole_number_is_refused(policy: Any, seed: Any) -> None:
+def test_a_non_integer_seed_is_rejected(policy: Any, seed: Any) -> None:
     with pytest.raises(ScenarioError, match=f"seed={seed!r}.: give a whole number"):
         policy(seed)
 

@@ -75,7 +75,7 @@ def told(*properties: Property, **options: Any) -> Any:
     return verdicts, report.worlds, report.steps, report.depth, report.stopped, report.runs
 
 
-def test_without_a_policy_a_mistake_too_deep_for_a_search_is_found() -> None:
+def test_the_default_finds_a_bug_too_deep_for_an_exhaustive_search() -> None:
     prop = below(38, count=4)  # C(41, 4) = 101,270 states are shallower
     verdict = check(prop, max_worlds=100_000)
     assert isinstance(verdict, Broken)
@@ -88,14 +88,14 @@ def test_a_search_that_ends_soon_makes_no_run() -> None:
     assert told(below(5)) == told(below(5), by=bfs())
 
 
-def test_what_holds_does_so_with_the_counts_of_the_search() -> None:
+def test_a_pass_has_the_counts_of_the_exhaustive_search() -> None:
     prop = below(9, count=4, most=5)
     *mixed, runs = told(prop, by=EAGER)
     assert (*mixed, 0) == told(prop, by=bfs())
     assert (mixed[1], runs > 0) == (6**4, True)
 
 
-def test_a_shortest_schedule_replaces_that_of_a_run_where_the_search_goes_on() -> None:
+def test_a_shortest_schedule_replaces_that_of_a_run_if_the_search_continues() -> None:
     wrong, right = below(8, count=4, most=8), below(9, count=4, most=8)
     assert "shortest" not in str(check(wrong, by=EAGER))
     assert told(wrong, right, by=EAGER)[:-1] == told(wrong, right, by=bfs())[:-1]
@@ -107,7 +107,7 @@ def test_a_shortest_schedule_replaces_that_of_a_run_where_the_search_goes_on() -
     [(2, 9, 2000), *(pytest.param(each, marks=pytest.mark.slow) for each in ((2, 9), (5, 6)))],
 )
 @one_kernel
-def test_no_result_depends_on_the_kernel_or_on_when_it_tells_its_progress(
+def test_no_result_depends_on_the_kernel_or_on_when_it_reports_progress(
     monkeypatch: pytest.MonkeyPatch, tick: int, limits: tuple[int, ...]
 ) -> None:
     properties = [below(limit) for limit in limits]
@@ -132,7 +132,7 @@ def test_both_kernels_count_the_same_work(monkeypatch: pytest.MonkeyPatch, prop:
     assert measure() == wanted
 
 
-def test_a_search_up_to_symmetry_stays_one() -> None:
+def test_a_symmetric_search_stays_symmetric() -> None:
     world = World.of(*(Dial(name, 7) for name in "abcd"), symmetric=list("abcd"))
     right, wrong = (always(world)(lambda w, most=most: turns(w) <= most) for most in (28, 23))
     report = explore(world, right, by=EAGER)
@@ -140,7 +140,7 @@ def test_a_search_up_to_symmetry_stays_one() -> None:
     assert str(check(wrong, by=EAGER)) == "Broken (in 24 steps)"
 
 
-def test_what_grows_is_named_though_runs_went_ahead() -> None:
+def test_a_growing_field_is_named_even_if_runs_went_ahead() -> None:
     prop = below(2000, count=2)
     assert explore(prop.scenario, prop, by=Portfolio(head_start=600), max_worlds=3000).runs
     assert growth_in(prop.scenario).startswith("Dial.at has grown to 4")
@@ -152,11 +152,11 @@ def test_runs_keep_to_within_and_go_beyond_max_depth() -> None:
     assert check(prop, by=EAGER, max_depth=7).broken
 
 
-def test_a_handler_that_raises_in_a_run_is_told() -> None:
+def test_a_handler_that_raises_in_a_run_is_reported() -> None:
     assert "jammed" in str(check(below(2000, jams_at=12), by=EAGER, max_worlds=4000))
 
 
-def test_what_a_run_finds_is_told_at_once() -> None:
+def test_a_violation_found_by_a_run_is_reported_at_once() -> None:
     class Listener(list[str]):
         def __call__(self, explored: object) -> None:
             self.append("progress")
@@ -192,7 +192,7 @@ def test_it_ends_after_its_seconds() -> None:
 
 
 @pytest.mark.parametrize("seconds", [0, -1, "3", True, float("nan")])
-def test_a_time_that_is_none_is_refused(seconds: Any) -> None:
+def test_an_invalid_time_limit_is_rejected(seconds: Any) -> None:
     with pytest.raises(ScenarioError, match=r"portfolio\(seconds=.*give a number above 0"):
         portfolio(seconds)
 
@@ -230,14 +230,16 @@ def after_runs(prop: Property, work: int) -> MixedRuns:
     return mixed
 
 
-def test_a_run_in_time_goes_farther_than_others_and_replays_without_time() -> None:
+def test_a_simulated_run_goes_deeper_than_others_and_replays_untimed() -> None:
     verdict = after_runs(is_young_or_never_fell, 2_000_000).found[is_young_or_never_fell]
     assert isinstance(verdict, Broken)
     assert verdict.notes[0].endswith("by swarm")
     assert check(is_young_or_never_fell, by=replay(verdict.schedule or ())).broken
 
 
-def test_what_needs_an_undeclared_fault_is_not_believed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_violation_that_needs_an_undeclared_fault_is_discarded(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     prop, asked = always(ticking)(lambda world: world["t"].starts == 1), []
 
     def run(self: object, *arguments: object) -> Any:
@@ -249,7 +251,7 @@ def test_what_needs_an_undeclared_fault_is_not_believed(monkeypatch: pytest.Monk
     assert asked
 
 
-def test_a_scenario_that_cannot_run_in_time_is_searched_all_the_same() -> None:
+def test_a_scenario_that_cannot_be_simulated_is_still_searched() -> None:
     class Hasty(Ticker):
         def happysim_too_slow(self, peers: Any, round_trip: Any) -> str:
             return "its timer is too short"

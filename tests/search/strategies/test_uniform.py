@@ -61,7 +61,7 @@ def test_a_seed_finds_the_same_schedule_again_and_another_seed_another() -> None
     assert found(1) != found(2)
 
 
-def test_what_a_random_run_found_replays() -> None:
+def test_a_violation_found_by_a_random_run_replays() -> None:
     assert chatter().after(*found(1))["a"].heard == (2, 2, 1)
 
 
@@ -87,7 +87,7 @@ def test_nothing_found_is_unknown_and_never_complete() -> None:
     ids=["always", "reachable", "quiescent", "step_always"],
 )
 @pytest.mark.parametrize("steps", [2, 3])
-def test_every_sort_of_property_is_judged_up_to_the_last_step(
+def test_every_sort_of_property_is_checked_up_to_the_last_step(
     sort: Any, judge: Any, steps: int
 ) -> None:
     verdict = check(sort(fork)(judge), by=uniform(1, runs=100, steps=steps))
@@ -98,7 +98,7 @@ def test_every_sort_of_property_is_judged_up_to_the_last_step(
     ]
 
 
-def test_a_run_takes_no_more_steps_than_it_may() -> None:
+def test_a_run_keeps_to_its_step_limit() -> None:
     report = explore(ring, by=uniform(1, runs=10, steps=7))
     assert report.steps == 70
     assert report.depth == 8
@@ -109,7 +109,7 @@ def test_the_depth_of_a_search_does_not_cut_random_runs() -> None:
     assert report.depth == 51
 
 
-def test_a_budget_of_worlds_bounds_random_runs_too() -> None:
+def test_a_state_budget_bounds_random_runs_too() -> None:
     report = explore(ring, by=uniform(1, runs=100, steps=50), max_worlds=300)
     assert report.worlds <= 300
     assert report.stopped == "worlds"
@@ -124,7 +124,7 @@ def test_a_bound_ends_a_run() -> None:
     assert report.depth == 5
 
 
-def test_no_step_that_leads_out_of_the_bound_is_judged() -> None:
+def test_a_step_that_leaves_the_bound_is_not_evaluated() -> None:
     @step_always(fork)
     def never_to_bad(before: World, after: World) -> bool:
         return bool(after["n"].at != "bad")
@@ -135,7 +135,7 @@ def test_no_step_that_leads_out_of_the_bound_is_judged() -> None:
     assert verdict.unknown
 
 
-def test_the_first_world_has_depth_1() -> None:
+def test_the_initial_state_has_depth_1() -> None:
     assert explore(lambda: chain(0), by=uniform(1, runs=3)).depth == 1
 
 
@@ -175,7 +175,7 @@ def test_the_time_limit_is_checked_after_each_run(monkeypatch) -> None:
 
 
 @pytest.mark.parametrize("bad", [{"runs": 0}, {"steps": 0}, {"runs": -1}, {"runs": 1.5}], ids=str)
-def test_a_policy_that_makes_no_run_is_refused(bad: dict[str, Any]) -> None:
+def test_a_policy_that_makes_no_run_is_rejected(bad: dict[str, Any]) -> None:
     ((name, value),) = bad.items()
     with pytest.raises(ScenarioError) as refused:
         uniform(1, **bad)
