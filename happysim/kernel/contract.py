@@ -53,13 +53,13 @@ class Model(Protocol):
         """Return the cell that results if the messages of `batch` are added to its inbox."""
 
     def pay(self, ledger: int, cost: int) -> int:
-        """Return the ledger after a fault of this `cost`, or -1 if no budget is left."""
+        """Return the fault state after a fault of this `cost`, or -1 if no budget is left."""
 
     def record(self, history: int, batch: int) -> int:
         """Return the history after the records of `batch` are appended to `history`."""
 
     def ledger_moves(self, ledger: int) -> Sequence[int]:
-        """Return the ledgers that a partition or a heal leads to from `ledger`."""
+        """Return the fault states that a partition or a heal leads to from `ledger`."""
 
     def blocked(self, ledger: int, source: int, target: int) -> bool:
         """Return whether a partition blocks messages from `source` to `target`."""

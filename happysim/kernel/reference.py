@@ -54,7 +54,7 @@ class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
         free, faults = self.model.moves(self.slot, cell)
         plain, other = [], []
         for move in free:
-            # A move is not plain if it raises, or needs the ledger or the history.
+            # A move is not plain if it raises, or needs the fault state or the history.
             if move.record or move.cell < 0 or (self.partitions and move.source >= 0):
                 other.append((*self.prepare(cell, move), move))
             else:
@@ -343,7 +343,7 @@ class _Search:
     def special_steps(
         self, key: int, local: int, index: int, depth: int, cells: list[int], special: list[Any]
     ) -> None:
-        """Take the steps that raise, or that need the ledger or the history."""
+        """Take the steps that raise, or that need the fault state or the history."""
         model = self.model
         ledger, history = key >> self.at_ledger & _MASK, key >> self.at_history
         for slot, change, local_change, sends, move in special:

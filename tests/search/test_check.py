@@ -448,7 +448,7 @@ def test_the_history_is_part_of_a_state_only_if_it_is_read() -> None:
     assert explore(served, reads).worlds == kept.worlds
 
 
-# -- several first worlds --------------------------------------------------------------------------
+# -- several initial states ------------------------------------------------------------------------
 
 
 def several() -> dict[str, World]:

@@ -197,7 +197,7 @@ def test_an_invalid_time_limit_is_rejected(seconds: Any) -> None:
         portfolio(seconds)
 
 
-# -- runs in time ----------------------------------------------------------------------------------
+# -- simulated runs --------------------------------------------------------------------------------
 
 
 class Ticker(Node):
