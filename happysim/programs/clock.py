@@ -38,8 +38,8 @@ CLOCK_WORDS = frozenset(
     {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
     | {"now", "utcnow", "today", "current_time"}
 )
-# Code that reads the clock so often in one step is busy-waiting, and so many seconds pass. Once it
-# has done that, fewer reads are enough.
+# Code that reads the clock _SPIN_READS times in one step is busy-waiting, and _SPIN_S seconds pass.
+# After that, _SPIN_READS_AGAIN reads are enough.
 _SPIN_READS, _SPIN_READS_AGAIN, _SPIN_S = 10_000, 100, 0.05
 _NS_PER_US, _NS_PER_S = 1000, 10**9
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from happysim.model.choice import Faults
 from happysim.sandbox.ownership import Ownership
 
-# Times are whole microseconds: sums of seconds differ in their last digits, and mean the same.
+# Times are whole microseconds, because equal sums of floats can differ in their last digits.
 US_PER_S = 1_000_000
 # In `Start.slow`: the sleeps of all functions.
 EVERYWHERE = "*"
@@ -22,7 +22,7 @@ WINDOW = 256 * 1024
 
 @dataclass
 class Remarks:
-    """What a verdict has to say: what was held `fixed`, and which `gaps` forbid it to hold."""
+    """The notes for a verdict: assumptions (`fixed`), and `gaps` that keep it from holding."""
 
     fixed: set[str] = field(default_factory=set)
     gaps: set[str] = field(default_factory=set)
@@ -41,7 +41,7 @@ class RealClocks(NamedTuple):
 
 @dataclass(frozen=True)
 class Start:
-    """`main(*arguments)` is the program, `target` what its author gave; see `program`."""
+    """A program's configuration. It runs `main(*arguments)`; `target` is what `program` got."""
 
     name: str
     target: Any
@@ -64,7 +64,7 @@ class Start:
     droppable: tuple[str, ...] = ()
     reorders_timers: bool = True
     real_clocks: RealClocks | None = None
-    # Of a real server: its `Machine`. `main` then runs a function against one of its states.
+    # The `Machine` of a real server. `main` then runs a function against one of its states.
     server: Any = None
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
     names: tuple[str, ...] = ()
@@ -90,7 +90,7 @@ def in_one_world(starts: Sequence[Start], **world: Any) -> list[Start]:
 
 
 def seconds(time_us: float) -> str:
-    """A time as a reader sees it."""
+    """Format `time_us` in seconds."""
     return f"{time_us / US_PER_S:g} s"
 
 

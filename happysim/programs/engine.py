@@ -1,8 +1,8 @@
 """`Engine`: the interface that each kind of real server implements, such as Redis.
 
-An engine is a deterministic state machine around one private server process. Its inputs are
-`send`, `close` and `fire`, and each returns once the server is at rest. `servers/machine.py` caches
-its transitions, and goes back to an earlier state by `restore` and a replay.
+An engine is a deterministic state machine around one private server process. Its inputs are `send`,
+`close` and `fire`, and each returns once the server is idle. `servers/machine.py` caches its
+transitions, and goes back to an earlier state by `restore` and a replay.
 
 Times are microseconds since 1970.
 """
@@ -83,7 +83,7 @@ class Event(NamedTuple):
 
 
 class Survey(NamedTuple):
-    """The state of a server at rest.
+    """The state of an idle server.
 
     Attributes:
         identity: Equal for states with the same future at the same time, on every start. With
@@ -148,7 +148,7 @@ class Engine(ABC):
 
     @classmethod
     def farewell(cls, error: str) -> bytes:
-        """Return what tells a client of `error` before its connection is closed, if anything."""
+        """Return the bytes that report `error` to a client before its connection is closed."""
         return b""
 
     @classmethod

@@ -1,4 +1,4 @@
-"""What is wrong with a program that is to be checked."""
+"""The errors of a program under test."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ class Stuck(Exception):
     def __init__(self, place: str, waits: str = "") -> None:
         self.happysim_waits = f"{waits or 'it waits'}, and nothing else can happen"
         super().__init__(f"deadlock: {self.happysim_waits}")
-        # The line that waits: no code of the program has raised this.
+        # The location of the wait, because no code of the program has raised this.
         self.happysim_place = place
 
 
 def is_assertion(error: BaseException | None) -> bool:
-    """True for what `assert` and pytest raise, also inside a group."""
+    """Return True if `error` is a failed `assert` or pytest check, or a group with one."""
     if isinstance(error, BaseExceptionGroup):
         return any(map(is_assertion, error.exceptions))
     return isinstance(error, AssertionError) or hasattr(error, "pytrace")

@@ -1,4 +1,4 @@
-"""Which line of its author's code a task, an error or a call is at."""
+"""Finds the line of the user's code at which a task, an error or a call is."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from happysim.sandbox.refusal import is_free, is_free_module
 
 # Python 3.11 is slow to look up a member of an enum.
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
-# So many exceptions of a chain, and of a group, are shown.
+# At most this many exceptions of a chain, and of a group, are shown.
 _CAUSES_MAX = 5
 # The module that calls into a program.
 _RUNNER = "happysim.programs.states.instance"
@@ -25,7 +25,7 @@ _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim", "anyio"}
 
 
 def package_of(frame: FrameType) -> str:
-    """The top package of a frame's code."""
+    """Return the top-level package of the code in `frame`."""
     return str(frame.f_globals.get("__name__", "")).partition(".")[0]
 
 
@@ -73,12 +73,12 @@ def _awaited_by(awaitable: Any) -> Any:
 
 
 def own_frame(task: asyncio.Task[Any]) -> FrameType | None:
-    """The innermost frame of a task that is its author's, or else a library's."""
+    """Return the innermost frame of `task` that is the user's, or else a library's."""
     return nearest_own(frames_of(task), ownership_in(task))
 
 
 def callers() -> Iterator[FrameType]:
-    """The frames of the program that lead to this call, the innermost first."""
+    """Yield the program's frames that lead to this call, innermost first."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and frame.f_globals.get("__name__") != _RUNNER:
         yield frame
@@ -86,7 +86,7 @@ def callers() -> Iterator[FrameType]:
 
 
 def is_aside() -> bool:
-    """True where a call is no part of the run: that of a log line, or of an import."""
+    """Return True if the current call is not part of the run, as in logging or an import."""
     # This runs at every switch point, so it does not use `callers`, and skips most frames.
     frame: FrameType | None = sys._getframe(1)
     hooks = gc.callbacks

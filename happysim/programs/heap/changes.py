@@ -1,4 +1,4 @@
-"""Finds the places that differ from their first content, with few Python calls.
+"""Finds the places that differ from their initial content, with few Python calls.
 
 The native library compares their references by address. Without it, places are compared in blocks,
 by iterators written in C. Only the places that may differ are then read one by one.
@@ -68,7 +68,7 @@ class _Watched:
 
 
 class Scanner:
-    """Compares `places`, which must hold their first content when it is created."""
+    """Compares `places`, which must hold their initial content when it is created."""
 
     def __init__(self, places: Sequence[Place]) -> None:
         self._order = {place: number for number, place in enumerate(places)}

@@ -28,7 +28,7 @@ from happysim.content.codec import native_part
 from happysim.programs.heap.addresses import without_addresses
 from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, slots_of, suspended_state
 
-# Of these a name says all.
+# These are hashed by their name alone.
 _NAMED = (
     type,
     types.ModuleType,
@@ -42,7 +42,7 @@ _SKIPPED = (
     asyncio.AbstractEventLoop,
     logging.Handler,
 )
-# Objects written in C whose parts are all that they are.
+# Objects written in C whose referents are their whole state.
 _TRANSPARENT = frozenset(
     {
         "_asyncio.FutureIter",
@@ -58,7 +58,7 @@ _TRANSPARENT = frozenset(
     }
 )
 _VIEWS: tuple[type, ...] = (type({}.keys()), type({}.values()), type({}.items()))
-# Attributes that say when something was made, not what it is.
+# Attributes that only record when an object was created, and so are not hashed.
 _LEFT_OUT = ("_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash")
 _CONSTANTS = {None: b"N", True: b"T", False: b"F"}
 # The methods by which `__reduce_ex__` may run code of a subclass.
@@ -67,28 +67,28 @@ _PICKLING = frozenset(
     | {"__getattr__", "__getattribute__"}
 )
 _FUTURE = asyncio.Future
-# A tuple is a set that has waited.
+# A tuple stands for a set whose encoding was deferred.
 _UNORDERED = (set, frozenset, tuple)
 _SORTING_MAX = 2
 _T = TypeVar("_T")
-# By `module.Class`: what gives the parts that objects of it, and of its subclasses, are told by.
+# By `module.Class`: the function that returns the parts by which its instances are hashed.
 _PARTS: dict[str, Callable[[Any], Any]] = {}
 
 
 class Opaque(Exception):
-    """An object whose content cannot be told."""
+    """An object cannot be hashed by value."""
 
 
 def tell_by(parts: Mapping[str, Callable[[Any], Any]]) -> None:
-    """From now on objects of these classes, named `module.Class`, are told by such parts."""
+    """Register `parts`: by `module.Class`, a function that returns an instance's parts to hash."""
     _PARTS.update(parts)
     _PLANS.clear()
 
 
 def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[Any]]:
-    """One short text for the content of some objects, and all the objects that they hold.
+    """Return the fingerprint of `parts`, and all objects that are reachable from them.
 
-    Objects that they share stay shared. Those that are `known`, by `id`, are told by that name.
+    The fingerprint reflects aliasing. An object whose `id` is in `known` is hashed by that name.
     """
 
     def told(walk: Walk) -> tuple[str, list[Any]]:
@@ -104,9 +104,10 @@ def hashed(encoding: bytes) -> str:
 
 
 def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
-    """What a function returns that is given a new walk. It may be called twice."""
+    """Call `function` with a new walk, and return its result. It may be called twice."""
     if _NativeWalk is not None:
-        with suppress(RecursionError):  # Python says what is too deep, with either kernel.
+        # The Python walk decides what is too deep, with either kernel.
+        with suppress(RecursionError):
             walk = _NativeWalk(known, id(known), _PLANS)
             walk.known = known
             return function(walk)
@@ -114,7 +115,7 @@ def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
 
 
 class Walk:
-    """Writes the content of objects to `out`. Numbers have one width, so they sort as bytes do."""
+    """Serializes objects to `out`. Numbers have a fixed width, so they sort as their bytes do."""
 
     # How many sets are being sorted around the current object.
     sorting = 0
@@ -125,9 +126,9 @@ class Walk:
         self.known = known
         self.out = bytearray()
         self.seen: dict[int, int] = {}
-        # Objects made on the way must not give their address to others.
+        # Keeps temporary objects alive, so that their addresses are not reused.
         self.kept: list[Any] = []
-        # Of each set, the order of a loop over it. That is no content. A tuple is a set that waits.
+        # The iteration order of each set, which is not hashed. A tuple is a deferred set.
         self.orders: list[list[int] | tuple[Any, ...]] = []
 
     def _text(self, tag: bytes, text: str) -> None:
@@ -144,7 +145,7 @@ class Walk:
         kind = type(value)
         if kind in ATOMS:
             self._atom(value, kind)
-        # `id` is called once: each call is heard by the audit hook.
+        # Call `id` only once, because each call triggers the audit hook.
         elif (address := id(value)) in self.seen:
             self.out += b"^" + self.seen[address].to_bytes(4)
         elif address in self.known:
@@ -175,7 +176,7 @@ class Walk:
             self.tell(each)
 
     def alone(self, value: Any) -> bytes:
-        """What would be told of an object next. Nothing is."""
+        """Return the encoding of `value` without changing this walk."""
         walk = Walk(self.known)
         walk.seen, walk.sorting = dict(self.seen), self.sorting
         walk.skips_opaque = self.skips_opaque
@@ -196,7 +197,7 @@ class Walk:
     # -- for both kernels ------------------------------------------------------------------------
 
     def finish(self) -> None:
-        """Tell the sets that have waited: whoever holds one of their elements has met it by now."""
+        """Encode the deferred sets. Elements that other objects hold have been visited by now."""
         for at, waiting in enumerate(self.orders):
             if type(waiting) is tuple:
                 self.orders[at] = []
@@ -211,7 +212,7 @@ class Walk:
         return hashed(self.encoding())
 
     def in_order(self, values: list[_T]) -> list[_T]:
-        """By their content; those that were met, as they were met."""
+        """Sort `values` by their encodings, and visited ones by the order of their visits."""
         return sorted(values, key=self.alone) if len(values) > 1 else values
 
     # -- rules -----------------------------------------------------------------------------------
@@ -241,7 +242,7 @@ class Walk:
             self.all((value.__kwdefaults__ or {}).values())
 
     def method_in_c(self, value: Any) -> None:
-        """A function of a module, or one that knows whose it is."""
+        """Add a built-in function, or a built-in method with its object."""
         owner = value.__self__
         self.tell(value.__qualname__)
         self.tell(owner.__name__ if isinstance(owner, types.ModuleType) else owner)
@@ -281,7 +282,7 @@ class Walk:
             order = sorted(range(len(held)), key=texts.__getitem__)
             is_tied = len(set(texts)) < len(held)
             if may_wait and is_tied and not any(issubclass(type(each), _FUTURE) for each in held):
-                # Of equal objects, their addresses would say which comes first.
+                # Defer the set, because addresses would decide the order of its equal elements.
                 self.say("later")
                 self.all([texts[at] for at in order])
                 self.orders.append(tuple(held))
@@ -323,7 +324,7 @@ class Walk:
             self.tell(held)
 
     def sparse(self, value: Any) -> None:
-        """Of a class with `happysim_untold`: neither these attributes, nor those that are false."""
+        """Add the attributes of `value`, except false ones and those in `happysim_untold`."""
         held, untold = vars(value).items(), value.happysim_untold
         self._named({name: each for name, each in held if each and name not in untold})
 
@@ -354,7 +355,7 @@ class Walk:
             self.tell(held)
 
     def reduced(self, value: Any) -> None:
-        """By what `copy` and `pickle` make such an object of again."""
+        """Add the parts from which `copy` and `pickle` would rebuild `value`."""
         try:
             with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
                 made = value.__reduce_ex__(4)
@@ -395,7 +396,7 @@ class Walk:
         self.tell(held)
 
     def timeout(self, value: Any) -> None:
-        # When it rings is told by the clock, which knows what is still to happen.
+        # The deadline is left out, because the timeline has it.
         self.say(str(value._state))
         self.tell(value._task)
 
@@ -429,11 +430,11 @@ def _outline(value: Any) -> bytes:
 
 
 def _nothing(walk: Walk, value: Any) -> None:
-    """What is the same in all states, or has no part in what comes."""
+    """Add nothing, for an object that is constant or does not affect the future."""
 
 
 def _teller(kind: type) -> Callable[[Walk, Any], None]:
-    """What tells the content of objects of a class."""
+    """Return the method of `Walk` that encodes the instances of `kind`."""
     name = f"{kind.__module__}.{kind.__name__}"
     names = (f"{base.__module__}.{base.__name__}" for base in kind.__mro__)
     if parts := next((_PARTS[each] for each in names if each in _PARTS), None):
@@ -450,7 +451,7 @@ def _teller(kind: type) -> Callable[[Walk, Any], None]:
         return Walk.referents
     if kind.__module__ == "_thread":
         return lambda walk, value: walk.say(str(value.locked()))
-    # A class written in Python has its attributes, and nothing else, unless a base of it is in C.
+    # The attributes are the whole state of a Python class, unless it has a base in C.
     if base_in_c(kind) is object:
         return Walk.attributes
     return Walk.reduced_by_base if _overrides(kind, _PICKLING) else Walk.reduced
@@ -484,7 +485,7 @@ def _hashed_slots(kind: type) -> tuple[Any, ...]:
 
 
 class _Plan(NamedTuple):
-    """What a walk knows of a class. `rule` is a place in `_NATIVE_RULES`, or beyond."""
+    """How a walk encodes a class. `rule` is an index into `_NATIVE_RULES`, or beyond its end."""
 
     rule: int
     name: str

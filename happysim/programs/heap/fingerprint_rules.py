@@ -30,7 +30,7 @@ _OF_REAL_THREADS = (
 
 
 def _nothing(value: Any) -> None:
-    """It is the same in all states, or is told elsewhere."""
+    """Hash nothing, because `value` is the same in all states or is hashed elsewhere."""
 
 
 def _without(*names: str) -> Callable[[Any], Any]:
@@ -56,7 +56,7 @@ def _of_class(kind: type) -> Any:
 
 
 def cancel_messages(held: list[Any]) -> list[Any]:
-    """What the futures among some objects were cancelled with, each with its future."""
+    """Return the cancelled futures among `held`, each with its cancellation message."""
     futures = [each for each in held if issubclass(type(each), asyncio.Future)]
     return [
         (each, _ADDRESS.sub("", message) if type(message) is str else message)
@@ -78,7 +78,7 @@ def kept_for(owner: Any) -> list[Any]:
 
 
 def _of_mock(mock: Any) -> Any:
-    """Its own class holds its magic methods and properties."""
+    """Return the parts of `mock`. Its own class holds its magic methods and properties."""
     own = vars(type(mock)).items()
     special = [(key, each) for key, each in own if type(each).__name__ not in ("MagicProxy", "str")]
     return sorted(dict_of(mock).items()), sorted(special, key=itemgetter(0))
@@ -145,7 +145,7 @@ def _of_reply_reader(reader: Any) -> None:
 
 @cache
 def tell_parts() -> None:
-    """Let the digest know them."""
+    """Register these rules with the fingerprint."""
     constant = (
         "happysim.programs.net.sockets.Network",
         "happysim.programs.shims.time_and_random.ProgramSurroundings",

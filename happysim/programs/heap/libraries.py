@@ -1,4 +1,4 @@
-"""Which modules a program has for itself, and what is looked for in the others."""
+"""Which modules are isolated for each program, and which objects are tracked in the others."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11
 _FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
 _FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl", "greenlet", "sqlmodel"}
 _FRAMEWORKS |= {"asyncpg", "psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"}
-# These are too large to search for nothing.
+# These are large, and have no generators to find.
 _WITHOUT_GENERATORS = {"numpy", "pandas", "pydantic", "sqlalchemy"}
 # By module name: its generators, each with a name.
 _GENERATORS: dict[str, list[tuple[str, Any]]] = {}
@@ -27,7 +27,7 @@ _Found = Iterator[tuple[str, Any]]
 
 
 def is_followed(module: object) -> bool:
-    """True for a module whose globals each program has for itself."""
+    """Return True if each program has its own copy of the globals of `module`."""
     return _is_followed(module if type(module) is str else str(module))
 
 
@@ -73,10 +73,10 @@ def fakes_in(kind: type, ownership: Ownership) -> _Found:
 
 
 def is_fake(value: Any, ownership: Ownership) -> bool:
-    """True for a mock, or something of the author's, such as a fixture puts into a library."""
+    """Return True for a mock or a user's object, such as a fixture patches into a library."""
     value = value.__self__ if type(value) is types.MethodType else value
     if type(value) is types.FunctionType:
-        # That of `autospec` holds its mock.
+        # A function made by `autospec` holds its mock.
         return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"), ownership)
     return is_mock_class(type(value)) or _is_authors(type(value).__module__, ownership)
 

@@ -22,7 +22,7 @@ _Parts = Callable[[Any], Any]
 
 
 def _nothing(value: Any) -> None:
-    """Its class says enough."""
+    """Hash nothing but the class."""
 
 
 def _text(name: Any) -> str:

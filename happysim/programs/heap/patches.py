@@ -25,12 +25,12 @@ WHEN_FOLLOWED: list[Callable[[Any, str], None]] = []
 
 
 def _space(owner: Any) -> Any:
-    """`sys.modules` is too large to be compared, too: its entries count as attributes."""
+    """Return the namespace of `owner`. The entries of `sys.modules` count as attributes too."""
     return owner if owner is sys.modules else getattr(owner, "__dict__", None)
 
 
 class OneAttribute(Place):
-    """An attribute that an object has itself, not by its class."""
+    """An attribute of the object itself, not of its class."""
 
     def read(self) -> Held:
         space = _space(self.owner)
@@ -49,10 +49,10 @@ class OneAttribute(Place):
 
 
 class Patches(dict[OneAttribute, Held]):
-    """Of one run: what its attributes hold outside of it while it runs, and inside while not."""
+    """The patches of one run: the outer values while it runs, and its own while it is paused."""
 
     def follow(self, owner: Any, name: str) -> bool:
-        """False where it is followed already, or cannot be."""
+        """Track `owner.name`. Return False if it is already tracked, or cannot be."""
         is_new = not any(each.owner is owner and each.name == name for each in self)
         if is_new := is_new and _space(owner) is not None:
             place = OneAttribute(name, owner)
@@ -62,14 +62,14 @@ class Patches(dict[OneAttribute, Held]):
         return is_new
 
     def swap(self) -> None:
-        """The run goes on, or pauses."""
+        """Exchange the run's values with the outer ones, when it resumes or pauses."""
         for place, other in self.items():
             self[place] = now = place.read()
             if _differ(now, other):
                 place.write(other)
 
     def parts(self) -> list[Any]:
-        """The content of those that are in force."""
+        """Return the patches that are in effect, for the fingerprint."""
         found = [(place.owner, place.name, place.read(), other) for place, other in self.items()]
         return [each[:3] for each in found if _differ(*each[2:])]
 
@@ -83,20 +83,20 @@ class _Run(Protocol):
 
 
 def mock_patch(around: _Run, real: Any, patcher: Any) -> Any:
-    """Stands in where `mock.patch` looks up what it is about to replace."""
+    """Intercept the lookup by which `mock.patch` finds the value that it replaces."""
     around.patches.follow(patcher.getter(), patcher.attribute)
     return real(patcher)
 
 
 def mock_start(around: _Run, real: Any, patcher: Any) -> Any:
-    """Stands in for `patch(...).start`, so that `patch.stopall` stops those of this run."""
+    """Intercept `patch(...).start`, so that `patch.stopall` stops only this run's patches."""
     if around.patches.follow(type(patcher), "_active_patches"):
         type(patcher)._active_patches = []
     return real(patcher)
 
 
 def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, **how: Any) -> Any:
-    """Stands in for `setattr` and `delattr` of pytest's `MonkeyPatch`."""
+    """Intercept `setattr` and `delattr` of pytest's `MonkeyPatch`."""
     _own_undoing(around, patcher)
     if isinstance(target, str) and "." in target:
         path, _, name = target.rpartition(".")
@@ -107,7 +107,7 @@ def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, 
 
 
 def monkeypatch_else(around: _Run, real: Any, patcher: Any, *rest: Any, **how: Any) -> Any:
-    """Stands in for its `setitem`, `delitem` and `undo`."""
+    """Intercept `setitem`, `delitem` and `undo` of `MonkeyPatch`."""
     _own_undoing(around, patcher)
     # A program may have a view of `sys.modules`, with the same bound methods.
     if len(rest) > 1 and getattr(rest[0], "__len__", None) == sys.modules.__len__:
@@ -116,7 +116,7 @@ def monkeypatch_else(around: _Run, real: Any, patcher: Any, *rest: Any, **how: A
 
 
 def _own_undoing(around: _Run, patcher: Any) -> None:
-    """What there is to undo is the run's own, too."""
+    """Give the run its own copy of the undo lists of `patcher`."""
     for kept in ("_setattr", "_setitem"):
         if around.patches.follow(patcher, kept):
             setattr(patcher, kept, list(getattr(patcher, kept)))
@@ -125,20 +125,20 @@ def _own_undoing(around: _Run, patcher: Any) -> None:
 
 
 class Environment(dict[Any, Any]):
-    """What `os.environ` holds for a run that has changed it. That of the process stays."""
+    """The `os.environ` of a run that has changed it. The process's environment is unaffected."""
 
     def __init__(self, first: dict[Any, Any]) -> None:
         super().__init__(first)
         self.first = first
 
     def parts(self) -> Any:
-        """Only what differs: the rest is of the machine."""
+        """Return only the changes, because the rest depends on the machine."""
         return sorted(self.items() - self.first.items()), sorted(self.first.keys() - self.keys())
 
 
 def change_variable(around: _Run, real: Any, environ: Any, name: Any, *value: Any) -> None:
-    """Stands in where a variable of the environment is set or, without a value, deleted."""
-    if is_aside():  # What a module sets when it is imported lasts.
+    """Intercept setting an environment variable or, without a `value`, deleting it."""
+    if is_aside():  # A variable that a module sets during its import is permanent.
         real(environ, name, *value)
         return
     if type(environ._data) is not Environment:
@@ -155,7 +155,7 @@ def change_variable(around: _Run, real: Any, environ: Any, name: Any, *value: An
 def assigned_in(
     code: CodeType, space: dict[str, Any], is_own: Callable[[object], bool]
 ) -> Iterator[tuple[Any, str]]:
-    """The attributes of modules and classes of others that code assigns to, by a global name."""
+    """Yield the attributes of library modules and classes that `code` assigns through a global."""
     for first, *path, name in _assigned_paths(code):
         owner = space.get(first)
         for each in path:

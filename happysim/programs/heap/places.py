@@ -17,7 +17,7 @@ _GONE = object()
 
 
 class Place:
-    """`first` is what it held when it was found: of a namespace its keys, then its values."""
+    """A mutable location. `first` is its initial content; for a namespace, keys and then values."""
 
     is_namespace = True
     # Whether `gc.get_referents(owner)` shows changes that `views` does not.
@@ -43,11 +43,11 @@ class Place:
 
     @staticmethod
     def pairs(held: Held) -> Iterator[tuple[Any, Any]]:
-        """Keys with their values."""
+        """Return the (key, value) pairs of the namespace content `held`."""
         return zip(held, held[len(held) // 2 :], strict=False)
 
     def changes(self, held: Held) -> list[tuple[str, Any]]:
-        """What differs from the first, by name. What Python notes for itself is left out."""
+        """Return the names and values in `held` that differ from `first`, except Python's own."""
         first, now = dict(self.pairs(self.first)), dict(self.pairs(held))
         moved = [key for key, value in now.items() if first.get(key, _GONE) is not value]
         keys = sorted([*moved, *first.keys() - now.keys()])
@@ -66,7 +66,7 @@ def _differ(one: Any, other: Any) -> bool:
 
 
 def _update(space: dict[str, Any], held: Held) -> None:
-    """A namespace is never empty in between: another thread may look at it."""
+    """Set `space` to `held` without emptying it, because another thread may be reading it."""
     count = len(held) // 2
     space.update(Place.pairs(held))
     if len(space) > count:

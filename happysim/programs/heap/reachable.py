@@ -97,9 +97,9 @@ _Found = Iterator[tuple[str, Any]]
 
 
 class Reachable:
-    """The `places` that some objects lead to, and the objects in C there that may hide more.
+    """The `places` reachable from some roots, and the C objects that may hide further state.
 
-    `names` are of all objects, by `id`; `words` are the names that the author's code uses.
+    `names` has the name of each object, by `id`. `words` are the names that the user's code uses.
     """
 
     def __init__(self, roots: dict[str, Any], ownership: Ownership) -> None:
@@ -115,7 +115,7 @@ class Reachable:
         self.call_id: set[int] = set()
         # Attributes of libraries that it assigns to.
         self.assigned: list[tuple[Any, str]] = []
-        # Fixtures of pytest that hear what is logged, printed or warned of.
+        # The pytest fixtures that capture logs, output or warnings.
         self.captures: list[Any] = []
         self.objects: list[Any] = []
         # Whether the user's code creates a set.
@@ -139,7 +139,8 @@ class Reachable:
         known = len(self.places)
         self._walk(shared_generators())
         for place in self.places[known:]:
-            if type(place) is Generator:  # Nobody has seeded it, and all processes must draw alike.
+            # It is unseeded, and all processes must draw the same numbers.
+            if type(place) is Generator:
                 place.first = (random.Random(place.name).getstate()[1],)
 
     def _walk(self, roots: Iterable[tuple[str, Any]]) -> None:
@@ -185,7 +186,7 @@ class Reachable:
             waiting += self._inside(self._named(name, value, address), value)
 
     def where(self, name: str) -> str:
-        """The first function that was found to use an object of that name, in brackets."""
+        """Return, in parentheses, the first function that was found to use the object `name`."""
         code = self.words.get(re.split(r"\W", name)[0])
         if code is None:
             return ""
@@ -312,7 +313,7 @@ class Reachable:
             if is_own and not is_followed(space.get("__name__")):
                 yield from in_library(space, words, self._ownership)
             for key, held in self._in_module(space, words):
-                # Of a module only that counts which is named, as in `config.limit`.
+                # In a module, follow only the attributes that the code names, as in `config.limit`.
                 if not issubclass(type(held), types.ModuleType) or "getattr" in words:
                     yield key, held
                 elif not any(vars(held) is each for each in spaces):
@@ -357,7 +358,7 @@ def _may_change(value: Any) -> bool:
 
 
 def _hides(kind: type) -> bool:
-    """True for a class in C whose objects may change: those that are hashed by value do not."""
+    """Return True if `kind` is a mutable C class. One that is hashed by value is not."""
     made_by: Any = next(each for each in kind.__mro__ if is_in_c(each))
     is_plain = made_by in _PLAIN or issubclass(kind, BaseException)
     # An enum of a library in Rust has its members as attributes of their class.

@@ -22,11 +22,11 @@ from happysim.sandbox.intercept import here
 
 # By the address of an object: its hash, and the reference that removes the entry.
 _HASHES: dict[int, tuple[int, ref[Any]]] = {}
-# By the surroundings of a run: how many objects of each class it has hashed.
+# By the sandbox of a run: how many objects of each class it has hashed.
 _COUNTS: WeakKeyDictionary[Any, Counter[str]] = WeakKeyDictionary()
 # The modules and names of the classes that were given stable hashes.
 _NAMES: set[tuple[str, str]] = set()
-# So many ORM rows share a hash. Then it does not show which of two sessions has loaded first.
+# This many ORM rows share a hash, so that it does not reveal which of two sessions loaded first.
 _ALIKE = 128
 _MOCK = "NonCallableMock"
 _BY_IDENTITY = vars(object)["__hash__"]

@@ -34,7 +34,7 @@ class Segment:
 
 @dataclass(frozen=True)
 class Acknowledged:
-    """So many segments have arrived. Each segment says so too."""
+    """Acknowledges the first `taken` segments. Each segment carries this count too."""
 
     taken: int
     boots: tuple[int, int]
@@ -42,7 +42,7 @@ class Acknowledged:
 
 @dataclass
 class Channel:
-    """One program's side."""
+    """One program's end of a channel."""
 
     boots: tuple[int, int]
     sent: int = 0
@@ -52,7 +52,7 @@ class Channel:
     resend_ns: int = RESEND_NS
 
     def segment(self, packet: Packet, is_reliable: bool) -> Segment:
-        """What is to be sent for a packet."""
+        """Return the segment that carries `packet`."""
         self.sent += is_reliable
         kind, end, data, host = packet
         made = Segment(
@@ -62,7 +62,7 @@ class Channel:
         return made
 
     def take(self, segment: Segment) -> list[Packet]:
-        """The packets whose turn it is, now that a segment has arrived."""
+        """Receive `segment`, and return the packets that can now be delivered in order."""
         if segment.number > self.taken:
             self.early[segment.number] = segment
         found = []
@@ -77,6 +77,6 @@ class Channel:
             self.resend_ns = RESEND_NS
 
     def unopened(self) -> list[Packet]:
-        """The packets of connections that the peer is not known to have heard of."""
+        """Return the packets of connections whose opening the peer has not acknowledged."""
         ends = [each.end for each in self.unacknowledged if each.kind == CONNECT]
         return [each.packet for each in self.unacknowledged if each.end in ends]

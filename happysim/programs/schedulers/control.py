@@ -1,4 +1,4 @@
-"""What a search can ask of the programs of a world, apart from their steps."""
+"""The operations that a search can perform on the programs of a world, other than steps."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from happysim.programs.states.local_state import Local
 
 
 class Burst(NamedTuple):
-    """What has happened since all programs last rested: nothing but timers, or how much at once."""
+    """The events since all programs were last idle: whether data arrived, and the overlaps."""
 
     has_arrival: bool = False
     overlaps: float = 0
@@ -25,7 +25,7 @@ class Burst(NamedTuple):
 class Moment(NamedTuple):
     """A global state. Its `timeline` must not be changed. A partition has a `side`, and `held`.
 
-    `spent` names a budget once for each fault that it has paid for.
+    `spent` names a budget once for each fault that was injected.
     """
 
     programs: tuple[Local, ...]

@@ -196,8 +196,8 @@ def _pending(event: Event, local: Any, name: Hashable) -> Offer:
 class Repeating(Journal):
     """Takes the `decisions` of a live run in the state search.
 
-    A reply that a live run has handled at once may be a step of its own here, so events are struck
-    off the list as they happen.
+    A reply that a live run has handled at once may be a step of its own here, so events are removed
+    from the list as they happen.
     """
 
     def __init__(

@@ -33,7 +33,7 @@ def _shown(name: str) -> property:
 
 
 class Member(Node):
-    """It takes every message. `own` names its state."""
+    """A program as a node. It accepts every message. `own` is the name of its local state."""
 
     happysim_is_program: ClassVar[bool] = True
     _states: ClassVar[States]
@@ -45,11 +45,11 @@ class Member(Node):
     read, result, is_done, files = map(_shown, ("read", "result", "is_done", "files"))
 
     def happysim_local(self) -> Local:
-        """Its state."""
+        """Return its local state."""
         return self._states.known[self.own]
 
     def happysim_stuck(self) -> Raised | None:
-        """What is wrong with it if nothing happens any more."""
+        """Return the deadlock or failure to report if no further event happens, or None."""
         error = self.happysim_local().stuck
         if error is None:
             return None
@@ -63,7 +63,7 @@ class Member(Node):
 
     @classmethod
     def of(cls, states: States, **held: Any) -> Any:
-        """The class of one program."""
+        """Return a subclass for the program of `states`, with the class attributes `held`."""
         kind: Any = type("Program", (cls,), {"_states": states, "__module__": __name__, **held})
         kind.happysim_handlers = _OfProgram(**vars(kind.happysim_handlers))
         kind.happysim_family = kind
@@ -71,6 +71,6 @@ class Member(Node):
 
 
 def check_alive(local: Local) -> None:
-    """Raise `Stuck` for a program that nothing from outside can wake."""
+    """Raise `Stuck` if `local` is blocked and no external event can wake it."""
     if local.stuck is not None and not (local.ends or local.ports or local.awaits or local.reads):
         raise local.stuck.with_traceback(None)

@@ -16,7 +16,7 @@ from happysim.programs.states.view import starting
 
 
 def joint(starts: Sequence[Start]) -> tuple[System, list[Member]]:
-    """The nodes of a search, and what keeps their states."""
+    """Return the system that stores the states of a search, and a node for each program."""
     system = JointSystem(starts, renumbers=True)
     return system, [
         JointProgram.of(states, _system=system, _place=place, happysim_control=system)(name)
@@ -25,7 +25,7 @@ def joint(starts: Sequence[Start]) -> tuple[System, list[Member]]:
 
 
 def timed(starts: Sequence[Start]) -> tuple[System, list[Member]]:
-    """The nodes of a simulation, and what keeps their states."""
+    """Return the system that stores the states of a simulation, and a node for each program."""
     system = System(starts)
     ports = cache(partial(_first_ports, system))
     return system, [
@@ -35,7 +35,7 @@ def timed(starts: Sequence[Start]) -> tuple[System, list[Member]]:
 
 
 def _first_ports(system: System) -> dict[tuple[bool, Port], str]:
-    """Where the loopback leads before any program has heard of another."""
+    """Return the owner of each port that programs open at startup, for loopback connections."""
     return owners_of(
         (name, next((each.ports for each in starting(states, first) if each.ports), ()))
         for (name, states), first in zip(system.states.items(), system.first, strict=True)

@@ -35,8 +35,8 @@ from happysim.programs.states.view import ProgramView
 SEVERAL = "programs"
 
 
-# Runs are closed before they are collected, or their `finally` blocks would change real globals;
-# and not by a finalizer, which may come at any line.
+# Runs must be closed before they are garbage collected, or their `finally` blocks would change real
+# globals. A finalizer cannot do that, because it may run at any line.
 _SYSTEMS: dict[System, weakref.ref[type]] = {}
 
 
@@ -47,7 +47,7 @@ def _close_runs(of_all: bool = True) -> None:
             system.close()
             del _SYSTEMS[system]
         elif any(each.has_threads for each in system.states.values()):
-            system.close()  # Its paused runs are only a cache, and hold threads of the system.
+            system.close()  # Its paused runs are only a cache, and they hold OS threads.
 
 
 def _of_the_only(name: str) -> property:
@@ -55,9 +55,9 @@ def _of_the_only(name: str) -> property:
 
 
 class Program(Node):
-    """Programs, and how far they are: where their tasks are, and what may happen next.
+    """The state of all programs: the position of their tasks, and the enabled events.
 
-    Whatever happens next happens in one step, and each is a choice.
+    Each event is one step, and one choice of the search.
     """
 
     happysim_goes_on: ClassVar[str] = "next"
@@ -75,7 +75,7 @@ class Program(Node):
 
     @on.timer("next")
     def go_on(self, host: Host) -> None:
-        """Let something happen, and the programs run until there is a choice again."""
+        """Take one event, and run the programs until the next choice."""
         picks = Picks(host, self._system.mode)
         reached, change = self._after(self.name, self.state, vars(self).get("disks", ()), picks)
         vars(self).update(zip(self.happysim_fields, map(thaw, self._fields(reached)), strict=True))
@@ -128,7 +128,7 @@ class Program(Node):
         return tuple(found)
 
     def happysim_member(self, name: str) -> Any:
-        """One of the programs, to read."""
+        """Return a read-only view of the program `name`."""
         system = self._system
         states = system.states[name]
         first = system.first[list(system.states).index(name)]
@@ -171,7 +171,7 @@ class Program(Node):
     def happysim_join(
         cls, processes: tuple[Any, ...], faults: Faults, allows: frozenset[str], form: str
     ) -> tuple[tuple[Any, ...], Faults]:
-        """The processes of a world with nodes for its programs, and the faults left to it."""
+        """Return `processes` with their programs turned into nodes, and the world's own faults."""
         given = [each for each in processes if isinstance(each, Program)]
         others = [each for each in processes if not isinstance(each, Program)]
         nodes = [each.name for each in others if isinstance(each, Node)]
@@ -187,7 +187,7 @@ class Program(Node):
             )
         if form == IN_TIME or (others and form != ONE_NODE):
             return _as_members(processes, faults, allows, form), faults
-        # A program that is alone and has no disk is a node like any other, and crashes as one.
+        # A single program without a disk is an ordinary node, and crashes like one.
         is_node = len(given) == 1 and not (given[0].happysim_start.folder or faults.pauses)
         lossy = Faults(faults.drops, faults.duplicates, droppable=faults.droppable)
         inner = lossy if is_node else faults
@@ -236,7 +236,7 @@ def _check_names(names: Sequence[str], others: Sequence[str], faults: Faults) ->
 
 
 def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
-    """The same budgets, for the nodes beside the programs: so earlier traces have them."""
+    """Restrict the partitions in `faults` to `nodes`, which is how older traces have them."""
     sides = [tuple(name for name in side if name in nodes) for side in faults.splits]
     faults = replace(faults, splits=tuple(filter(None, sides)))
     if sides and not faults.splits:

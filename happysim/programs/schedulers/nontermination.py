@@ -13,12 +13,13 @@ from happysim.programs.config import Start
 def unending(
     starts: Sequence[Start], known: Mapping[str, Any], steps: Iterable[tuple[str, str, str]]
 ) -> Iterator[str]:
-    """Notes on such programs, but for servers. A step is a moment, a choice, and the next one."""
+    """Yield a note on each non-server that cannot end. A step is (state, choice, next state)."""
     before, taken = defaultdict(list), defaultdict(set)
     for name, text, after in steps:
         before[after].append(name)
         taken[name].add(text)
-    # Who waits where nothing can happen is judged there. What was not tried may lead to an end.
+    # Deadlocks are reported in the states that have no options. An untried option may lead to an
+    # end.
     last = [n for n, each in known.items() if len(taken[n]) < max(1, len(each.options))]
     # A state from which the search goes on may lead to the end of every program.
     closed = known.keys() - _leading_to(last, before)

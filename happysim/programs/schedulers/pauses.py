@@ -25,8 +25,8 @@ from happysim.programs.states.local_state import Local
 
 # The end of a pause is a datagram to this port, which no socket can have.
 _RESUME = -2
-# A later deadline is taken for that of a cache, and not for a lease. It is also how long a pause
-# may last by default.
+# A later deadline is assumed to be a cache's expiry, not a lease. This is also the default maximum
+# length of a pause.
 _HOUR_US = 3600 * US_PER_S
 _IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
 

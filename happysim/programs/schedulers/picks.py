@@ -29,7 +29,7 @@ BRANCHES_MAX, _SAMPLE_BRANCHES_MAX = 1024, 8
 _UNIQUE_OUTCOMES, _APART = 1 << 32, 1 << 20
 # The count of draws wraps around, so that a loop with jitter has finitely many states.
 _PERIOD, _SAMPLE_PERIOD = 16, 64
-# A streak of least or of greatest values goes on for so many draws of a step.
+# A streak of least or of greatest values lasts for this many draws of a step.
 _STREAK_MAX = 64
 _SEED = "seed "
 # The picks of which a narrowed search takes only the usual outcome.

@@ -34,10 +34,10 @@ class RandomRun(Scheduler):
         self.random = Random(seed).random
         self.now, self.epoch = 0, -1
         self.inside: Any = None
-        # When, a draw that orders those of one moment, a number, to whom, and what.
+        # The event queue: time, random tie-breaker, sequence number, program and event.
         self.agenda: list[tuple[int, float, int, Running, Any]] = []
         self.numbers, self.connections = count(), count()
-        # By end: when its last packet is due, and the bytes on their way.
+        # By end: when its last packet is due, and the bytes in flight.
         self.last: dict[End, tuple[int, float]] = {}
         self.flying = defaultdict[End, int](int)
         self.awaited = sum(not each.start.daemon for each in runs) or math.inf
@@ -110,7 +110,7 @@ class RandomRun(Scheduler):
                 self._send(packet)
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
-        # Short delays are the likelier, as in life.
+        # Short delays are more likely, as on a real network.
         return self.now + least + int((most - least) * self.random() ** 3), self.random()
 
     def _send(self, packet: Packet) -> None:

@@ -28,14 +28,14 @@ from happysim.programs.states.transition_cache import States
 from happysim.programs.threads.reductions import SKIPPED, note_of_workers
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
-# What a choice is called, then the method of `Change` that takes it, with its arguments.
+# The text of a choice, the method of `Change` that applies it, and that method's arguments.
 _Option = tuple[Any, ...]
 
 
 class Reached(NamedTuple):
-    """A moment with its name and its choices, of which the last `faults` are faults.
+    """A visited global state with its name and options. The last `faults` options are faults.
 
-    `wait` is the seconds until the first of its choices may happen.
+    `wait` is the number of seconds until the first option may happen.
     """
 
     name: str
@@ -53,12 +53,15 @@ def _latency_note(names: list[str], least: float, most: float, overlaps: float) 
 
 
 class System(Control):
-    """Where the engine crashes the only program itself, the faults of its `Start` have no crash."""
+    """The state space of a world's programs.
+
+    If the engine itself crashes the only program, the faults in its `Start` have no crashes.
+    """
 
     change: type[Change] = Change
 
     def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
-        """`renumbers` is for those whose steps are all taken by a `Change`; see `connections`."""
+        """Set `renumbers` only if a `Change` takes every step; see `connections`."""
         super().__init__({each.name: self._states_of(each, renumbers) for each in starts})
         self.faults, self.remarks = starts[0].faults, starts[0].remarks
         self.first = tuple(
@@ -66,16 +69,16 @@ class System(Control):
             for each in starts
         )
         self.known: dict[str, Reached] = {}
-        # The programs that something was ever on its way to, and the budgets that ever paid.
+        # The programs that were ever sent a packet, and the fault budgets that were ever used.
         self._arrivals: set[str] = set()
         self._spent: set[str] = set()
         self._steps: dict[tuple[str, str, str], None] = {}
         self._awaited = [each.name for each in starts if not each.daemon]
-        # The repairs and the faults of programs, by all that they depend on.
+        # A cache of the repairs and faults of programs, keyed by everything that they depend on.
         self._at_rest: dict[Any, tuple[list[_Option], list[_Option]]] = {}
 
     def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Change]:
-        """All begin: for the first time, or on the disks that a failure of all has left."""
+        """Start all programs: for the first time, or on the `disks` that a crash of all left."""
         pairs = zip(self.states.values(), disks, strict=False)
         programs = tuple(states.known[name] for states, name in pairs) or self.first
         change = self.change(self.states, Moment(programs), picks)
@@ -110,7 +113,7 @@ class System(Control):
         return [*super()._gathered(), self._arrivals, self._spent]
 
     def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
-        """What a choice leads to. Raises what a program raises, or `Stuck`."""
+        """Take the option `text` in the state `name`. Raises the program's error, or `Stuck`."""
         before = self.known[name]
         change, option = self.change(self.states, before.moment, picks), before.options[text]
         option[1](change, *option[2:])
@@ -185,7 +188,7 @@ class System(Control):
         if not found:
             self._check_rest(moment)
         faults += known[1]
-        # A world is at rest only once no choice is left.
+        # Offer an explicit end, because a world is quiescent only if it has no choice left.
         return [*(found or [(ENDS, Change.end)] * bool(faults)), *faults]
 
     def _without_twins(self, moment: Moment, options: list[_Option]) -> list[_Option]:
@@ -282,7 +285,7 @@ class System(Control):
     # -- for the verdict -------------------------------------------------------------------------
 
     def assumptions(self) -> list[str]:
-        """What was held fixed."""
+        """Return the assumptions of the search, for its verdict."""
         by_latency: dict[tuple[float, ...], list[str]] = {}
         for name in sorted(n for n in self._arrivals if self._start(n).server is None):
             by_latency.setdefault(
@@ -335,7 +338,7 @@ class System(Control):
         ]
 
     def close(self) -> None:
-        """Let go of the runs that are alive."""
+        """Close all live instances."""
         for each in self.states.values():
             each.close()
 
@@ -374,7 +377,7 @@ def _is_behind(moment: Moment, at: int) -> bool:
 
 
 def _by_text(options: list[_Option]) -> dict[str, _Option]:
-    """Each has a name of its own, by which a trace finds it."""
+    """Return `options` by a unique text, which is how a trace refers to them."""
     found = {each[0]: each for each in options}
     if len(found) == len(options):
         return found

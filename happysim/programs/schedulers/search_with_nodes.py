@@ -36,14 +36,14 @@ _UNCOUNTED = ("partitions", "heals")
 
 
 class _JointChange(Change):
-    # None in a trial, which sends no letters.
+    # None in a trial step, which sends no messages to nodes.
     host: Any = None
 
     def deliver(self, packet: Packet) -> None:
         self.happen(self._add(self._arrival(packet), 0, math.inf))
 
     def end(self) -> None:
-        """A daemon goes on where scripts may need it."""
+        """Keep a daemon running if scripts may need it."""
         self.is_over = not self._start.scripts
 
     def _send(self, packet: Packet) -> None:
@@ -60,7 +60,7 @@ class _JointChange(Change):
 
 
 class JointSystem(System):
-    """Whether nothing can happen any more, and which partitions there are, the world says."""
+    """Programs beside nodes. The world, not this class, decides on quiescence and partitions."""
 
     def _options(self, moment: Moment) -> list[Any]:
         for each in moment.programs:
@@ -89,7 +89,7 @@ class JointSystem(System):
 
 
 class JointProgram(Member):
-    """`state` names the moment of all programs; it is empty until they begin."""
+    """A program beside nodes. `state` names the global state, and is empty until they start."""
 
     happysim_goes_on: ClassVar[str] = "next"
     happysim_is_costly: ClassVar[bool] = True
@@ -107,7 +107,7 @@ class JointProgram(Member):
 
     @classmethod
     def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
-        """What may happen to this program."""
+        """Return the options of this program in `state`."""
         if not state:
             return {} if cls._place else {BEGINS: (BEGINS, Change.begin, False)}
         timeline, name = cls._moment(state).timeline, cls._states.start.name
@@ -119,7 +119,7 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_at(cls, state: str) -> tuple[dict[str, Any], set[str]]:
-        """Its fields at a moment; the kinds of choices that it has, and "down" and "waiting"."""
+        """Return its fields in `state`, and its kinds of choices plus "down" and "waiting"."""
         moment, options = cls._moment(state), cls._options(state)
         local: Local = moment.programs[cls._place]
         name = cls._states.start.name
@@ -142,7 +142,7 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
-        """The moment after a choice. Its faults are added to `paid`, also where it raises."""
+        """Return the state after a choice. Its faults are added to `paid` even if it raises."""
         with own_errors_rejected(cls._states.start.name):
             return cls._step(host, state, kind, what, paid)
 

@@ -52,12 +52,12 @@ def _has_several_clients(start: Start) -> bool:
 
 
 class ServedChange(PausingChange):
-    """See the module."""
+    """A `Change` in a world with real servers; see the module's docstring."""
 
     _stamps = 0
 
     def crash_client(self, name: str) -> None:
-        """Its requests in flight are lost, as if it had crashed just before it sent them."""
+        """Crash `name`. Its requests in flight are lost, as if it had crashed before sending."""
         self.crash(name)
         lost = [e for e in self._packets() if is_request(e, self._start) and e.end.client == name]
         self.held = [each for each in self.held if each not in lost]
@@ -74,7 +74,7 @@ class ServedChange(PausingChange):
     # -- the clock -------------------------------------------------------------------------------
 
     def clock(self, is_exact: bool) -> int:
-        """The clocks start after all that the setups have read."""
+        """Return the time. The clocks start after the last reading of any setup."""
         servers = (each for each in self.states.values() if type(each) is ServerStates)
         now = super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
         return now if is_exact else without_ticks(now)

@@ -36,7 +36,7 @@ class ServedRun(RandomRun):
         self._origin = wall_start_us([each.start for each in runs])
         self.states = {each.name: first or each.server.initial(self._origin) for each in servers}
         self._ticks = max((each.now - self._origin for each in self.states.values()), default=0)
-        # The events that are in the agenda, each at the number of its packet.
+        # The servers' events in the event queue, indexed by the number of their packet.
         self._events: list[tuple[str, Event]] = []
         if any(each.may_hold_times(self._origin) for each in self.states.values()):
             self.clock(False)
@@ -71,7 +71,7 @@ class ServedRun(RandomRun):
         return tuple(each for each in found if each[0].server == server)
 
     def _outlives_sender(self, what: Any) -> bool:
-        """Return whether `what` in the agenda happens to a server even if its client crashes."""
+        """Return whether the queued event `what` reaches its server even if the client crashes."""
         return type(what) is Packet and what.end.owner in self.servers and what.kind != packets.DATA
 
     def _time(self, name: str) -> int:
@@ -97,7 +97,7 @@ class ServedRun(RandomRun):
             self._serve(name, given, packet.host)
 
     def _is_past(self, name: str, event: Event) -> bool:
-        """Passive events are not in the agenda, because a run does not wait for them."""
+        """Return whether a passive `event` is due. Those are not queued: no run waits for them."""
         return event.is_passive and event.at is not None and event.at <= self._time(name)
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:

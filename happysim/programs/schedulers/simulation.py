@@ -30,17 +30,17 @@ from happysim.programs.states.local_state import Local
 
 _T = TypeVar("_T")
 _US, _MS = 1_000, 1_000_000
-# Packets that tell the other programs of a restart, and of a port.
+# Packets that notify the other programs of a restart, and of an opened port.
 _IS_BACK, _LISTENS = "is back", "listens"
 _RESEND = "resend"
-# A loop that does not rest goes on a millisecond later, so often.
+# A loop that is never idle continues a millisecond later, at most this many times.
 _POLLS_MAX = 500
-# One in so many occasions for a fault is taken, while its budget lasts.
+# A fault is injected at one in this many opportunities, while its budget lasts.
 _FAULT_EVERY = 4
 
 
 class TimedProgram(Member):
-    """An entry of its `agenda` is a time, a draw that orders ties, a kind, and what it is about."""
+    """A simulated program. `agenda` is its event queue of (time, tie-breaker, kind, detail)."""
 
     # The ports that programs open by themselves when they start.
     _first_ports: ClassVar[Callable[[], dict[tuple[bool, Port], str]]]
@@ -48,7 +48,7 @@ class TimedProgram(Member):
     agenda: list[tuple[int, int, str, Any]] = field(default_factory=list)
     channels: dict[str, Channel] = field(default_factory=dict)
     ports: dict[tuple[bool, Port], str] = field(default_factory=dict)
-    # By end: the bytes that were written since it last said that it has room.
+    # By end: the bytes written since it was last reported writable.
     written: dict[End, int] = field(default_factory=dict)
     chance: int = 0
     dialled: int = 0
@@ -58,7 +58,7 @@ class TimedProgram(Member):
     spent: str = durable(default="")
     lanes: str = durable(default="")
     disk: Disk = durable(default=())
-    # The records that `Rot` may befall: by name, True for a file that is whole.
+    # The records that `Rot` may corrupt, by name. True means that the file is intact.
     file: dict[str, bool] = durable(default={})
 
     def happysim_local(self) -> Local:
@@ -69,12 +69,12 @@ class TimedProgram(Member):
 
     @on.timer("next")
     def go_on(self, host: Host, what: str) -> None:
-        """All that is due happens."""
+        """Run all events that are due."""
         with own_errors_rejected(self.name):
             _Turn(self, host).finish()
 
     def take(self, host: Host, sender: str, message: Any) -> None:
-        """Any message arrives."""
+        """Handle a message of any type."""
         with own_errors_rejected(self.name):
             turn = _Turn(self, host)
             if isinstance(message, Segment | Acknowledged):
@@ -88,12 +88,12 @@ TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks
 
 
 def text_of_entry(kind: str, what: Any) -> str:
-    """Return the text of an entry of an agenda that is neither a packet nor a pending event."""
+    """Return the text of a queued event that is neither a packet nor a pending timer or job."""
     return {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}.get(kind, GOES_ON)
 
 
 class _Turn(Scheduler):
-    """One run of a handler."""
+    """The scheduler for one call of a handler."""
 
     def __init__(self, node: TimedProgram, host: Host) -> None:
         self.node, self.host, self.now = node, host, host.now
@@ -109,7 +109,7 @@ class _Turn(Scheduler):
 
     def _begin(self) -> None:
         node = self.node
-        # By the clock too, for a disk may be wiped.
+        # Also derive it from the clock, because the disk may have been wiped.
         node.boot = max(node.boot + 1, self.now // _MS)
         node.chance = (self.now * 1009 + self.start.names.index(node.name)) % 2**64
         for lane in node.lanes.split():
@@ -131,13 +131,14 @@ class _Turn(Scheduler):
         return File(file.name, (left,))
 
     def finish(self) -> None:
-        """As a real loop: it takes what has arrived, then the timers that are due, and runs."""
+        """Run as a real loop does: take the arrivals, then the due timers, then the callbacks."""
         node, host = self.node, self.host
         for _ in range(len(node.agenda)):
             if due := [each for each in node.agenda if each[0] <= self.now]:
                 entry = min(due, key=self._is_timer)
                 node.agenda.remove(entry)
-                # Ties are never exact in life: all that the first sets off may come in between.
+                # Real ties are never exact, so all effects of the first event may precede the
+                # second.
                 is_apart = entry[0] == self.now and self.sample(2) == 0
                 self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
         if self.local.is_busy and all(each[2] != GO_ON for each in node.agenda):
@@ -161,7 +162,7 @@ class _Turn(Scheduler):
         return text_of_entry(kind, what)
 
     def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
-        """Short delays are the likelier, and end with a millisecond, so that some end together."""
+        """Queue an event. Delays are mostly short, and end on a millisecond so that some tie."""
         agenda, span = self.node.agenda, (most_us - least_us) * _US
         at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
         when = min(at + -at % _MS, self.now + most_us * _US), self.sample(1 << 16)
@@ -273,7 +274,7 @@ class _Turn(Scheduler):
         self._plan_resend(peer)
 
     def hear(self, peer: str, message: Segment | Acknowledged) -> None:
-        """Something of another program has come over its link."""
+        """Handle a `message` from the program `peer`."""
         if message.boots[0] > self._channel(peer).boots[1]:
             self._lose(peer, message.boots[0])
         channel = self._channel(peer)
@@ -289,7 +290,7 @@ class _Turn(Scheduler):
         self._plan_resend(peer)
 
     def _lose(self, peer: str, boot: int) -> None:
-        """A peer has begun anew: its connections are reset, but for those still being opened."""
+        """Reset the connections to a restarted `peer`, except those still being opened."""
         node = self.node
         coming = [each[3] for each in node.agenda if each[2] == PACKET]
         again = self._channel(peer).unopened()
@@ -342,7 +343,7 @@ class _Turn(Scheduler):
         return rules.port_owner(ports, is_datagram, port)
 
     def connection_number(self, server: str, port: Port) -> int:
-        """Other ones in each life: a peer may not yet have heard that the old ones are gone."""
+        """Use new numbers after each restart, because a peer may still know the old ones."""
         self.node.dialled += 1
         return self.node.boot * 101 % 16_381 + self.node.dialled - 1
 

@@ -30,11 +30,11 @@ from happysim.programs.states.transition_cache import States
 from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
 
 _T = TypeVar("_T")
-# A segment of no more bytes than these is cut at every place.
+# A segment of at most this many bytes is cut at every position.
 CUT_EVERYWHERE_MAX = 32
-# How the pick of the usual reading of a clock begins.
+# The prefix of the pick for the usual reading of a clock.
 EARLY = "early, at "
-# How long it was, where a clock is read after a fault that may last for ever.
+# The time assumed to have passed if a clock is read after a fault of unbounded length.
 _LONG_US = 3600 * US_PER_S
 _PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
     PACES: PickKind.OVERLAP,
@@ -43,7 +43,7 @@ _PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
 
 
 class Change(Scheduler):
-    """A moment that is being changed. `records` are for the history of clients."""
+    """A mutable copy of a global state during one step. `records` are for the client history."""
 
     def __init__(self, states: Mapping[str, States], moment: Moment, picks: Picks) -> None:
         self.states, self.picks = states, picks
@@ -53,12 +53,12 @@ class Change(Scheduler):
         self.spent, self.side, self.held = list(moment.spent), moment.side, list(moment.held)
         self.is_over, self.burst = False, moment.burst
         self.records: list[tuple[str, str, Any]] = []
-        # The program that takes a step, and the connections that it has begun in it.
+        # The program that takes the step, and the connections that it has opened in this step.
         self._start = next(iter(states.values())).start
         self._dialled: list[End] = []
 
     def outcome(self) -> tuple[str, Moment]:
-        """Return the resulting state in canonical form, and its fingerprint before it."""
+        """Return the fingerprint and the canonical form of the resulting state."""
         timeline, programs = self.timeline, tuple(self.programs.values())
         if self.is_over:
             timeline.keep([0])
@@ -70,7 +70,7 @@ class Change(Scheduler):
         content = _hashed(rest) + "".join(map(_NAME, programs)).encode() + timeline.canonical()
         return blake2b(content, digest_size=16).hexdigest(), Moment(programs, timeline, *rest)
 
-    # -- what may happen -------------------------------------------------------------------------
+    # -- events and faults -----------------------------------------------------------------------
 
     def begin(self, has_crashed: bool) -> None:
         self.unstarted = tuple((name, has_crashed) for name in self.states)
@@ -104,7 +104,7 @@ class Change(Scheduler):
         try:
             take(trial)
         except Exception as error:
-            # What the program raises comes again when it really takes the step.
+            # An exception of the program is raised again when it really takes the step.
             if not hasattr(error, "happysim_place"):
                 raise
         finally:
@@ -140,7 +140,7 @@ class Change(Scheduler):
         self._step(event.owner, DUE, self.programs[event.owner].keys[event.place])
 
     def cut(self, at: int) -> None:
-        """The first part of a segment arrives. The rest does when the whole would have."""
+        """Deliver the first part of a segment. The rest arrives when the whole would have."""
         whole: Any = self.timeline.event(at).packet
         size = len(whole.data)
         self.spent.append(f"cuts {whole.end.owner}")
@@ -151,7 +151,7 @@ class Change(Scheduler):
         self.happen(self.timeline.add(first, -self.timeline.bound(0, at), math.inf))
 
     def drop(self, at: int) -> None:
-        """A datagram is lost. With a segment its connection is: both ends hear of a reset."""
+        """Drop a packet. Dropping a TCP segment resets its connection at both ends."""
         lost: Any = self.timeline.event(at).packet
         self.spent.append("drops")
         self.timeline.pass_until(at, self._is_busy)
@@ -207,7 +207,7 @@ class Change(Scheduler):
         return any(map(_IS_BUSY, self.programs.values()))
 
     def _befall(self, budget: str) -> None:
-        """A fault comes at any time before whatever else would have been next."""
+        """Spend a fault of `budget`, at any time before the next event."""
         self.spent.append(budget)
         self.timeline.pass_until(self._add(NOW, 0, math.inf), self._is_busy)
 
@@ -239,7 +239,7 @@ class Change(Scheduler):
         return File(file.name, (left,))
 
     def _step(self, name: str, kind: str, what: Any) -> None:
-        """Let a program run until it rests, or there is a choice. Raises what it raises."""
+        """Run the program `name` until it is idle or has a choice. Its errors propagate."""
         states = self.states[name]
         self._start = states.start
         self.picks.drawer = states.start.names.index(name)
@@ -279,7 +279,7 @@ class Change(Scheduler):
             kind, what = GO_ON, None
 
     def _take_over(self, name: str, step: Step) -> None:
-        """All that a step has changed."""
+        """Apply the effects of `step` of the program `name`."""
         before = self.programs[name]
         after = self.programs[name] = step.after
         self.records += step.records
@@ -298,7 +298,7 @@ class Change(Scheduler):
         self._forget()
 
     def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
-        """Whether a timer of a program may ring at this very moment, and something arrive."""
+        """Return whether a timer of `name` may fire at this instant, and a packet arrive."""
         if self.burst.has_arrival and not may_overlap:
             return None, None
         may_ring, may_arrive = self.timeline.at_once(name)
@@ -337,7 +337,7 @@ class Change(Scheduler):
         return list(gone.values())
 
     def _forget(self) -> None:
-        """Leave out the packets that nobody will hear."""
+        """Remove the packets that no program will receive."""
         if not (self.held or self.timeline.has_streams()):
             return
         found = self._packets()
@@ -391,7 +391,7 @@ class Change(Scheduler):
         return self.spent.count(f"boots {self._start.name}")
 
     def clock(self, is_exact: bool) -> int:
-        """The earliest time that it can be; where it is to be exact, that or the latest."""
+        """Return the earliest possible time. If `is_exact`, branch on that and the latest."""
         now, latest = self._elapsed()
         if is_exact and now != latest:
             kind = "program" if self._start.server is None else "server"

@@ -13,25 +13,25 @@ from operator import itemgetter
 
 Zone = tuple[tuple[float, ...], ...]
 NOW: Zone = ((0,),)
-# A search has many moments, and few zones.
+# Cached, because a search has many states but few zones.
 _remembered = lru_cache(maxsize=1 << 13)
 
 
 @_remembered
 def with_time(zone: Zone, least: float, most: float) -> Zone:
-    """With one more time, the last: so long from now."""
+    """Return `zone` with a new last time, which is `least` to `most` from now."""
     rows = [(*row, row[0] - least) for row in zone]
     return (*rows, (*[most + each for each in zone[0]], 0))
 
 
 def may_be_first(zone: Zone, at: int, others: Sequence[int]) -> bool:
-    """True where a time may be no later than all the others."""
+    """Return True if the time `at` may be no later than all `others`."""
     return all(zone[other][at] >= 0 for other in others)
 
 
 @_remembered
 def as_first(zone: Zone, at: int, others: tuple[int, ...]) -> Zone:
-    """Where a time is no later than all the others."""
+    """Return the part of `zone` in which the time `at` is no later than all `others`."""
     return _tightened(zone, at, [*map(min, zone[at], zone[at], *[zone[each] for each in others])])
 
 
@@ -42,11 +42,11 @@ def with_limit(zone: Zone, later: int, earlier: int, bound: float) -> Zone:
 
 @_remembered
 def only(zone: Zone, kept: tuple[int, ...]) -> Zone:
-    """Some of the times, in a new order. The first is now."""
+    """Project `zone` onto the times `kept`, in that order. The first becomes now."""
     some = itemgetter(*kept)
     return tuple(map(some, some(zone))) if len(kept) > 1 else NOW
 
 
 def _tightened(zone: Zone, at: int, bounds: Sequence[float]) -> Zone:
-    """With new bounds on how late one time is, and all that follows from them."""
+    """Return `zone` with the upper `bounds` on the time `at`, and all bounds that they imply."""
     return tuple([tuple(map(min, row, [row[at] + each for each in bounds])) for row in zone])

@@ -45,14 +45,14 @@ from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.stacks import variables_of
 
 _T = TypeVar("_T")
-# What happens to a program, and what comes with it: its disk; the key of what is due; a packet;
-# the number of a task; nothing.
+# The kinds of input, whose arguments are: the disk; the key of the due event; a packet; the number
+# of a task; nothing.
 BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
-# A program that goes on for so many turns while nothing happens will not rest.
+# A program that runs this many turns without an event is assumed never to become idle.
 TURNS_MAX = 10_000
-# How long they take, in microseconds.
+# The virtual time that those turns take, in microseconds.
 _SPIN_US = 50_000
-# A run that is left gets so many turns to end.
+# A discarded run gets this many turns to end.
 _CLOSINGS_MAX = 64
 # By the name of the exception that pytest raises: the function of pytest that raises it.
 _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
@@ -62,7 +62,7 @@ class Running:
     """One run of a program. Its code runs only inside `with running:`."""
 
     def __init__(self, isolation: Isolation, patience: int = 200) -> None:
-        """Left alone, it pauses after `patience` turns: it may poll for what is held back."""
+        """It pauses after `patience` turns without input, as it may be polling for an event."""
         self.patience, self.is_polling = patience, False
         lead_libraries()
         signals.wrap_handlers()
@@ -77,20 +77,21 @@ class Running:
         self.loop.keeps_workers = bool(
             isolation.thread_locals or not TELLS_WORKERS_APART.isdisjoint(isolation.reachable.words)
         )
-        # The keys of what is pending, in the order that it has in the state of this run.
+        # The keys of the pending events, in the order of this run's local state.
         self.keys: list[int] = []
         self.surroundings = ProgramSurroundings(self.loop)
         self.surroundings.stored_ids = isolation.stored_ids
         for owner, name in isolation.reachable.assigned:
             self.surroundings.patches.follow(owner, name)
-        # What the loop has beyond so many attributes, the program has given it.
+        # Any attributes of the loop beyond this count were added by the program.
         self._of_loop = len(vars(self.loop))
         self.main: Any = None
         # Whether any callback ran in the last step.
         self.has_turned = False
         self.was_cancelled = self.has_exited = False
         self.failed = self.loop.failed
-        # One object in all steps: generators hold it, so it is part of their content.
+        # The same object in all steps, because generators hold it and so it is in their
+        # fingerprint.
         self._finalizer = self._finalize
         self._changed, self._origins = sandboxed(None, isolation.fresh), 0
         self.loop.threads.prepare = self._prepare_thread
@@ -155,7 +156,7 @@ class Running:
             self.loop.create_task(generator.aclose())
 
     def given_to_loop(self) -> list[Any]:
-        """What the program keeps on its loop."""
+        """Return the objects that the program has stored on its loop."""
         loop = self.loop
         found: list[Any] = [
             loop.get_exception_handler(),
@@ -174,7 +175,7 @@ class Running:
         return self._changed.version != self.isolation.version
 
     def look(self, function: Callable[..., _T], *args: Any) -> _T:
-        """What a function finds among the objects of this run."""
+        """Return `function(*args)`, called inside this run."""
         with self:
             return function(*args)
 
@@ -187,11 +188,11 @@ class Running:
         scheduler: Scheduler,
         may_cancel: bool = False,
     ) -> None:
-        """Deliver an event, and run the program until it rests or something else may happen.
+        """Deliver an event, and run the program until it is idle or another event may happen.
 
-        The flags say whether a timer, an arrival or a cancellation may come at once. With None it
-        does not, even if the program sets one off.
-        Raises `HappysimError` for what cannot be checked; what the program raises is its `error`.
+        The flags say whether a timer, an arrival or a cancellation may come at once. None rules
+        that out even if the program triggers one. Raises `HappysimError` for behaviour that cannot
+        be checked. An exception of the program is returned by `error` instead.
         """
         loop, network, self.mark = self.loop, self.loop.network, None
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
@@ -279,7 +280,7 @@ class Running:
         self._spin_on()
 
     def _spin_on(self) -> None:
-        """Let time pass for a loop that never rests, if it may be polling for an event."""
+        """Let time pass for a loop that is never idle, if it may be polling for an event."""
         loop = self.loop
         if loop.pending or loop.network.ends or loop.network.bound:
             text = f"{TURNS_MAX:,} turns of the loop are over"
@@ -345,7 +346,7 @@ class Running:
         return False
 
     def error(self) -> Exception | None:
-        """What the program has raised, with its line; also forgets the tasks that have ended."""
+        """Return the program's exception with its location, if any. Also drops finished tasks."""
         loop, main = self.loop, self.main
         ended = [*filter(asyncio.Future.done, loop.tasks)]
         # Not the tasks themselves, because `_hear_of` counts the references to them.
@@ -377,7 +378,7 @@ class Running:
         while ended:
             task = ended.pop(0)
             if task._log_traceback and task is not self.main:
-                # Held by one name alone, as `alone` is: nobody can await it any more.
+                # If it has only one reference, like `alone`, nothing can await it any more.
                 alone = object()
                 if self.is_done or sys.getrefcount(task) <= sys.getrefcount(alone):
                     task._log_traceback = False
@@ -389,7 +390,7 @@ class Running:
                     self.failed.append(task)
 
     def unawaited(self) -> Exception | None:
-        """The failed assertion of a task that nobody awaits, if nothing happens any more."""
+        """Return the failed assertion of a task that is never awaited, for use at quiescence."""
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
         return next((self._placed(each) for each in errors if is_assertion(each)), None)
 
@@ -408,7 +409,7 @@ class Running:
         return found
 
     def close(self) -> None:
-        """End it, from inside. What its `finally` blocks do then is no part of any run."""
+        """End the run from inside it. The effects of its `finally` blocks are discarded."""
         loop = self.loop
         loop.is_over, loop.scheduler = True, UNSCHEDULED
         loop.note, loop.yields = lambda text: None, False
@@ -439,7 +440,7 @@ class Running:
             left = [task for task in loop.tasks if not task.done()]
             if not left or loop.is_blocked:
                 return
-            # A task that has not begun gets a turn first: it may hold coroutines to await.
+            # Give unstarted tasks a turn first, because they may hold coroutines to await.
             for task in left if not loop._ready or number % 8 == 2 else ():
                 if getattr(task.get_coro(), "cr_suspended", True):
                     task.cancel()

@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from happysim.programs.states.instance import Running
 from happysim.programs.states.local_state import Local, Move
 
-# So many states before one are looked through for a run.
+# At most this many predecessors of a state are searched for an instance.
 _LOOKED_AT_MAX = 40
 
 
 class SpareRuns:
-    """Of more than `most`, that which has waited longest is closed."""
+    """A pool of at most `most` paused instances, which closes the oldest first."""
 
     def __init__(self, most: int) -> None:
         self.most = most
@@ -29,7 +29,7 @@ class SpareRuns:
         self.close(self.most)
 
     def take(self, local: Local) -> Running | None:
-        """A run that is in this very state."""
+        """Remove and return an instance that is in the state `local`, or None."""
         runs = self._runs.get(local)
         if runs is None:
             return None
@@ -43,7 +43,7 @@ class SpareRuns:
         return self._runs.get(local, ())
 
     def nearest(self, local: Local) -> tuple[Running | None, list[Move]]:
-        """A run, or None for a new one, and the moves that bring it to a state."""
+        """Return an instance, or None for a new one, and the moves that bring it to `local`."""
         if running := self.take(local):
             return running, []
         onward: dict[Local, Move] = {}

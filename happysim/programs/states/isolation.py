@@ -50,7 +50,7 @@ from happysim.sandbox.intercept import is_exempt, sandboxed
 from happysim.sandbox.ownership import Owner
 
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
-# What the mark of a lock consists of, without the methods that a run puts in their place.
+# The functions that read the state of a lock, bypassing the methods that a run patches in.
 _LOCK_STATES = {
     _thread.LockType: _thread.LockType.locked,
     _thread.RLock: vars(_thread.RLock)["_is_owned"],
@@ -63,7 +63,7 @@ _ALIVE: WeakSet[Isolation] = WeakSet()
 
 
 class Changed(dict[Place, Held]):
-    """The places that differ from their first content: for a run, or outside of it."""
+    """The places that differ from their initial content, inside a run or outside it."""
 
     # The `Isolation.version` with which the run began.
     version = 0
@@ -94,9 +94,9 @@ class Isolation:
         # Whether a run has found that its event loop needs a thread of its own.
         self.needs_thread = False
         self.loaded: set[str] = set()
-        # It grows when runs that began earlier become useless.
+        # Incremented when existing runs become stale.
         self.version = 0
-        # What was in force before each run that is entered now.
+        # For each run that is entered now: the changes that were in effect before it.
         self._outer: list[Changed] = []
         self._has_stepped = False
         # The ids of the containers that `swap` has refilled, and that paused runs loop over.
@@ -197,7 +197,7 @@ class Isolation:
             return None
 
     def fresh(self) -> Changed:
-        """What a run has for itself from its beginning."""
+        """Return the private copies with which a run starts."""
         copies = {key: COPIES[type(each)](each) for key, each in self._copied.items()}
         copies |= self._originals.copies() | {id(sys.modules): late_imports.MODULES_VIEW}
         found = Changed()
@@ -210,7 +210,7 @@ class Isolation:
         return found
 
     def changed(self) -> dict[Place, Held]:
-        """Return the places that differ from their first content."""
+        """Return the places that differ from their initial content."""
         return self._scanner.changed()
 
     def swap(self, wanted: Changed) -> Changed:
@@ -291,7 +291,7 @@ class Isolation:
                 self._put(self.fresh() | inside)
 
     def _adopt(self, before: dict[Place, Held], roots: list[Any], has_more: bool) -> None:
-        """Make all that changed since `before` a part of the first state."""
+        """Make all changes since `before` a part of the initial state."""
         now = self.changed()
         moved = [
             each
@@ -353,7 +353,7 @@ def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:
 
 
 def _mark(value: Any, names: dict[int, str]) -> Any:
-    """Return what shows a change of `value` itself. The objects in `names` are restored."""
+    """Return a value that changes if `value` does. The objects in `names` are restored anyway."""
     if issubclass(type(value), _OF_SQLITE):
         with suppress(AttributeError, sqlite3.ProgrammingError):  # a cursor, or closed
             return [value.total_changes]
@@ -362,7 +362,7 @@ def _mark(value: Any, names: dict[int, str]) -> Any:
         return inspect.GEN_CREATED
     if type(value) is CACHED:
         return value.cache_info()
-    if type(value) in ITERATORS:  # How far it is: what it goes over has places of its own.
+    if type(value) in ITERATORS:  # Only its position, because the container has its own places.
         return [value.__length_hint__()]
     name = names.pop(id(value))
     try:

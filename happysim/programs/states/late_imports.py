@@ -171,7 +171,7 @@ class _Sys(ModuleType):
 def _outside(load: Callable[[], Any], name: str) -> Any:
     around: Any = here.surroundings
     running = events._get_running_loop()
-    # It is not raised here, because a library could remember that its import failed.
+    # It is not raised here, because a library could cache the failure of its import.
     around.loop.refused = around.loop.refused or StartAgain()
     events._set_running_loop(None)
     _BOOTSTRAP.update(_REAL)

@@ -44,7 +44,7 @@ from happysim.programs.threads.state import (
 )
 from happysim.programs.threads.thread import Wait
 
-# How the main task of a server waits for nothing in particular; "" is a future, or `gather`.
+# The waits in which a server's main task is idle. "" is a bare future, or `gather`.
 _IDLE = (
     "",
     "Server.serve_forever()",
@@ -61,12 +61,12 @@ _IDLE = (
 # Iterators that fail if their container is emptied and filled again.
 _ORDERED: tuple[Any, ...] = ({}, {}.values(), {}.items(), OrderedDict(), deque())
 _FRAGILE = frozenset(map(type, (*map(iter, _ORDERED), *map(reversed, _ORDERED), iter({0}))))
-# These outlive a step; and a reader that only its stream holds is read by nobody.
+# These outlive a step, and a reader that only its stream holds is never read.
 _NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
 
 
 class Move(NamedTuple):
-    """All that it takes to make a step again. What is pending after it is put in this `order`."""
+    """The inputs that repeat a step. `order` is the order of the pending events after it."""
 
     before: Local
     after: Local
@@ -78,10 +78,10 @@ class Move(NamedTuple):
 
 @dataclass(eq=False)
 class Local:
-    """Runs in one state may differ in their `accidents`, such as the order of a set.
+    """A local state. Runs in it may differ in their `accidents`, such as the order of a set.
 
-    Those of the first way that led to it count, and `moves_here` are the moves that give the same.
-    `keys` name what is `pending`, to let it happen.
+    The accidents of the first path to it are canonical, and `moves_here` are the moves that
+    reproduce them. `keys` identify the `pending` events, so that they can be triggered.
     """
 
     # True for a state of a random run; see `live.py`.
@@ -111,9 +111,9 @@ class Local:
     waits: Waits = field(default_factory=Waits)
     # The places in `pending` of each two threads that are alike; see `reductions.twins`.
     twins: tuple[tuple[int, int], ...] = ()
-    # What is wrong if nothing happens any more; a server may wait for ever.
+    # The error to report if no further event happens. A server may wait forever.
     stuck: Exception | None = None
-    # By what happens: a `Step`, or the first question on the way to one.
+    # By input: a `Step`, or the first question to the scheduler on the way to one.
     steps: dict[Any, Any] = field(default_factory=dict)
     # See `reads.py` and `shown.py`.
     results: dict[Any, Any] = field(default_factory=dict)
@@ -122,7 +122,7 @@ class Local:
     frozen: tuple[Any, str, str] | None = None
 
     def first_way(self) -> list[Move]:
-        """From the beginning of the program."""
+        """Return the moves of the first path to this state, from the program's start."""
         way, local = [], self
         while local.moves_here:
             way.append(local.moves_here[0])
@@ -131,7 +131,7 @@ class Local:
 
 
 class Content:
-    """A program as it is now. To be used inside the run, and outside of its surroundings."""
+    """The current state of a running program. Use it inside the run, but outside its sandbox."""
 
     def __init__(self, running: Running, renumbers: bool) -> None:
         self.running, self.renumbers = running, renumbers
@@ -141,7 +141,7 @@ class Content:
         changed = running.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
         running.start.remarks.changed.update(path for path, _ in self.changes)
-        # Once it has a name: all objects that it holds, and new numbers for its connections.
+        # Set by `name`: all objects that it holds, and new numbers for its connections.
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
         self.accidents: Any = None
@@ -159,7 +159,7 @@ class Content:
         return key if what.is_timer and not self.running.start.reorders_timers else 0, what
 
     def name(self) -> str:
-        """One text for all states with the same future. Raises `Opaque` or `StartAgain`."""
+        """Return a fingerprint that equivalent states share. Raises `Opaque` or `StartAgain`."""
         return with_walk(self._name, self.running.isolation.reachable.names)
 
     def partial_name(self) -> str:
@@ -195,7 +195,7 @@ class Content:
                 walk.all((loop.due, loop.left, joinable, loop.is_lent))
             hash_stacks(walk, loop.threads)
             walk.tell(walk.in_order(running.failed))
-            # Those that only a weak reference leads to.
+            # The tasks that are only weakly referenced.
             walk.all(walk.in_order([each for each in loop.tasks if not walk.has_met(each)]))
             walk.finish()
             hash_locals(walk, loop.threads, running.isolation.thread_locals)
@@ -213,7 +213,7 @@ class Content:
                 walk.all([each.given_name for each in walk.kept if type(each) is Task])
             if "cancel" in running.isolation.reachable.words:
                 walk.all(cancel_messages(walk.kept))
-            # A loop over a set of tasks shows in which order they came.
+            # Iterating over a set of tasks reveals their order of creation.
             for tasks in [each for each in walk.kept if type(each) is set] if loop.hashed else ():
                 if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
                     walk.all(tasks)
@@ -302,10 +302,10 @@ class Content:
 
     @property
     def may_pause(self) -> bool:
-        """False where a run that waits would not go on as one that is made again.
+        """Return False if a paused instance would behave differently from a replayed one.
 
-        It may have garbage that it can notice, and the collector runs only between steps. Or it is
-        in a loop over what may be a global: to put that back would disturb the loop.
+        It may have garbage that it can observe, because the collector runs only between steps. Or
+        it may be iterating over a global, which restoring the global would disturb.
         """
         if self._has_lost_lock or self._holds_only_weakly():
             return False
@@ -313,7 +313,7 @@ class Content:
         return self.running.isolation.may_pause_in(iterated)
 
     def fill(self, local: Local, tasks: tuple[str, ...] | None) -> None:
-        """Note in a new state what the world has to know. Its `tasks` may be known."""
+        """Set the fields of the new state `local` that schedulers read. `tasks` may be given."""
         running, loop = self.running, self.running.loop
         local.is_done, local.disk = running.is_done, self.disk
         local.details = details_of(loop)
@@ -353,7 +353,7 @@ class Content:
 
 
 def stuck(running: Running) -> Exception | None:
-    """What is wrong with a program if nothing happens to it any more."""
+    """Return the deadlock or failure of `running` if no further event happens, or None."""
     start, loop = running.start, running.loop
     if (failed := running.unawaited()) is not None:
         return failed

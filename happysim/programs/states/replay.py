@@ -33,7 +33,7 @@ class Recorded(Move):
 
 
 class Step(NamedTuple):
-    """`origins` says of all that is pending after it which place it had before, or -1."""
+    """A cached step. `origins` has the previous index of each pending event, or -1 if new."""
 
     after: Local
     move: Recorded
@@ -42,7 +42,7 @@ class Step(NamedTuple):
     records: Sequence[tuple[str, str, Any]] = ()
     error: Exception | None = None
     is_polling: bool = False
-    # For all that is on its way, with what was `sent`.
+    # The renumbering of connections. It applies to all packets in flight, including `sent`.
     numbering: Numbering | None = None
 
 

@@ -25,13 +25,13 @@ _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
 
 
 def shown_frame(task: asyncio.Task[Any]) -> FrameType | None:
-    """Where a task waits in the program's code; None where it does in a framework's alone."""
+    """Return the frame of the program in which `task` waits; None if it is all framework code."""
     frame = None if task.done() else own_frame(task)
     return frame if frame and is_own(ownership_in(task), frame) else None
 
 
 def is_shown(task: asyncio.Task[Any]) -> bool:
-    """True for a task that has such a frame."""
+    """Return True if `task` has a `shown_frame`."""
     return shown_frame(task) is not None
 
 
@@ -86,7 +86,7 @@ def _frame_text(frame: FrameType, variables: dict[str, Any]) -> str:
 
 
 def globals_text(changes: Iterable[tuple[str, Any]]) -> list[str]:
-    """What was changed and reads well, as `app.state.sold = ['pear']`."""
+    """Format those `changes` that are readable, such as `app.state.sold = ['pear']`."""
     found = []
     for path, value in changes:
         name = _STATE.sub(lambda match: f".{match[1]}" if match[1] else "", path).rstrip("'")
@@ -98,7 +98,7 @@ def globals_text(changes: Iterable[tuple[str, Any]]) -> list[str]:
 
 
 def waits_for(task: asyncio.Task[Any]) -> str:
-    """What a task awaits, as `Lock.acquire()`: what its own code has called."""
+    """Return the call that the user's code in `task` awaits, such as `Lock.acquire()`."""
     frames, own = frames_of(task), own_frame(task)
     inner = frames[: frames.index(own)] if own in frames else frames
     names = [each.f_code.co_qualname for each in inner if not each.f_code.co_name.startswith("_")]
@@ -108,7 +108,7 @@ def waits_for(task: asyncio.Task[Any]) -> str:
 
 
 def _text(value: Any, depth: int = 2) -> str:
-    """A small value without an address in it; empty for others."""
+    """Format a small `value` that has no address in it. Return "" for any other."""
     kind = type(value)
     if kind in FIELD_ATOMS:
         is_short = kind not in (str, bytes) or len(value) <= _LENGTH_MAX

@@ -41,15 +41,15 @@ from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
 
-# Runs kept alive; others are made again.
+# The maximum number of live instances. Other states are rebuilt by replay.
 _LIVE_MAX = 500
-# Of small ones more are kept: while the content of no state has more bytes than these.
+# More instances are kept as long as no state's encoding exceeds _SMALL_BYTES.
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
-# Each of their threads is one of the operating system.
+# A limit on their threads, because each is an OS thread.
 _THREADS_MAX = 1200
-# The path to the first end is replayed and compared. So is that to one state in so many.
+# The path to the first end is replayed and compared, as is that to one state in _CHECKED_EVERY.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
-# The first merges are all audited, and then one in so many.
+# The first merges are all audited, and then one in _AUDITED_EVERY.
 _AUDITED_FIRST, _AUDITED_EVERY = 8, 61
 
 
@@ -59,13 +59,13 @@ class _Asked(NamedTuple):
 
 
 class States:
-    """The states of a program that were met, by name."""
+    """The visited states of one program, by name."""
 
     def __init__(self, start: Start, renumbers: bool = False) -> None:
-        """With `renumbers`, whoever takes a step heeds its `numbering`."""
+        """With `renumbers`, the caller of `step` must apply the step's `numbering`."""
         self.start, self.renumbers = start, renumbers
         self.known: dict[str, Local] = {}
-        # What has kept equal states apart, if anything has.
+        # The reason why equal states were not merged, if there is one.
         self.why_unmerged = ""
         # The sample of merges that is still to be audited; the moves of a run that is confirmed.
         self.merges: list[Recorded] = []
@@ -83,12 +83,12 @@ class States:
         return sandboxed(None, Isolation, self.start)
 
     def down(self, disk: Disk) -> Local:
-        """The state of a program that does not run."""
+        """Return the state of a stopped program with this `disk`."""
         name = f"down {digest(disk)[0]}" if disk else "down"
         return self.known.setdefault(name, Local(name, disk=disk))
 
     def step(self, local: Local, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """What follows where something happens; see `Running.happen`."""
+        """Return the step from `local` for the input `happened`; see `Running.happen`."""
         if local.is_live and self.live is not None:
             return self.live.step(local, happened, scheduler)
         answers: list[Answer] = []
@@ -162,11 +162,11 @@ class States:
     def _arrive(
         self, running: Running, before: Local, happened: tuple[Any, ...], answers: list[Answer]
     ) -> tuple[Recorded, bool]:
-        """The move that a run has just made, and whether the run is of use for further ones."""
+        """Return the move that `running` has just made, and whether it can be reused."""
         self.isolation.check()
         content = Content(running, self.renumbers)
-        # An event has come to a program at rest, and no callback has run yet. Hardly any other way
-        # leads here, so the content is not worth its time.
+        # An event has reached an idle program, and no callback has run yet. Few other paths lead
+        # here, so a fingerprint is not worth its cost.
         if running.is_busy and not running.has_turned and not before.is_busy:
             after = Local(by_history(before, happened[:2], answers), may_pause=before.may_pause)
             after = self.known.get(after.name, after)
@@ -209,7 +209,7 @@ class States:
             name = content.name()
         except StartAgain:
             raise
-        except Exception as error:  # `Opaque`, or what an object raises when it is asked
+        except Exception as error:  # `Opaque`, or an error from inspecting an object
             cause = "; ".join([str(error), *task_texts(content.running.loop.tasks)])
             self._note_unmerged(f"holds an object that cannot be hashed ({cause})")
             return by_history(before, happened, answers)
@@ -309,7 +309,7 @@ class States:
         return running
 
     def _mark(self, running: Running) -> Mark | None:
-        """Return all that a look could change in a paused instance, or None if that is unknown."""
+        """Return the fingerprint of all that a property could change in `running`, if known."""
         with suppress(Exception), running:  # What an object raises is noted by `_name`.
             content = sandboxed(None, Content, running, self.renumbers)
             try:
@@ -319,5 +319,5 @@ class States:
         return None
 
     def close(self) -> None:
-        """Let go of the runs that are alive."""
+        """Close all live instances."""
         self._paused.close()

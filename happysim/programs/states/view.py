@@ -22,7 +22,7 @@ from happysim.programs.states.reads import Uncacheable, key_of, plain_copy
 from happysim.programs.states.transition_cache import States
 from happysim.sandbox.type_calls import View
 
-# An app that is not up after so many steps needs others to start.
+# An app that has not started after this many steps is waiting for another program.
 _STARTUP_STEPS_MAX = 100
 
 
@@ -103,7 +103,7 @@ class ProgramView:
         return found
 
     def _running(self) -> Running:
-        """An app that is down, or starts, shows what it will hold once it has started."""
+        """Return an instance to read. An app that is down or starting is shown as after startup."""
         local, states = self._local, self._states
         for local in starting(states, self._local) if states.start.is_app else ():
             if local.is_up and is_serving(states.shown(local).loop):
@@ -112,7 +112,7 @@ class ProgramView:
 
 
 def starting(states: States, local: Local) -> Iterator[Local]:
-    """The states that a program goes through by itself, from one on."""
+    """Yield the states that a program goes through without input, starting at `local`."""
     for _ in range(_STARTUP_STEPS_MAX):
         yield local
         happens: tuple[str, Any] = (GO_ON, None) if local.is_up else (BEGIN, local.disk)
@@ -130,7 +130,7 @@ def _seen(running: Running, function: Callable[..., Any], *args: Any) -> Any:
 
 
 def _copy(running: Running, value: Any, around: tuple[int, ...]) -> Any:
-    """Containers as copies, values as they are, and other objects as `Seen`."""
+    """Return `value` with containers copied, and other mutable objects wrapped in `Seen`."""
     kind: Any = type(value)
     inside = (*around, id(value))
     if id(value) in around or inspect.isroutine(value):
@@ -169,7 +169,7 @@ def _method(name: str) -> Any:
 
 
 class Seen(View):
-    """A proxy for an object of a program. Whatever is asked of it is asked inside its run.
+    """A proxy for an object of a program. Every operation on it is performed inside its run.
 
     Each class of objects has a subclass with the same special methods, and no others.
     """
@@ -181,7 +181,7 @@ class Seen(View):
     def __eq__(self, other: object) -> bool:
         running = self._happysim_running
         if isinstance(other, Seen) and other._happysim_running is not running:
-            # One object may hold other things in each of two runs.
+            # The same object may have different contents in two runs.
             other = other._happysim_running.look(copy.deepcopy, other._happysim_value)
         return bool(_used(self, "eq", operator.eq, other))
 

@@ -1,4 +1,4 @@
-"""Selects the slices of tasks and threads that tell a reader something new."""
+"""Selects the slices of tasks and threads that give a reader new information."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from happysim.trace.render.folding import Observed
 
 # If a row has more edits of a library's objects than these, only the contested ones are shown.
 _FEW_EDITS = 6
-# So many are shown of one slice, the nearest to the user's variables.
+# At most this many are shown of one slice, the nearest to the user's variables first.
 _LIBRARY_EDITS_MAX = 4
 _ENDED = (Ending.RETURNS, Ending.RAISES, Ending.CANCELLED)
 

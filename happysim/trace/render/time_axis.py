@@ -10,16 +10,16 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from itertools import accumulate, pairwise
 
-# How much of the width is shared out by time alone.
+# The fraction of the width that is divided in proportion to time.
 _BY_TIME = 0.25
 _UNITS = ((1.0, "seconds"), (1e-3, "milliseconds"), (1e-6, "microseconds"), (1e-9, "nanoseconds"))
 _DECIMALS_MAX = 9
 
 
 class TimeAxis:
-    """The axis of a run by the moments at which something happens in it.
+    """The time axis of a run, built from the times of its events.
 
-    A run by its steps is drawn evenly, and has whole numbers for ticks.
+    An untimed run has evenly spaced steps, and integers as ticks.
     """
 
     def __init__(self, moments: Iterable[float], *, is_timed: bool) -> None:
@@ -36,7 +36,7 @@ class TimeAxis:
         self.label = f"{name}; idle time is compressed" if is_timed else "steps"
 
     def place(self, time: float) -> float:
-        """Where a time stands; one between two moments in proportion."""
+        """Return the position of `time`, interpolating linearly between two events."""
         at = bisect_right(self.times, time) - 1
         if at + 1 >= len(self.times):
             return self.places[-1]
@@ -44,7 +44,7 @@ class TimeAxis:
         return self.places[at] + part * (self.places[at + 1] - self.places[at])
 
     def ticks(self, room: float) -> list[tuple[float, str]]:
-        """Moments with their times as text, each at least `room` from the next; the last is one."""
+        """Return ticks with their labels, at least `room` apart. The last event has one."""
         kept = [(self.places[-1], self.times[-1])]
         for place, time in zip(self.places[-2::-1], self.times[-2::-1], strict=True):
             if kept[-1][0] - place >= room:
@@ -57,7 +57,7 @@ class TimeAxis:
 
 
 def _distinct(numbers: list[float]) -> list[str]:
-    """Numbers with as few decimals as tell them apart, and one more."""
+    """Format `numbers` with one more decimal than is needed to distinguish them."""
     for decimals in range(_DECIMALS_MAX):
         if len({f"{each:.{decimals}f}" for each in numbers}) == len(numbers):
             return [f"{each:.{decimals + 1}f}" if each else "0" for each in numbers]

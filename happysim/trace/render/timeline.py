@@ -19,7 +19,7 @@ from happysim.worlds.world import World
 
 @dataclass(frozen=True)
 class Moment:
-    """Something that happened to one process: a timer, a crash, another clock."""
+    """An event of one process, such as a timer, a crash or a change of its clock."""
 
     time: float
     kind: Kind
@@ -28,7 +28,7 @@ class Moment:
 
 @dataclass(frozen=True)
 class Message:
-    """A message that arrived: when and on which lane it was sent, and when and where it came."""
+    """A delivered message, with the time and lane of its sending and of its arrival."""
 
     sent: float
     source: int
@@ -39,7 +39,7 @@ class Message:
 
 @dataclass
 class Lane:
-    """What one process did: spans of being down, still or leading, and moments."""
+    """The events of one process, and the spans in which it was down, paused or leader."""
 
     name: str
     down: list[tuple[float, float]] = field(default_factory=list)
@@ -50,10 +50,10 @@ class Lane:
 
 @dataclass
 class Timeline:
-    """A run as lanes, messages and what befell the network, with its time.
+    """A run as lanes, messages and timed network faults.
 
-    `last` is when its last step happened, and on which lane (None: in the network).
-    `cycle_from` is where the steps begin that repeat for ever, if any do.
+    `last` is the time and lane of its last step; the lane is None for a network fault. `cycle_from`
+    is the start of the cycle that repeats forever, if there is one.
     """
 
     lanes: list[Lane]
@@ -65,14 +65,14 @@ class Timeline:
     cycle_from: float | None = None
 
     def moments(self) -> Iterator[float]:
-        """Every time at which something happens."""
+        """Yield the time of every event."""
         yield from (time for time, _ in self.environment)
         yield from (time for each in self.messages for time in (each.sent, each.time))
         yield from (each.time for lane in self.lanes for each in lane.moments)
         yield self.end
 
     def placed(self, place: Callable[[float], float]) -> Timeline:
-        """The same with a place in a picture for each time."""
+        """Return a copy in which `place` has mapped each time to a position in the plot."""
 
         def spans(found: list[tuple[float, float]]) -> list[tuple[float, float]]:
             return [(place(begin), place(end)) for begin, end in found]
@@ -97,7 +97,7 @@ class Timeline:
 
 
 def timeline(run: Run) -> Timeline:
-    """What a picture of a run shows."""
+    """Return the timeline of `run`."""
     first = run.worlds[0]
     names = list(first.tables.names)
     lanes = [Lane(name) for name in names]
@@ -131,13 +131,13 @@ def timeline(run: Run) -> Timeline:
 
 
 def _text_of(choice: Choice) -> str:
-    """What a moment is called on the lane of its process."""
+    """Return the label of `choice` on the lane of its process."""
     word = "" if choice.kind in (Kind.FIRE, Kind.ACT, Kind.INVOKE) else choice.kind.value
     return f"{word} {choice.what}".strip()
 
 
 def _together(network: Sequence[tuple[float, Choice]]) -> list[tuple[float, str]]:
-    """What befell the network, as one text where one thing hit several links at one time."""
+    """Return the labels of network faults. Simultaneous faults of one kind share a label."""
     return [
         (time, f"{kind.value} {', '.join(each.what for _, each in group)}".strip())
         for (time, kind), group in groupby(network, key=lambda each: (each[0], each[1].kind))
@@ -153,7 +153,7 @@ def _times(schedule: Sequence[Choice], is_timed: bool) -> list[float]:
 
 
 def _spans(run: Run, times: list[float], end: float, holds: Any) -> list[tuple[float, float]]:
-    """From when to when something holds of the worlds of a run."""
+    """Return the time intervals in which the states of `run` satisfy `holds`."""
     found: list[tuple[float, float]] = []
     since: float | None = 0.0 if holds(run.worlds[0]) else None
     for time, world in zip(times, run.worlds[1:], strict=False):
