@@ -1,6 +1,6 @@
 """The pytest plugin: properties and traces are tests.
 
-- Every property in a file under a folder named `properties` is a test item; its id is the theorem:
+- Every property in a file under a folder named `properties` is a test item; its id names it:
   `properties/raft/safety.py::single_leader_per_term`. So is one in any other file that is named on
   the command line. All properties of one scenario that are selected share one search. A folder of
   that name in which no file mentions happysim is left alone.

@@ -104,7 +104,7 @@ class FileHistory:
         return [lanes[lane][index] for lane, index in rows]
 
     def one_by_one(self, *, backwards: bool = False) -> History:
-        """The history in which calls within one moment follow one another as their lines do."""
+        """Return the history with simultaneous events ordered by their lines, or `backwards`."""
         return History.timed(_one_by_one(self.calls, -1 if backwards else 1))
 
 
@@ -236,7 +236,7 @@ def _standardize(records: Records, reading: Reading) -> tuple[tuple[str, ...], s
 
 
 def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:
-    """The calls with moments of their own: first all returns of calls that began before."""
+    """Return `calls` with distinct times. At a tie, returns of earlier calls come first."""
     events = [(call.invoked, 1, way * at, 0) for at, call in enumerate(calls)]
     for at, call in enumerate(calls):
         if call.returned is not None:

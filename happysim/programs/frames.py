@@ -113,12 +113,12 @@ def driver_calling() -> str:
 
 
 def own_caller(ownership: Ownership) -> FrameType | None:
-    """The innermost of the callers that is the author's, or else a library's."""
+    """Return the innermost calling frame that is the user's, or else a library's."""
     return nearest_own(callers(), ownership)
 
 
 def place(frame: FrameType | None, line: int | None = None) -> str:
-    """As `shop.py, line 12, in buy`; empty for no frame."""
+    """Format `frame` as `shop.py, line 12, in buy`. Return "" if it is None."""
     if frame is None:
         return ""
     file = frame.f_code.co_filename.rpartition("/")[2]
@@ -126,7 +126,7 @@ def place(frame: FrameType | None, line: int | None = None) -> str:
 
 
 def place_of_error(error: BaseException, ownership: Ownership) -> str:
-    """The line of the author's that has raised an error, or let it through."""
+    """Return the line of the user's code that raised `error` or let it propagate."""
     lines = dict(traceback.walk_tb(error.__traceback__))
     frame = nearest_own(reversed(lines), ownership)
     return "" if frame is None else place(frame, lines[frame])

@@ -126,7 +126,7 @@ async def send_rounds(
             answers += await asyncio.gather(*[_ask(each, headers, *ends) for each, ends in pairs])
         if requests[-1].label:
             values[requests[-1].label] = answers[-1].values
-        # What the app does after an answer has time to end, and one that is down to come back.
+        # Give the app time to finish its work after an answer, or to restart after a crash.
         await asyncio.sleep(pause)
         for ends in [each for each in streams if each[0].at_eof() or each[0].exception()]:
             ends[1].close()

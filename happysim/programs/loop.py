@@ -40,7 +40,7 @@ OWN_LOOP = (
     "replaces or re-enters its event loop, as uvloop and a nested asyncio.run() do",
     "it has to run on happysim's loop; pass the coroutine function to program(), or await it",
 )
-# In `TimedLoop.due`: what came during a turn goes before the timers that were set in it.
+# Sort keys in `TimedLoop.due`: events from during a turn precede the timers that were set in it.
 _ARRIVED, _FIRED = -math.inf, -1e300
 _ADDRESS = re.compile(r"\b0x[0-9a-f]{6,}\b")
 _LOGGED_MAX = 5
@@ -57,7 +57,7 @@ class Loop(TimedLoop):
         super().__init__(start)
         self.threads = Threads(self)
         self.tasks: list[Any] = []
-        # Tasks that have raised, and that nobody has asked yet.
+        # Tasks whose exception has not been retrieved yet.
         self.failed: list[Any] = []
         self._is_collecting = False
         self.made = self.hashed = 0
@@ -67,7 +67,7 @@ class Loop(TimedLoop):
         self.words: Collection[str] = ()
         # Whether it may notice the idle workers of the default executor.
         self.keeps_workers = True
-        # Where a real loop has looked at its timers already, what arrives waits for the next turn.
+        # If a real loop would already have checked its timers, an arrival waits for the next turn.
         self.has_rung = False
         # The callbacks that are left of a turn, if it has stopped to let a thread run.
         self.left = 0
@@ -79,32 +79,33 @@ class Loop(TimedLoop):
         self.is_asleep = False
         # Whether `new_event_loop` has given this loop to a plain function.
         self.is_lent = False
-        # False between steps, when garbage may be collected; `is_over` once nobody looks any more.
+        # `is_entered` is False between steps, when garbage may be collected. `is_over` is True once
+        # the run is discarded.
         self.is_entered = self.is_over = False
         self.refused: HappysimError | None = None
-        # What ends the program, though its main task has not raised it.
+        # An error that ends the program although its main task has not raised it.
         self.failure: BaseException | None = None
         # The last errors that asyncio or `threading` would have logged, with their tracebacks.
         self.logged: deque[Stack] = deque(maxlen=_LOGGED_MAX)
         self.set_task_factory(Task)
 
     def refuse(self, what: str, instead: str) -> NoReturn:
-        """Raise `ProgramError` with the line that calls; also where the program catches it."""
+        """Raise `ProgramError` with the calling line. The step fails even if it is caught."""
         at = place(own_caller(self.start.ownership))
         error = ProgramError(f"program {self.start.name} {what}{at and f' ({at})'}: {instead}")
         self.refused = self.refused or error
         raise error
 
-    # -- what asyncio asks of a loop -------------------------------------------------------------
+    # -- asyncio's event loop interface ----------------------------------------------------------
 
     def __del__(self) -> None:
-        """A real loop warns where nobody closed it."""
+        """Do nothing. A real loop would warn that it was not closed."""
 
     def _write_to_self(self) -> None:
-        """A real loop wakes itself so, for callbacks of other threads."""
+        """Do nothing. A real loop wakes its selector here for the callbacks of other threads."""
 
     def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:  # type: ignore[override]
-        """As asyncio's, in one call and not five: each turn of each replay comes here."""
+        """Schedule `callback` as asyncio does, but inlined: every turn of a replay calls this."""
         handle: Any = object.__new__(asyncio.Handle)
         handle._callback, handle._args, handle._loop, handle._cancelled = (
             callback,
@@ -128,7 +129,7 @@ class Loop(TimedLoop):
         """Debug mode records tracebacks and real durations, which would be part of the state."""
         self._debug = False
 
-    # Each new future asks. It is always False, and no call in Python.
+    # Each new future calls this. `bool()` returns False without the cost of a Python call.
     get_debug = bool
 
     def create_future(self) -> asyncio.Future[Any]:
@@ -168,7 +169,7 @@ class Loop(TimedLoop):
         return future
 
     def watch_other_tasks(self) -> None:
-        """Hear of the end of tasks that `asyncio.Task(...)` has made, and not this loop."""
+        """Detect the end of tasks created by `asyncio.Task(...)` instead of by this loop."""
         call_soon = self.call_soon
 
         def watching(callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:
@@ -312,7 +313,7 @@ class Loop(TimedLoop):
         return False
 
     def _run_thread(self, thread: ProgramThread) -> None:
-        """A loop that rests is in its selector, and only `call_soon_threadsafe` wakes it."""
+        """Resume `thread`. An idle loop is in its selector until `call_soon_threadsafe`."""
         was_asleep, self.is_asleep = self.is_asleep, not (self.has_work or self.is_blocked)
         self.threads.resume(thread)
         self.is_asleep &= bool(self._ready or self.due)
@@ -361,7 +362,7 @@ class Loop(TimedLoop):
 def settle(
     future: asyncio.Future[Any], result: Any = None, error: BaseException | None = None
 ) -> None:
-    """Give a future its result, or an error, unless nobody waits for it any more."""
+    """Set the `result` or the `error` of `future`, unless it is already done or cancelled."""
     if future.done():
         return
     if error is None:

@@ -1,6 +1,7 @@
 """Rejects a driver that a property or a scenario calls, if their world has a server for it.
 
-Only programs are led to that server. Anywhere else the driver would reach the one in its URL.
+Only programs are redirected to that server. Anywhere else the driver would reach the one in its
+URL.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ _STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__s
 
 
 class Output:
-    """What becomes of the output of one run. It is discarded, unless one of these is set."""
+    """The destination of one run's output. It is discarded unless one of these is set."""
 
     is_shown = False
     # Is called with the name of a stream, or "log", and a text.

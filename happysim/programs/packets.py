@@ -1,4 +1,4 @@
-"""What passes between a program and the rest of the world: packets, and questions."""
+"""The packets that pass between a program and the rest of the world."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from typing import NamedTuple
 
 # A number, or the path of a Unix socket.
 Port = int | str
-# Who listens there takes connections to all ports.
+# A listener on this port accepts connections to all ports.
 ANY_PORT = -1
 
 CONNECT, ACCEPT, REFUSE, DATA, DATAGRAM = "connect", "accept", "refuse", "data", "datagram"
-# The sender writes no more; it reads no more either; it has given the connection up.
+# The sender has stopped writing; has stopped reading too; has aborted the connection.
 EOF, CLOSE, RESET = "eof", "close", "reset"
-# A sender whose window is full asks to be told when all is read, and is told.
+# A sender whose window is full asks for a notification when all is read; and that notification.
 FULL, ROOM = "full", "room"
 # A message from or to a node or a script; see `mail`.
 LETTER = "letter"
 
 
 class End(NamedTuple):
-    """One end of a connection. `number` tells apart the connections of one client to one port."""
+    """One end of a connection. `number` distinguishes one client's connections to one port."""
 
     client: str
     server: str
@@ -41,10 +41,10 @@ Peers = tuple[tuple[End, tuple[bytes, ...]], ...]
 
 
 class Packet(NamedTuple):
-    """What is on its way to an end. Those of one end arrive in order, but for datagrams.
+    """Data or a signal in flight to an end. Except for datagrams, packets arrive in order.
 
-    Of a datagram, the client is the sender and the number its port; `host` is its address. One
-    without a `host` reports that this port is closed, as ICMP does.
+    For a datagram, the client is the sender, the number is its port, and `host` is its address. A
+    datagram without a `host` reports that this port is closed, as ICMP does.
     """
 
     kind: str
@@ -53,7 +53,7 @@ class Packet(NamedTuple):
     host: str = ""
 
     def text(self, is_alone: bool) -> str:
-        """What its arrival is called, where there is one program or more."""
+        """Return the name of its arrival. `is_alone` is True if there is only one program."""
         end, port = self.end, _port(self.end)
         if not is_alone:
             return f"{end.other.owner} -> {end.owner}: {self.content()}"

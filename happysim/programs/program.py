@@ -201,10 +201,11 @@ def _real_clocks() -> RealClocks:
 
 
 def _definitions(target: Any) -> list[Any]:
-    """Return what tells in which packages `target` is defined."""
+    """Return the objects that show in which packages `target` is defined."""
     if inspect.isroutine(target) or isinstance(target, partial) or _is_local(type(target)):
         return [target]
-    # The class of an app is its framework's, so look at the routes and at who holds the object.
+    # An app's class belongs to its framework, so look at its routes and at the modules that hold
+    # it.
     routes = dict_of(dict_of(target).get("router")).get("routes", ())
     endpoints = [each.endpoint for each in routes if hasattr(each, "endpoint")]
     if any(map(_is_local, endpoints)):

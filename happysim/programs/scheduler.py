@@ -16,7 +16,8 @@ from typing import NamedTuple, Protocol, TypeVar
 from happysim.programs.packets import End, Peers, Port
 
 _T = TypeVar("_T")
-# Whether what an event sets off is left alone. So a run in which nothing overlaps is the shorter.
+# Whether the callbacks that an event triggers run without interruption. This makes a run without
+# overlaps the shorter one.
 TO_ITS_END, STEPWISE = "to its end", "turn by turn"
 PACES = TO_ITS_END, STEPWISE
 
@@ -36,7 +37,7 @@ class Variant(NamedTuple):
 
 
 class Scheduler(Protocol):
-    """Decides what a program cannot decide by itself, and tells it about the other programs."""
+    """Makes a program's nondeterministic decisions, and answers queries about other programs."""
 
     @abstractmethod
     def choose(self, options: Sequence[_T]) -> _T:

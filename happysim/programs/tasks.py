@@ -12,7 +12,7 @@ from happysim.sandbox.ownership import Owner
 
 # What Python 3.13 calls a task of a factory that was given no name.
 _NO_NAME = "None"
-# Who has created a task: the user's code, a function that keeps the task to itself, or other code.
+# The creator of a task: the user's code, a function that keeps the task to itself, or other code.
 BY_USER, PRIVATELY, BY_LIBRARY = "user", "private", "library"
 _KEEPERS = (asyncio.wait_for.__code__, asyncio.shield.__code__)
 
@@ -36,7 +36,7 @@ class Future(asyncio.Future[Any]):
 
     def set_exception(self, exception: Any) -> None:
         super().set_exception(exception)
-        if is_assertion(exception):  # It fails the program if nobody retrieves it.
+        if is_assertion(exception):  # It fails the program if it is never retrieved.
             loop: Any = self.get_loop()
             loop.tasks.append(self)
 
@@ -82,7 +82,7 @@ def _task(coroutine: Any, *, loop: Any, **more: Any) -> Task:
     return Task(loop, coroutine, **more)
 
 
-# Stands in for `asyncio.eager_task_factory` of Python 3.12. anyio recognises it by its code.
+# Replaces `asyncio.eager_task_factory` of Python 3.12. anyio recognises it by its code.
 eager_task = getattr(asyncio, "create_eager_task_factory", lambda constructor: None)(_task)
 
 

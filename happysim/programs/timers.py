@@ -22,7 +22,7 @@ from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
 _SLEEP = asyncio.sleep.__code__
-# Up to so many timers with one deadline fire in every order.
+# Up to this many timers with one deadline fire in every order.
 _PERMUTED_MAX = 4
 
 
@@ -54,7 +54,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         # The last deadline that was computed since the clock was read.
         self._fresh_deadline: float | None = None
 
-    # -- what asyncio asks of a loop -------------------------------------------------------------
+    # -- asyncio's event loop interface ----------------------------------------------------------
 
     def time(self) -> float:
         self._fresh_deadline = None

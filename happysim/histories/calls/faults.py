@@ -15,7 +15,7 @@ _ENDS = ("stop", "heal", "recover", "resume", "reset", "restart", "restore", "en
 
 
 def is_fault(client: str) -> bool:
-    """Whether what is noted of a client is a fault, and none of its calls."""
+    """Return whether `client` is the nemesis, whose entries are faults and not calls."""
     return client.lstrip(":").lower() in _CLIENTS
 
 

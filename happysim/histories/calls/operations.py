@@ -68,7 +68,7 @@ def operations_of(found: Recording, own: Operations | None) -> tuple[list[Any], 
 
 
 def in_lanes(calls: Sequence[TimedCall]) -> list[TimedCall]:
-    """The calls with a lane each in the place of a client: `c/2` has what it did besides."""
+    """Return `calls` with a lane in place of each client. Overlapping calls of `c` go to `c/2`."""
     if not calls:
         return []
     clients, _, invoked, returned, _ = zip(*calls, strict=True)
@@ -193,7 +193,7 @@ def _without_results(found: Recording, names: Sequence[str]) -> set[str]:
 
 
 def _own(found: Recording, row: int, make: Callable[..., Any]) -> Any:
-    """An operation of one's own: its fields are `key` and `value`, or take the values in turn."""
+    """Build a user-defined operation. Its fields are `key` and `value`, or the values in order."""
     value = found.values[row]
     given: list[Any] = [] if value is None else [value]
     if is_dataclass(make) and len(fields(make)) > 1 and isinstance(value, tuple):

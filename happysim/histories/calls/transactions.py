@@ -64,7 +64,7 @@ def with_operations(found: Recording, limits: Limits) -> Recording:
 
 
 def calls_without_clients(records: Records) -> Recording:
-    """Return the completions of a file that does not say who invoked them, or when."""
+    """Return the completions of a file that records neither clients nor invocations."""
     outcomes = outcomes_of(records.columns["kind"], records.lines)
     nothing, values = [None] * len(outcomes), records.columns["value"]
     names = ["txn"] * len(outcomes)

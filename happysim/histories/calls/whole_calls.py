@@ -28,7 +28,7 @@ from happysim.histories.recording import (
 )
 
 SPAN = ("invoked", "returned", "duration")
-# Between units of time lies a factor of 1000 or more.
+# Units of time differ by a factor of at least 1000.
 _UNITS_APART = 1000
 
 

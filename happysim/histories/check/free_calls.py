@@ -25,17 +25,17 @@ from happysim.spec.objects import (
 )
 from happysim.worlds.history import History
 
-# Configurations that all questions about a part may take, and one of them.
+# The budget of configurations for all searches on one part, and for a single search.
 _BUDGET, _BUDGET_OF_ONE = 100_000, 5_000
 
 
 class TooMuch(Exception):
-    """A question that cannot be answered within the budget."""
+    """A search has exceeded its budget."""
 
 
 @dataclass(frozen=True)
 class _Free:
-    """An operation that takes effect only where it gives the result that it had."""
+    """A free operation, which takes effect only if it gives its recorded result."""
 
     operation: Any
     result: Any
@@ -43,7 +43,7 @@ class _Free:
 
 
 class _WithFree(SequentialObject):
-    """An object some of whose calls are free."""
+    """A sequential specification that also accepts free operations."""
 
     def __init__(self, object: SequentialObject) -> None:
         self.object, self.initial = object, object.initial
@@ -65,7 +65,7 @@ class _WithFree(SequentialObject):
 
 
 class FreeCalls:
-    """The calls on one part of an object, of which some are held to their times and results."""
+    """The calls on one part of an object. *Held* calls keep their times; the rest are free."""
 
     def __init__(self, calls: Sequence[TimedCall], object: SequentialObject) -> None:
         self.calls, self.object = calls, object
@@ -81,21 +81,22 @@ class FreeCalls:
         for at in self._effective:
             written = _written(calls[at].operation, object)
             if written is None:
-                # Of other operations it is not known which help which.
+                # For other operations, it is unknown which calls depend on which.
                 self._writers = None
                 break
             self._writers[freeze(written[0])].append(at)
 
     def order(self, held: Collection[int]) -> tuple[bool, tuple[int, ...]]:
-        """Whether there is an order of all held calls and such free ones as it needs; and that.
+        """Return whether the `held` calls are linearizable with any free ones, and the order.
 
-        If there is none, it is the longest one found. Raises `TooMuch` where it cannot be told.
+        If they are not, the order is the longest one found. Raises `TooMuch` if the budget runs
+        out.
         """
         events = [(str(at), *self.calls[at][1:]) for at in held]
         for at in self._helpful(held):
             call = self.calls[at]
             free = _Free(call.operation, call.result, call.returned is not None)
-            # All of them begin before the others, and in their order: that is tried first.
+            # Free calls begin before the held ones, in their recorded order, which is tried first.
             events.append((str(at), free, at - len(self.calls), None, None))
         budget = min(self._left, _BUDGET_OF_ONE)
         found = linearize(History.timed(events), self._with_free, budget)
@@ -105,7 +106,7 @@ class FreeCalls:
         return found.holds, tuple(int(call.client) for call in found.order)
 
     def can_join(self, at: int, order: Sequence[int]) -> bool:
-        """Whether a call can be put somewhere into an order, at its time and with its result."""
+        """Return whether call `at` can be inserted into `order`, given its time and result."""
         first = max((n for n, each in enumerate(order, 1) if self.is_before(each, at)), default=0)
         last = next((n for n, each in enumerate(order) if self.is_before(at, each)), len(order))
         return any(
@@ -113,12 +114,12 @@ class FreeCalls:
         )
 
     def is_before(self, one: int, other: int) -> bool:
-        """Whether one call had returned when the other was invoked."""
+        """Return whether the call `one` had returned when `other` was invoked."""
         returned = self.calls[one].returned
         return returned is not None and returned < self.calls[other].invoked
 
     def _is_right(self, order: Sequence[int]) -> bool:
-        """Whether each call gives its result in an order."""
+        """Return whether each call gives its recorded result if they run in `order`."""
         state = freeze(self.object.initial)
         for at in order:
             call = self.calls[at]
@@ -129,7 +130,7 @@ class FreeCalls:
         return True
 
     def _helpful(self, held: Collection[int]) -> Iterator[int]:
-        """The free calls that may be needed: those that write what others must find."""
+        """Yield the free calls that may be needed, because they write values that others read."""
         if self._writers is None or any(self.calls[at].result is False for at in held):
             read = [self.calls[at].result for at in held if self.calls[at].returned is not None]
             others = (at for at in self._effective if at not in held)
@@ -150,7 +151,7 @@ class FreeCalls:
 
 
 def _may_be_in(operation: Any, read: Sequence[Any]) -> bool:
-    """False for a text or a list that was appended and is in nothing that was read."""
+    """Return False if `operation` appends a string or list that appears in nothing `read`."""
     if not isinstance(operation, Append) or not isinstance(operation.value, str | tuple):
         return True
     if isinstance(operation.value, str):
@@ -159,7 +160,7 @@ def _may_be_in(operation: Any, read: Sequence[Any]) -> bool:
 
 
 def _written(operation: Any, object: SequentialObject) -> tuple[Any] | None:
-    """What an operation of a register writes."""
+    """Return the value that `operation` writes to a register as a 1-tuple, or None."""
     match operation:
         case Write(value) | Cas(_, value) | Put(_, value) | PutIf(_, _, value):
             return (value,)
@@ -169,7 +170,7 @@ def _written(operation: Any, object: SequentialObject) -> tuple[Any] | None:
 
 
 def _needed(call: TimedCall) -> tuple[Hashable, ...]:
-    """What a call on a register must find there."""
+    """Return the values that `call` must find in its register."""
     match call.operation:
         case Read() | Get() if call.returned is not None:
             return (call.result,)

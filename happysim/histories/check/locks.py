@@ -30,7 +30,7 @@ class Release:
 
 
 class OwnedLock(SequentialObject):
-    """A mutex that refuses a release by anyone but its holder. The state has the holder, if any."""
+    """A mutex that only its holder can release. The state has the holder, if any."""
 
     initial = ()
 
@@ -65,7 +65,7 @@ def with_owners(found: FileHistory) -> FileHistory:
 
 
 def without_foreign_refusals(found: FileHistory) -> FileHistory:
-    """Drop the refused releases of callers that hold nothing: the lock may be free or another's."""
+    """Drop the failed releases of callers that hold nothing: the lock may be free or taken."""
     calls, kept, held = found.unplaced, [], dict[Any, Any]()
     owners = _owners(calls)
     for row in sorted(range(len(owners)), key=calls.invoked.__getitem__):

@@ -26,23 +26,23 @@ from happysim.spec.nondeterministic import Answered, NondeterministicObject, Sub
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.worlds.history import History
 
-# So many calls may join a part; how many of the others are tried for each.
+# The maximum number of calls in a part, and of candidates that are tried for each addition.
 _CALLS_MAX, _TRIED_MAX = 40, 500
 
 
 class WrongPart(NamedTuple):
-    """Calls that are wrong by themselves, by their places in the calls that were given.
+    """A set of calls that proves a violation, as indexes into the checked calls.
 
-    `order` is how far an order of them goes, free calls included: nothing can follow it. `last` is
-    the call whose return no order explains. `calls` is all that began before that return where it
-    was too much to find out which of them matter; `is_smallest` is False then.
+    `order` is their longest linearizable prefix, including free calls. `last` is the call whose
+    return no order explains. If minimizing ran out of budget, `is_smallest` is False and `calls`
+    has all calls that began before that return.
     """
 
     calls: tuple[int, ...]
     order: tuple[int, ...]
     last: int
     is_smallest: bool
-    # Where not all calls beside the order are to be marked as wrong: those that are.
+    # The calls to mark as wrong, if that is not every call outside `order`.
     marked: tuple[int, ...] = ()
 
 
@@ -52,7 +52,7 @@ def smallest_part(
     found: Linearization,
     limits: Limits | None = None,
 ) -> WrongPart:
-    """The smallest wrong part of a history that `found` says is broken. Raises `LimitReached`."""
+    """Minimize `calls`, which `found` shows to be non-linearizable. Raises `LimitReached`."""
     object, limits = as_object(object), limits or Limits()
     numbers, cut = _first_wrong(calls, object, found, limits)
     _, last = max((each.returned, at) for at, each in enumerate(cut) if each.returned is not None)
@@ -80,7 +80,7 @@ def smallest_part(
 
 
 def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[int, ...]]:
-    """Calls with the last one that have no order, and how far one goes."""
+    """Return a non-linearizable set of calls that contains `last`, and its longest order."""
     held = {last}
     while len(held) < _CALLS_MAX:
         limits.check()
@@ -92,7 +92,7 @@ def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[
 
 
 def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
-    """A free call that does not fit an order of the held ones."""
+    """Return a free call that does not fit `order`, an order of the `held` calls."""
     for number, at in enumerate(order):
         for later in order[number + 1 :]:
             if free.is_before(later, at):
@@ -114,7 +114,7 @@ def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
 def _first_wrong(
     calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits
 ) -> tuple[list[int], list[TimedCall]]:
-    """The calls on a broken part of the object, as they were after the first wrong return."""
+    """Return the calls on a failing part of `object`, cut after the first unexplained return."""
     numbers = _broken_part(calls, object, found, limits)
     part = [calls[at] for at in numbers]
     returns = sorted(call.returned for call in part if call.returned is not None)
@@ -134,7 +134,7 @@ def _broken_part(
         parts.setdefault(freeze(object.key(call.operation)), []).append(at)
     if found.order:
         return parts[freeze(object.key(found.order[0].operation))]
-    # Not even one call can come first there.
+    # The failing part is one in which not even one call can come first.
     return next(
         part
         for part in parts.values()
@@ -152,7 +152,7 @@ def _is_broken(calls: Sequence[TimedCall], object: SequentialObject, limits: Lim
 
 
 def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:
-    """The calls as they were at a place in the order: what returned later is still open."""
+    """Return the prefix of `calls` up to position `end`. Calls that return later stay open."""
     return [
         call if call.returned is None or call.returned <= end else call._replace(returned=None)
         for call in calls
@@ -161,7 +161,7 @@ def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:
 
 
 def _stuck_at(calls: Sequence[TimedCall], found: Linearization) -> int:
-    """The first return that the longest order does not have: often it is the wrong one."""
+    """Return the first return missing from the longest order, which is often the wrong one."""
     placed = Counter(call.client for call in found.order)
     left = []
     for call in sorted(calls, key=lambda call: call.invoked):
@@ -172,7 +172,7 @@ def _stuck_at(calls: Sequence[TimedCall], found: Linearization) -> int:
 
 
 def _first(holds: Callable[[int], bool], guess: int, last: int) -> int:
-    """The first number for which something holds, as it does for all after that and for `last`."""
+    """Return the least number for which the monotonic `holds` is true, as it is for `last`."""
     low, high, step = -1, last, 1
     if guess < last and holds(guess):
         high = guess

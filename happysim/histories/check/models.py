@@ -81,7 +81,7 @@ def _check_reads(found: Recording, initial: Any) -> None:
 
 
 def _default(found: FileHistory) -> Any:
-    """What a key holds that was never written: nothing, or an empty text or list, as was read."""
+    """Return the value of an unwritten key: None, or an empty string or list if reads show one."""
     for operation in found.operations:
         if type(operation) is Append:
             return type(operation.value)()

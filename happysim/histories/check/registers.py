@@ -44,7 +44,7 @@ class Registers(SequentialObject):
         return all(kind == READ for kind, _, _ in operation.operations)
 
     def unreachable(self, state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
-        """Whether a value that was read is in no register, and nobody writes it."""
+        """Return whether a value that was read is in no register, and no call writes it."""
         written = {
             freeze(each[1:])
             for other in (operation, *others)

@@ -12,7 +12,7 @@ from happysim.spec.linearizability.numbering import rows_by_key
 from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.objects import SequentialObject
 
-# Configurations that are tried where nobody says how many: for each call, and in any case.
+# The default budget of configurations: per call, and the minimum.
 _BUDGET_A_CALL, _BUDGET_LEAST = 20, 1_000_000
 COARSE = (
     "unknown: its times are whole seconds, and the verdict depends on the order within them; "
@@ -27,9 +27,10 @@ def judge(
     seconds: float | None = None,
     memory_mib: float | None = None,
 ) -> Linearization:
-    """Judge the calls of a file, within the limits of `linearize`.
+    """Check the calls `found` for linearizability, within the limits of `linearize`.
 
-    Without any of them far more is tried than most histories need, and then the answer is unknown.
+    Without limits, the default budget is far more than most histories need. If it runs out, the
+    verdict is unknown.
     """
     limits = limits_for(found, budget, seconds, memory_mib)
     verdict = linearize(found.history, object, **limits)
@@ -44,7 +45,7 @@ def judge(
 def limits_for(
     found: FileHistory, budget: int | None, seconds: float | None, memory_mib: float | None
 ) -> dict[str, Any]:
-    """The limits that were named, or else a budget for a file of that length."""
+    """Return the given limits or, if there are none, a budget for the length of `found`."""
     if budget is None and seconds is None and memory_mib is None:
         budget = max(_BUDGET_LEAST, _BUDGET_A_CALL * len(found.operations))
     return {"budget": budget, "seconds": seconds, "memory_mib": memory_mib}
@@ -56,7 +57,7 @@ def wrong_part(
     verdict: Linearization,
     limits: Limits | None = None,
 ) -> WrongPart:
-    """The smallest part that is wrong of calls that `judge` has found broken.
+    """Return the minimal violation in a history that `judge` has found non-linearizable.
 
     Raises `LimitReached`.
     """

@@ -10,8 +10,8 @@ from functools import lru_cache
 
 from happysim.histories.recording import FileError
 
-# A field, then the names that it goes by. Of two columns for one field the first named here counts,
-# but for those of `_ONCE`, of which it has to be known which is meant.
+# The column names for each field. If two columns match one field, the name listed first wins,
+# except for the fields in `_ONCE`, where that is ambiguous.
 _NAMES = {
     "client": "client process thread worker session connection actor user node host",
     "op": "op operation f function action method command call func verb",
@@ -43,7 +43,7 @@ _ONCE = ("op", "key", "value", "result", "kind", "invoked", "returned")
 _KNOWN = {
     name: (field, at) for field, all_ in _NAMES.items() for at, name in enumerate(all_.split())
 }
-# Words that say nothing new, and of which fields: `client_id`, `start_time`, `ts_end`.
+# By fields: the redundant words in their headings, as in `client_id`, `start_time` and `ts_end`.
 _BESIDE = {
     ("client", "op", "key"): re.compile(r"_(?:id|name|no|type)$"),
     ("invoked", "returned"): re.compile(
@@ -85,7 +85,7 @@ class KeptColumns:
 
 @lru_cache(maxsize=1024)
 def field_of(heading: str) -> tuple[str, int, str] | None:
-    """The field that a heading stands for, how far down its list, and its unit ("": none)."""
+    """Return the field for `heading`, the rank of that name, and its unit or ""."""
     name = plain_name(heading)
     found = _lookup(name)
     if found is not None:
@@ -103,12 +103,12 @@ def is_outcome_heading(heading: str) -> bool:
 
 
 def unit_of(text: str) -> str | None:
-    """The unit that a text names, if it does."""
+    """Return the unit that `text` names, or None."""
     return UNITS.get(text.strip(" ()[]").lower().replace("µ", "u").replace("μ", "u"))
 
 
 def plain_name(heading: str) -> str:
-    """A heading in small letters, with one line between its words."""
+    """Return `heading` in lower case, with an underscore between its words."""
     text = unicodedata.normalize("NFKC", heading).replace("µ", "u").replace("μ", "u")
     text = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", text)
     return re.sub(r"[^a-z0-9]+", "_", text.lower()).strip("_")
@@ -125,7 +125,7 @@ def _lookup(name: str) -> tuple[str, int] | None:
 
 
 def _in_context(headings: Sequence[str]) -> dict[str, str]:
-    """The fields of headings that mean another thing beside the others."""
+    """Return the fields of those `headings` whose meaning depends on the other headings."""
     found = [(each, field_of(each)) for each in headings]
     fields = Counter(each[0] for _, each in found if each is not None)
     made = {}
@@ -169,7 +169,7 @@ def fields_of(headings: Iterable[str], line: int, without: Collection[str] = ())
 
 
 def _settle(found: dict[str, str], line: int, without: Collection[str]) -> None:
-    """Say what the headings mean that depend on the others."""
+    """Resolve the headings in `found` whose meaning depends on the others."""
     fields = {*found, *without}
     heading = found.pop("response_time", None)
     if heading is not None and fields.isdisjoint(("returned", "duration")):

@@ -32,7 +32,7 @@ Times = dict[str, Decimal]
 
 
 def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
-    """The seconds that each text stands for, or None where the first is no date and no clock."""
+    """Return `texts` as seconds, or None if the first is neither a date nor a time of day."""
     found: dict[str, re.Match[str]] = {}
     for line, text in limits.each(texts):
         match = _WHOLE.fullmatch(text) if text and text not in found else found.get(text)
@@ -66,7 +66,7 @@ def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
 def _check_alike(
     texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], limits: Limits
 ) -> None:
-    """Raise where some have a date, a zone or hours, and others have none."""
+    """Raise if only some of `texts` have a date, a time zone or hours."""
     first = found[texts[0][1]]
     for line, text in limits.each(texts):
         each = found[text]
@@ -97,13 +97,13 @@ def _read(
 
 
 def _seconds(match: re.Match[str], day_first: bool) -> Decimal:
-    """The seconds of a date and time of day. Raises ValueError where there are none such."""
+    """Return a date and time of day in seconds. Raises ValueError if it is invalid."""
     whole = Decimal(_days(match, day_first) * _DAY)
     if match["hour"] is None:
         return whole
     hour, minute, second = int(match["hour"]), int(match["minute"]), match["second"]
     if second is None and match["part"]:
-        # A spreadsheet shows `59:58.1` of a time of day: minutes and seconds.
+        # A spreadsheet may show a time of day as minutes and seconds, such as `59:58.1`.
         hour, minute, second = 0, hour, match["minute"]
     if match["half"]:
         if not 1 <= hour <= 12:
@@ -139,7 +139,7 @@ def _days(match: re.Match[str], day_first: bool) -> int:
 def _check_wrap(
     texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], made: Times
 ) -> None:
-    """Raise where times of day without a date seem to begin anew at midnight, or at the hour."""
+    """Raise if times of day without a date seem to wrap around at midnight or at the hour."""
     first = found[texts[0][1]]
     if _has(first, 0):
         return

@@ -23,8 +23,8 @@ _GROUPED = re.compile(r"\d{1,3}(?:([.,])\d{3})(?:\1\d{3})*")
 _COMPARED = (("invoked", "returned", "duration", "time"), ("value", "result"))
 # The value `1,2` of a compare-and-set is two numbers.
 _SWAP = re.compile(r"cas|compare|put.?if", re.IGNORECASE)
-_LENGTH_MAX = 400  # what is longer is no number that a client had
-# A spreadsheet shows a long number with so many digits or fewer, and the rest is lost.
+_LENGTH_MAX = 400  # anything longer is not a plausible number
+# A spreadsheet shows a long number with at most this many digits, and the rest is lost.
 _LONG_EXPONENT, _DIGITS_KEPT = 11, 15
 
 
@@ -35,7 +35,7 @@ LOST = (
 
 
 def plain_letters(text: str) -> str:
-    """A text with ordinary digits and letters in the place of those of full width."""
+    """Return `text` with full-width digits and letters replaced by ordinary ones."""
     return text if text.isascii() else unicodedata.normalize("NFKC", text).replace("\u2212", "-")
 
 
@@ -84,7 +84,7 @@ class Numbers:
                 yield line, text
 
     def _look_at(self, line: int, text: str) -> bool:
-        """Learn which mark is the decimal one; whether the text may be read in two ways."""
+        """Learn the decimal mark from `text`. Return whether `text` is ambiguous."""
         if len(text) > _LENGTH_MAX or text.isdecimal() or (self.decimal == "." and "," not in text):
             return False
         match = _WITH_UNIT.fullmatch(text)
@@ -110,7 +110,7 @@ class Numbers:
         self.decimal = decimal
 
     def read(self, text: str) -> Decimal | None:
-        """The number that a text is, if it is one."""
+        """Return `text` as a number, or None if it is not one."""
         if len(text) > _LENGTH_MAX:
             return None
         if text.isdecimal():
@@ -133,13 +133,13 @@ class Numbers:
 
 
 def has_lost_digits(text: str) -> bool:
-    """Whether a spreadsheet has cut a long number short, as in `1.70E+12`."""
+    """Return whether a spreadsheet has truncated a long number, as in `1.70E+12`."""
     match = re.fullmatch(r"[+-]?\d(?:[.,](\d*))?[eE]\+(\d+)", text)
     return match is not None and int(match[2]) >= _LONG_EXPONENT > len(match[1] or "")
 
 
 def are_rounded(numbers: Iterable[str]) -> bool:
-    """Whether all long numbers end in zeros from the digit on that a spreadsheet does not keep."""
+    """Return whether all long `numbers` have only zeros beyond a spreadsheet's precision."""
     long = [each for each in numbers if len(each) > _DIGITS_KEPT and each.isdecimal()]
     return bool(long) and all(set(each[_DIGITS_KEPT:]) == {"0"} for each in long)
 

@@ -52,7 +52,7 @@ class Keyword(Word):
 
 
 class Symbol(Word):
-    """An EDN symbol, shown with a quote to tell it from Python's constants."""
+    """An EDN symbol, shown with a quote to distinguish it from Python's constants."""
 
     __slots__ = ()
     _form = "'{}"

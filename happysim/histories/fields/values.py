@@ -90,7 +90,7 @@ class Values:
         return text
 
     def _check_spelling(self, number: Decimal, text: str, line: int) -> None:
-        """Raise where one number has two forms that may be two values, as 1.1 and 1.10."""
+        """Raise if one number has two spellings that may be different values, as 1.1 and 1.10."""
         form = text.lstrip("+-").replace(self.numbers.decimal, ".")
         if not form.isdecimal():
             if not _POINTED.fullmatch(form):
@@ -114,7 +114,7 @@ def _are_integers(column: Sequence[Any]) -> bool:
 
 
 def pair_of(value: Any) -> tuple[Any, Any] | None:
-    """The two values of a compare-and-set: a list, or a text such as `1 2`, `1->2` or `1,2`."""
+    """Return the two values of a compare-and-set, from a list or from `1 2`, `1->2` or `1,2`."""
     if isinstance(value, str):
         parts = re.split(r"\s*(?:[-=]?>|→|[,;/|]|\s)\s*", value.strip(" ()[]{}"))
         return (parts[0], parts[1]) if len(parts) == 2 and all(parts) else None

@@ -21,8 +21,8 @@ from happysim.histories.recording import FileError, Table
 from happysim.spec.linearizability.limits import Limits
 
 _FORMATS = {",": "CSV", ";": "CSV with semicolons", "\t": "TSV", "|": "a table with bars"}
-_LOOKED_AT = 40  # lines in which the header must stand
-_BEGINNING = 1 << 16  # characters, likewise
+_LOOKED_AT = 40  # the header must be within this many lines
+_BEGINNING = 1 << 16  # and within this many characters
 _ROWS = 2048  # in a block
 _TOTALS = {"total", "totals", "sum", "average", "mean", "count", "min", "max"}
 _RULE = re.compile(r"[\s:=_-]*")

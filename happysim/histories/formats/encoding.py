@@ -13,7 +13,7 @@ from itertools import chain
 
 from happysim.histories.recording import FileError
 
-# The longer marks first: that of UTF-32 begins as that of UTF-16.
+# Longer byte order marks come first, because that of UTF-32 starts with that of UTF-16.
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),

@@ -8,13 +8,13 @@ import re
 from collections.abc import Iterator
 
 _SEPARATORS = ",;\t"
-# From the first bracket of a line to the last. What stands beside is of another column, or a title.
+# From the first bracket of a line to the last. Text outside them is another column, or a title.
 _MAPS = re.compile(r"[\[({\])}](?:.*[\[({\])}])?", re.DOTALL)
 _KEYED = re.compile(r":[\w-]|\"\w+\" *:")
 
 
 def rejoined(text: str) -> Iterator[tuple[str, str]]:
-    """The lines again, for each separator that fits: as maps, and as those of a log."""
+    """Yield the rejoined text for each separator that fits: as maps, and as a log."""
     for separator in _SEPARATORS:
         try:
             rows = list(csv.reader(io.StringIO(text), delimiter=separator, strict=True))

@@ -12,12 +12,12 @@ from happysim.histories.formats.delimited import read_table
 from happysim.histories.recording import FileError
 from happysim.spec.linearizability.limits import Limits
 
-# How a file begins that is a workbook: an archive of XML, or what came before that.
+# The magic numbers of workbooks: a ZIP archive of XML, or the older binary format.
 MARKS = (b"PK\3\4", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1")
 
 
 def text_of_workbook(data: bytes, named: Collection[str]) -> str:
-    """The one sheet with a history, as CSV. Raises `FileError` where there is none, or more."""
+    """Return the only sheet with a history as CSV. Raises `FileError` for none or several."""
     try:
         import python_calamine  # noqa: PLC0415 - optional
     except ImportError:
@@ -40,7 +40,7 @@ def text_of_workbook(data: bytes, named: Collection[str]) -> str:
 
 
 def _text(rows: list[list[Any]]) -> str:
-    """A sheet as CSV, with a line a row."""
+    """Return the `rows` of a sheet as CSV, one line each."""
     made = io.StringIO()
     csv.writer(made, lineterminator="\n").writerows([_cell(each) for each in row] for row in rows)
     return made.getvalue()

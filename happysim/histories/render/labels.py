@@ -12,11 +12,11 @@ from happysim.spec.queue_and_lock import Dequeue
 from happysim.spec.transactions.isolated import Transact
 from happysim.spec.transactions.transaction import READ
 
-_LONG_AGO = 1_000_000  # so far from 0 a clock is shown from the beginning of the history on
+_LONG_AGO = 1_000_000  # times beyond this are shown relative to the start of the history
 
 
 def brief(call: TimedCall, arrow: str = "→") -> str:
-    """A call as `write 2`, `cas 1 3` or `get 'x' → 7`."""
+    """Format `call` as `write 2`, `cas 1 3` or `get 'x' → 7`."""
     operation = call.operation
     if isinstance(operation, Transact):
         return _transaction(operation, call, arrow)
@@ -47,7 +47,7 @@ def _transaction(operation: Transact, call: TimedCall, arrow: str) -> str:
 
 
 def time_at(recording: Recording, place: int | None) -> str:
-    """The time of a place in the order of events, as text; empty where it has none."""
+    """Format the time of position `place` in the order of events, or return "" if unknown."""
     if place is None or not recording.clock:
         return ""
     if beginning(recording):
@@ -56,13 +56,13 @@ def time_at(recording: Recording, place: int | None) -> str:
 
 
 def beginning(recording: Recording) -> float:
-    """From where times are counted when they are shown."""
+    """Return the origin from which displayed times are counted."""
     first = recording.clock[0] if recording.clock else 0.0
     return first if abs(first) > _LONG_AGO else 0.0
 
 
 def span_of(call: TimedCall, recording: Recording) -> str:
-    """From when to when a call was open, as text."""
+    """Format the interval during which `call` was open."""
     begin, end = time_at(recording, call.invoked), time_at(recording, call.returned)
     unit = f" {recording.unit}" if recording.unit else ""
     if call.returned is None:

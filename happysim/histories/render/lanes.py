@@ -1,8 +1,8 @@
 """Draws a violation as text: one lane for each client, with its calls as bars over time.
 
-      ├1 write 2┤            a call, the first in the order that goes farthest
+      ├1 write 2┤            a call, the first in the longest order
            ├2 write 3╌╌╌╌    one that never returned
-                 ├× read → 2┤ one that can follow nowhere
+                 ├× read → 2┤ one that fits no order
       ░░░░░░░░               a fault
 
 Time runs to the right, in the order of events: a bar is as long as its text needs.
@@ -45,7 +45,7 @@ def lanes(
     color: bool = False,
     ascii: bool = False,
 ) -> str:
-    """The picture of a wrong part, with a line a call below it."""
+    """Draw the violation `part`, followed by a line for each of its calls."""
     return painted(
         _Picture(found, part, width, _ASCII if ascii else _UNICODE).rows(),
         width,
@@ -55,7 +55,7 @@ def lanes(
 
 
 def marks(part: WrongPart, wrong: str) -> dict[int, str]:
-    """What each call of a part is called: its number in the order, or that it has no place."""
+    """Return the label of each call in `part`: its number in the order, or the mark `wrong`."""
     if not part.is_smallest:
         return {at: wrong if at == part.last else "·" for at in part.calls}
     made = {at: wrong if not part.marked or at in part.marked else "·" for at in part.calls}
@@ -64,12 +64,12 @@ def marks(part: WrongPart, wrong: str) -> dict[int, str]:
 
 
 class _Picture:
-    """A part laid out: where each event stands."""
+    """The layout of a violation: the column of each event."""
 
     def __init__(self, found: FileHistory, part: WrongPart, width: int, glyphs: _Glyphs) -> None:
         self.found, self.part, self.glyphs = found, part, glyphs
         self.marks = marks(part, glyphs.wrong)
-        # Of too many calls the last are shown: the wrong one is among them.
+        # If there are too many calls, show the last ones, which include the wrong one.
         shown = sorted(part.calls, key=lambda at: found.calls[at].invoked)[-_ROWS_MAX:]
         self.calls = {at: found.calls[at] for at in shown}
         names = [call.client for call in self.calls.values()]
@@ -80,7 +80,7 @@ class _Picture:
                 break
 
     def _faults(self) -> dict[str, list[tuple[int, int | None]]]:
-        """The faults while these calls were open, by name."""
+        """Return the faults that overlap these calls, by name."""
         first = min(call.invoked for call in self.calls.values())
         last = max(max(call.invoked, call.returned or 0) for call in self.calls.values())
         made: dict[str, list[tuple[int, int | None]]] = {}
@@ -90,7 +90,7 @@ class _Picture:
         return made
 
     def _place(self, room: int) -> None:
-        """Give each event a column: in order, and as far apart as the texts of calls need."""
+        """Give each event a column, in order and with room for the labels of calls."""
         self.labels = {
             at: clip(f"{self.marks[at]} {brief(call, self.glyphs.arrow)}", room, self.glyphs.dots)
             if room
@@ -118,7 +118,7 @@ class _Picture:
         )
 
     def rows(self) -> list[list[Span]]:
-        """The lanes, the faults, the times, and then the calls one by one."""
+        """Return the rows of faults, lanes and times, followed by the list of calls."""
         rows: list[list[Span]] = []
         for name, spans in self._faults().items():
             rows.append([(self._name(name), "fault"), (self._shaded(spans), "fault")])
@@ -173,7 +173,7 @@ class _Picture:
         return text
 
     def _list(self) -> list[list[Span]]:
-        """Each call with its line in the file and its times."""
+        """Return a row for each call, with its line in the file and its times."""
         texts = {at: brief(call, self.glyphs.arrow) for at, call in self.calls.items()}
         room = min(max(map(len, texts.values())), 48)
         rows: list[list[Span]] = []

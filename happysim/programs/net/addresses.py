@@ -15,7 +15,7 @@ _PATH_BYTES = 108
 
 
 def error_of(number: int) -> OSError:
-    """As the operating system raises it."""
+    """Return the `OSError` that the operating system raises for the errno `number`."""
     return OSError(number, os.strerror(number))
 
 

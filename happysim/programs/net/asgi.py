@@ -31,7 +31,7 @@ _BACKLOG = 2048
 
 
 async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None:
-    """Serve `app`, for ever or for a span of microseconds. Connections wait while it starts."""
+    """Serve `app` forever, or for `shutdown_after` microseconds. Clients wait during startup."""
     loop: Any = asyncio.get_running_loop()
     sock = Socket()
     sock.bind(("", ANY_PORT))

@@ -18,7 +18,7 @@ _WHOLE, _IN_PARTS = "a large body comes whole", "a large body comes in parts"
 
 
 def parser() -> Any:
-    """The library that speaks HTTP. Raises `ProgramError` if it is missing."""
+    """Import and return h11. Raises `ProgramError` if it is missing."""
     try:
         return importlib.import_module("h11")
     except ImportError:
@@ -31,7 +31,7 @@ def _tokens(headers: Any, name: bytes) -> list[bytes]:
 
 
 class _Secure:
-    """What is needed here of a transport, with TLS."""
+    """The part of the transport interface that is needed here, over TLS."""
 
     def __init__(self, wire: Any) -> None:
         self.wire, self.decoder = wire, tls.Decoder()
@@ -58,7 +58,7 @@ class Connection(asyncio.Protocol):
     websocket: WebSocket | None = None
     greeting = b""
     is_secure = is_lost = is_stopping = False
-    # While the transport's buffer is full, what a writer waits for.
+    # The event that a writer waits for while the transport's buffer is full.
     has_room: asyncio.Event | None = None
 
     def __init__(self, app: Any, state: Message) -> None:
@@ -203,7 +203,7 @@ class _Request:
     happysim_untold = ("title",)
 
     task: asyncio.Task[None]
-    # What has arrived of the body, and the app has not read.
+    # The part of the body that has arrived and that the app has not read.
     body = b""
     has_begun = is_answered = False
     # The head of the answer waits for a body that follows at once, to share its packet.

@@ -14,12 +14,12 @@ from happysim.programs.packets import End, Port
 
 # By the port of the server: the old numbers of the connections that are 0, 1, ... from now on.
 Numbering = dict[Port, list[int]]
-# Ports of connections that were closed before anybody asked lie from here on.
+# The first port for connections that were closed before their port was requested.
 _FIRST_LATE_PORT = 61_000
 
 
 class Network(Protocol):
-    """What is needed here of `sockets.Network`."""
+    """The part of `sockets.Network` that this module needs."""
 
     name: str
     ends: dict[End, Any]
@@ -30,7 +30,7 @@ class Network(Protocol):
 
 
 def renumbered(end: End, numbering: Numbering, program: str) -> End:
-    """Connections that the program does not hold follow the others, in the order that they had."""
+    """Return `end` renumbered. Connections missing from `numbering` come last, in order."""
     client, server, port, number, serves = end
     if port not in numbering or not client == server == program:
         return end
@@ -56,7 +56,7 @@ class Route:
         self.server, self.client_host, self.client_port = server, client_host, client_port
 
     def addresses(self, network: Network, serves: bool) -> tuple[Any, Any]:
-        """That of one end, and that of the other."""
+        """Return the local and the peer address, of the server's end if `serves`."""
         client: Any = ""
         if not isinstance(self.server, str):
             if not self.client_port:
@@ -69,7 +69,7 @@ class Route:
 
 
 def give_ports(network: Network) -> None:
-    """To all open connections at once: no two that were open together may have the same."""
+    """Allocate ports to all open connections at once, so that concurrent ones never share one."""
     network.gives_ports = True
     ends = network.ends
     routes = [ends[end].route for end in sorted(ends, key=lambda end: end.number)]

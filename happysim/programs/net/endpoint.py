@@ -21,7 +21,7 @@ from happysim.programs.net.connections import Route, give_ports
 from happysim.programs.packets import End, Packet, Port
 
 _DATAGRAM_MAX = 65_507
-# Linux may block a sender of Unix datagrams beyond so many, which is not emulated.
+# Linux may block a sender of Unix datagrams beyond this queue length, which is not emulated.
 _UNIX_QUEUE_MAX = 64
 # asyncio pauses a writer that has buffered more than this.
 HIGH_WATER = 64 * 1024
@@ -56,7 +56,7 @@ class Endpoint:
     was_cut = is_unused = False
     # Whether its peer in the same program has sent a reset.
     was_aborted = False
-    # What the event loop calls while it is readable or writable, and the transport that owns it.
+    # The handles that the event loop calls while it is readable or writable, and its transport.
     reader: asyncio.Handle | None = None
     writer: asyncio.Handle | None = None
     is_woken = False
@@ -67,7 +67,7 @@ class Endpoint:
     backlog: int | None = None
     reuses_address = False
     unread_writes = 0
-    # Whether nobody can notice if and when it is closed; see `server_link`.
+    # Whether its closing is unobservable; see `server_link`.
     is_disposable = False
 
     def __init__(self, network: Any, family: int, is_datagram: bool = False) -> None:
@@ -76,7 +76,7 @@ class Endpoint:
         self.queue: list[Any] = []
         limits.count_sockets(network, 1)
 
-    # -- what arrives ----------------------------------------------------------------------------
+    # -- incoming packets ------------------------------------------------------------------------
 
     def hear(self, kind: str, data: bytes = b"") -> None:
         if kind == packets.DATA:
@@ -106,7 +106,7 @@ class Endpoint:
         self.wake()
 
     def _refusal_at(self, port: Port) -> int:
-        """Return the error number for a `port` that nobody has. An abstract name has no file."""
+        """Return the errno for connecting to the unbound `port`. An abstract name has no file."""
         is_path = isinstance(port, str) and port[:1] != "\0"
         is_missing = is_path and port not in self.network.setting("paths", ())
         return errno.ENOENT if is_missing else errno.ECONNREFUSED
@@ -281,7 +281,7 @@ class Endpoint:
     def _check_local_peer(self) -> None:
         """Fail a write as the loopback does, where the reset after a write comes at once.
 
-        The reading side hears of it in order, after the data that is in flight.
+        The reading side sees the reset in order, after the data that is in flight.
         """
         if self.far in self.network.ends:
             return
@@ -396,10 +396,12 @@ class Endpoint:
         limits.before_close(self)
         limits.count_sockets(network, -1)
         network.bound.pop((self.is_datagram, self.port), None)
-        if self.is_unused:  # It has looked for a free port, and the next one to look gets another.
+        # It was used to find a free port, so the next such search gets another one.
+        if self.is_unused:
             network.keep("skipped ports", network.setting("skipped ports", 0) + 1)
         if self.end is not None:
-            network.ends.pop(self.end, None)  # In a run that is being left, two may have one end.
+            # In a run that is being discarded, two endpoints may share an end.
+            network.ends.pop(self.end, None)
         if (self.end or self.twin) and not (self.is_reset or self.is_peer_gone or self.is_datagram):
             # RFC 2525, 2.17: closing with unread data resets the connection.
             aborts = bool(self.buffer or self.coming or self.resets_at_close)
@@ -407,7 +409,7 @@ class Endpoint:
             if aborts and self.end and (other := network.ends.get(self.far)):
                 other.awaits_reset = other.was_aborted = True
         self._drop_backlog()
-        # What it was makes no difference any more.
+        # Drop the rest of its state, which no longer matters.
         self.__dict__ = {name: vars(self)[name] for name in ("network", "family", "is_datagram")}
         self.is_closed, self.queue = True, []
 

@@ -99,7 +99,7 @@ class Exchange(Endpoint):
 
 
 def _response(request: HttpRequest, data: bytes, is_all: bool) -> Any:
-    """None until all of it is there."""
+    """Parse the response to `request` from `data`. Return None if it is incomplete."""
     h11 = parser()
     http = h11.Connection(h11.CLIENT)
     http.send(h11.Request(method=request.method, target="/", headers=[("host", "")]))

@@ -39,7 +39,7 @@ _STOCK: dict[type, type] = {
 }
 _BASES = {base for each in _STOCK.values() for base in each.__mro__[:-1]}
 _OF_SOCKETS = Socket.__module__, TlsSocket.__module__
-# So many objects around a mock are searched for the method that it calls through to.
+# At most this many objects around a mock are searched for the method that it calls through to.
 _HOLDERS_MAX = 32
 
 

@@ -1,4 +1,4 @@
-"""Notices when a program comes up against something of Linux that its sockets do not emulate."""
+"""Detects when a program depends on Linux behaviour that its sockets do not emulate."""
 
 from __future__ import annotations
 

@@ -22,12 +22,12 @@ from happysim.programs.loop import Pending, settle
 from happysim.programs.net.exchange import Exchange
 from happysim.programs.packets import LETTER, End, Packet
 
-# Calls after a restart have other numbers: answers to earlier ones may still come.
+# Calls after a restart get new numbers, because answers to earlier calls may still arrive.
 _CALLS_A_BOOT = 1_000_000
 
 
 def letter(sender: str, to: str, message: Any, operation: Operation | None) -> Packet:
-    """The packet that carries a message."""
+    """Return the packet that carries `message` from `sender` to `to`."""
     client, number = (operation.client, operation.number) if operation else ("", 0)
     content: Any = freeze(message)
     return Packet(LETTER, End(str(sender), str(to), client, number, serves=True), content)
@@ -39,7 +39,7 @@ def _opened(packet: Packet) -> tuple[Any, Operation | None]:
 
 
 def send_letter(host: Host, packet: Packet) -> None:
-    """Hand what a program has sent to the network of its world."""
+    """Pass a program's `packet` to the network of its world."""
     message, operation = _opened(packet)
     if type(message) is Response:
         host.respond(message.value, Operation(packet.end.server, message.number))
@@ -101,17 +101,17 @@ class Mail:
         self.is_read = False
         self.exchanges: list[Exchange] = []
         self.calls = self.clients = 0
-        # What an answer has just sent by itself, as `grant.release()`: it may yet be awaited.
+        # The call that an answer has just sent, as in `grant.release()`. It may still be awaited.
         self.posted: tuple[Any, Operation] | None = None
 
     def parts(self) -> list[Any]:
-        """Its content."""
+        """Return its part of the state."""
         self.exchanges = [each for each in self.exchanges if not each.is_closed]
         held = self.open, self.received._queue, self.received._getters, self.exchanges  # type: ignore[attr-defined]
         return [*held, self.is_read, self.calls, self.clients, self.posted]
 
     async def request(self, asked: Request | Post | Sleep) -> Any:
-        """Do what a script would yield, and return what it would be sent."""
+        """Perform `asked` as if a script had yielded it, and return the result."""
         loop = self.loop
         if isinstance(asked, Post):
             return self.send(asked.to, asked.message)
@@ -168,7 +168,7 @@ class Mail:
         self.loop.network.sent.append(letter(self.name, to, message, operation))
 
     def take(self, packet: Packet) -> None:
-        """A message has arrived."""
+        """Handle an incoming message."""
         message, operation = _opened(packet)
         received = Received(packet.end.client, message, operation, self)
         self.posted = None
@@ -188,7 +188,7 @@ class Mail:
 
 @dataclass
 class _Outbox:
-    """See `Script`. What is appended is sent in the name of the client that was answered."""
+    """See `Script`. Appended calls are sent on behalf of the client that was answered."""
 
     mail: Mail
     client: str

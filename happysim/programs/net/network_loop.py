@@ -37,7 +37,7 @@ class _Unlisted:
 
 
 class SocketMethods(asyncio.BaseEventLoop):
-    """What each loop of a program has in place of a selector."""
+    """The methods that replace the selector in each loop of a program."""
 
     _transports = _Unlisted()
     network: Network
@@ -218,7 +218,7 @@ class SocketMethods(asyncio.BaseEventLoop):
     async def getnameinfo(self, sockaddr: Any, flags: int = 0) -> tuple[str, str]:
         return socket.getnameinfo(sockaddr, flags)
 
-    # -- what has no stand-in --------------------------------------------------------------------
+    # -- calls that are not emulated -------------------------------------------------------------
 
     def add_signal_handler(self, *args: Any) -> None:
         if "processes" not in self.network.loop.start.allows:
@@ -271,7 +271,7 @@ class ProgramLoop(SocketMethods, Loop):
         self.mail: Mail | None = None
 
     def open_mail(self) -> Mail:
-        """Its way to nodes and scripts, which most programs never take."""
+        """Return the program's mailbox for nodes and scripts. It is created on first use."""
         self.mail = self.mail or Mail(self)
         return self.mail
 

@@ -26,7 +26,7 @@ READY, ERROR, NOTICE, COMPLETE, ROW, COLUMNS, NOTIFY = (bytes([each]) for each i
 KEY, PARAMETER, PARAMETER_TYPES, COPY_IN = (bytes([each]) for each in b"KStG")
 # The transaction status in `READY`.
 IDLE, IN_TRANSACTION, FAILED = b"I", b"T", b"E"
-# What stands in a first message in place of the protocol's version.
+# The codes that replace the protocol version in a first message.
 CANCEL_CODE, SSL_CODE, GSS_CODE = (struct.pack("!HH", 1234, each) for each in (5678, 5679, 5680))
 VERSION = struct.pack("!HH", 3, 0)
 

@@ -89,7 +89,7 @@ class ServerEndpoint(Endpoint):
         super().hear(kind, data if self.decoder is None else tls.encoded(data))
 
     def close(self) -> None:
-        """The server hears of it even if it has closed first, because the number is used again."""
+        """Notify the server even if it has closed first, because the number will be reused."""
         if self.is_peer_gone and not self.holders:
             self.is_peer_gone = False
         is_last = not (self.holders or self.is_closed) and self.network.loop.is_entered

@@ -19,7 +19,7 @@ from happysim.programs.net.connections import Route
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 
-# Where ports that nobody named begin, as on Linux, and how many each program has.
+# The first ephemeral port, as on Linux, and the number of them that each program has.
 _FIRST_FREE_PORT, _PORTS_EACH = 32768, 512
 # Far beyond the descriptors that a process has.
 _FIRST_DESCRIPTOR = 1 << 30
@@ -80,11 +80,11 @@ class Network:
         return found
 
     def address_of(self, name: str) -> str:
-        """The made-up address of a program, of a range that is kept for documentation."""
+        """Return the address of the program `name`, in a range reserved for documentation."""
         return f"192.0.2.{self.loop.start.names.index(name) + 1}"
 
     def named(self, host: Any) -> str | None:
-        """The program of that name or address; None for the loopback. Refuses other hosts."""
+        """Return the program at `host`, or None for the loopback. Rejects any other host."""
         host = host.decode() if isinstance(host, bytes) else host
         names = self.loop.start.names
         for name in () if is_loopback(host) else names:
@@ -122,7 +122,7 @@ class Network:
         )
 
     def find(self, host: Any, port: Port, is_datagram: bool) -> str:
-        """The program at an address. The loopback leads to whoever has that port."""
+        """Return the program at an address. On the loopback, that is the owner of `port`."""
         name = self.named(host)
         if name is None and (is_datagram, port) not in self.bound:
             name = self.loop.scheduler.port_owner(is_datagram, port)

@@ -1,4 +1,4 @@
-"""Finds out who did what in a finished run.
+"""Records the activity of each task and thread in a finished run.
 
 A search records nothing for diagrams. A counterexample is repeated on new instances (`instances`)
 under a profile function (`observer`), which reads stacks (`sites`) and variables (`values`)

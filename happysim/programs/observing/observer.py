@@ -1,4 +1,4 @@
-"""A profile function that cuts the run of one program into slices: who ran, and what it did.
+"""A profile function that cuts a program's run into slices: an actor, and its effects.
 
 It reacts to a few of our own functions, which are listed in `_HOOKS`, and to calls between
 the user's code and libraries. So the code that a search runs needs no hooks.
@@ -91,7 +91,7 @@ class Observer:
             self._values = self._reader.snapshot(self._scopes([]))
 
     def cause(self, kind: str, what: Any) -> Cause | None:
-        """Return whom the event that is about to happen concerns."""
+        """Return the actor that the coming event concerns, if any."""
         if kind == CANCEL:
             task = next(e for e in self._loop.tasks if getattr(e, "_happysim_number", 0) == what)
             waiter, site = task._fut_waiter, site_of(stack_of(task), self._ownership)
@@ -112,7 +112,7 @@ class Observer:
     # -- the profile function --------------------------------------------------------------------
 
     def profile(self, frame: FrameType, event: str, argument: Any) -> None:
-        """Is called at each call and return. An exception must not reach the program."""
+        """Handle a call or return event. An exception must not reach the program."""
         if event[1] == "_" or self.failure or self._loop.is_over:  # As in "c_call".
             return
         try:

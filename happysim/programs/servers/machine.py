@@ -46,7 +46,10 @@ class Move(NamedTuple):
 
 @dataclass(eq=False)
 class State:
-    """A server at rest. `now` is the earliest time of an input, in microseconds since 1970."""
+    """The state of an idle server.
+
+    `now` is the earliest time of an input, in epoch microseconds.
+    """
 
     name: str
     now: int

@@ -1,4 +1,4 @@
-"""Leads drivers to a private server outside any program: in imports, and in a test's fixtures.
+"""Redirects drivers to a private server outside any program: in imports and test fixtures.
 
 A thread serves real sockets there, by the same `Machine` as a search. What they write is the state
 in which later worlds start. Requests run at once, and a timeout that a client waits for expires at
@@ -176,7 +176,7 @@ def relay_of(kind: type[Engine]) -> Relay | None:
 
 @contextmanager
 def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None]:
-    """Lead the drivers of `kinds` to private servers, and set the variables with their URLs.
+    """Redirect the drivers of `kinds` to private servers, and set their URL variables.
 
     Raises `ServerError` if a server is not installed.
     """
@@ -274,7 +274,7 @@ def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) 
 
 @cache
 def patch_sockets() -> None:
-    """Patch the functions for good, on top of the sandbox's own patches."""
+    """Patch the socket functions permanently, on top of the sandbox's own patches."""
     watch_sockets()
     lead_libraries()
     _patch(socket.socket, "connect", _connect)

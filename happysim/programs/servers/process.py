@@ -19,7 +19,7 @@ from happysim.programs.engine import ServerError
 from happysim.programs.servers.preload import Code, VirtualClock, beyond_the_shell
 from happysim.sandbox.virtual import WALL_START
 
-# Wall-clock seconds after which a server that does not start or answer is given up.
+# The wall-clock timeout, in seconds, for a server to start or to answer.
 PATIENCE_SECONDS = 60
 _REMOVES = 'trap "" HUP INT TERM; read _; rm -rf -- "$0"'
 # The server's exit ends the shell too, which `is_running` notices.

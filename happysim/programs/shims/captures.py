@@ -29,7 +29,7 @@ _INSTEAD = {
 
 
 def take_over(around: Around, fixture: Any) -> None:
-    """Let a run have pytest's `caplog` for itself. Raises `ProgramError` for other captures."""
+    """Give the run a private `caplog`. Raises `ProgramError` for other capture fixtures."""
     if refused := _INSTEAD.get(type(fixture).__name__):
         around.loop.refuse(
             f"{refused[0]}, which would mix the output of all runs", f"write `with {refused[1]}`"
@@ -40,7 +40,7 @@ def take_over(around: Around, fixture: Any) -> None:
 
 
 def heard(around: Around) -> list[Any]:
-    """The content of the handlers that keep what the run logs."""
+    """Return the state of the handlers that store the run's log records."""
     return [
         (type(each), {name: held for name, held in vars(each).items() if name not in _UNTOLD})
         for each in around.listeners
@@ -62,14 +62,14 @@ def _listen(around: Around, handler: logging.Handler) -> None:
 
 
 def _is_called_by_author() -> bool:
-    """Or by `caplog`. What `basicConfig` or a framework sets up is meant to last."""
-    # Behind the stand-in and its gate.
+    """Return whether the user or `caplog` is calling. Other logging setup is meant to persist."""
+    # Skip the frames of the shim and its wrapper.
     module = sys._getframe(3).f_globals.get("__name__")
     return (is_followed(module) or module == "_pytest.logging") and not is_aside()
 
 
 def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
-    """A step that is made again has logged already, and to leave a run is no step."""
+    """Skip the record if the step is a replay, which has logged it, or the run is discarded."""
     if around.loop.refused or around.loop.is_over:  # Its threads end by an exception of ours.
         return
     error = record.exc_info and record.exc_info[1]
@@ -88,7 +88,7 @@ def _handle(around: Around, real: Any, handler: Any, record: Any) -> Any:
         return True
     if not around.listeners or handler in around.listeners:
         return real(handler, record)
-    # To format a record adds to it.
+    # Pass a copy, because formatting modifies the record.
     return not around.is_replayed and real(handler, copy.copy(record))
 
 

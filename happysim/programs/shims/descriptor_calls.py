@@ -17,7 +17,7 @@ from happysim.programs.threads.thread import Wait
 # The values of `fcntl`, which Windows lacks. They are the same on Linux, macOS and the BSDs.
 _LOCK_SH, _LOCK_EX, _LOCK_NB, _LOCK_UN = 1, 2, 4, 8
 _F_GETFD, _F_SETFD, _F_GETFL, _F_SETFL = 1, 2, 3, 4
-# So much fits into a pipe on each of these systems.
+# This many bytes fit into a pipe on each of these systems.
 _PIPE_BYTES = 16 << 10
 
 

@@ -62,7 +62,7 @@ def first_disk(folder: str) -> Disk:
 
 
 def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
-    """What a crash may leave of a file: its text, the budget that pays for it, and the content."""
+    """Yield each possible state of `file` after a crash: text, fault budget and content."""
     name, contents, older, _ = file
     yield f"{name} is whole", "", contents[-1]
     for lost in range(1, len(contents)):

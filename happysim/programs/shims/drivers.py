@@ -75,7 +75,7 @@ _IMPORTS: Any = importlib._bootstrap
 
 
 class _Importing(threading.local):
-    """A module that a program imports late is loaded outside its surroundings, which are here."""
+    """The sandbox of a program during a late import, which runs outside that sandbox."""
 
     around: Any = None
 
@@ -261,7 +261,7 @@ class _Guard:
         self._seen: set[Library] = set()
         # Each slot, with the addresses of the real function and of its interceptor.
         self._slots: list[tuple[Any, int, int]] = []
-        # Those of them that stay intercepted while libpq is led to a relay.
+        # The slots that stay intercepted while libpq is redirected to a relay.
         self._of_libpq: list[tuple[Any, int, int]] = []
         self._waiting = dict(_DRIVERS)
         self._modules = self._depth = self._holds = 0
@@ -314,7 +314,7 @@ class _Guard:
 
     @contextmanager
     def relaying(self, path: str) -> Iterator[None]:
-        """Lead libpq outside programs to the Unix socket `path`, even if it is loaded later."""
+        """Redirect libpq outside programs to the Unix socket `path`, even if it loads later."""
 
         def load(name: str, *args: Any) -> Any:
             loaded = real(name, *args)

@@ -38,7 +38,7 @@ _OPEN_ALIASES = {"bz2": "_builtin_open", "tarfile": "bltn_open"}
 
 
 def lead_files() -> None:
-    """Install the shims, for good. One whose place a mock has taken waits for the next call."""
+    """Install the shims permanently. A function that is mocked now waits for the next call."""
     waiting = _waiting()
     if not waiting:
         return

@@ -67,7 +67,7 @@ class IsReal(Exception):
 
 
 def disk_of(around: Any) -> Folder:
-    """Return the disk of the run with the surroundings `around`. It is made on first use."""
+    """Return the disk of the run with the sandbox `around`. It is created on first use."""
     if around.folder is None:
         around.folder = Folder(around.loop, ())
     folder: Folder = around.folder
@@ -75,7 +75,7 @@ def disk_of(around: Any) -> Folder:
 
 
 class Folder:
-    """The files of one run. Its methods are called outside of the program's surroundings."""
+    """The files of one run. Its methods are called outside the program's sandbox."""
 
     def __init__(self, loop: Loop, disk: Disk) -> None:
         self.loop, self.overlay = loop, Overlay(self._copied)
@@ -258,7 +258,7 @@ class Folder:
         return self._node(path, system.lstat(self.overlay.root + path))
 
     def _node(self, path: str, status: os.stat_result) -> Node:
-        # SQLite makes files without telling.
+        # SQLite creates files without going through the shims.
         return self._nodes.get(status.st_ino) or self._new_node(path, status)
 
     def now_ns(self) -> int:

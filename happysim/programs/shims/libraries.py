@@ -43,7 +43,7 @@ def _secret_draw(around: Around, real: Any, source: Any, outcomes: int) -> Any:
 
 
 def _signal(around: Around, real: Any, number: int, handler: Any) -> Any:
-    # Behind the stand-in. `asyncio.run` only wants to hear of Ctrl-C.
+    # Skip the shim's frame. `asyncio.run` installs a handler only for Ctrl-C.
     if sys._getframe(2).f_globals.get("__name__") != "asyncio.runners":
         around.loop.add_signal_handler()
     return sys.modules["signal"].SIG_DFL
@@ -101,7 +101,7 @@ def _websocket_writer(around: Around, real: Any, *args: Any, **how: Any) -> None
     real(*args, **{"random": _FixedMask(), **how})
 
 
-# By the package whose import makes them needed: `module:function`, and what stands in for it.
+# By the package whose import makes them needed: `module:function`, and its shim.
 _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
     "asyncio": {
         **sockets.STAND_INS,
@@ -130,7 +130,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
     "time_machine": {"time_machine:travel.start": _other_clock},
     "uvloop": dict.fromkeys(("uvloop:run", "uvloop:install", "uvloop:new_event_loop"), _own_loop),
     "anyio": {
-        # They are cancelled in the order of a set, which must not hang on their addresses.
+        # They are cancelled in the order of a set, which must not depend on their addresses.
         "anyio._backends._asyncio:CancelScope.__hash__": lambda around, real, scope: 0,
     },
     "aiosqlite": {"aiosqlite.core:Connection.__init__": _aiosqlite},
@@ -156,7 +156,7 @@ _STAND_INS: dict[str, dict[str, Callable[..., Any]]] = {
 
 
 def lead_libraries() -> None:
-    """Put in place, once and for good, the stand-ins for the libraries that are imported."""
+    """Permanently install the shims for the libraries that have been imported."""
     for package in [each for each in _STAND_INS if each in sys.modules]:
         if package == "asyncio":
             threads.install()

@@ -22,7 +22,7 @@ _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
 
 
 class Originals:
-    """Those of `objects` that lead to a real file or database. Raises `ProgramError`.
+    """The real files and databases among `objects`. Raises `ProgramError`.
 
     `ids` are theirs, and those of their bound methods. `name` is the program's.
     """

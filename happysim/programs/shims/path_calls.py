@@ -291,7 +291,7 @@ def _rejected(name: str) -> Callable[..., None]:
 
 
 class Entry:
-    """Stands for an `os.DirEntry`."""
+    """Emulates `os.DirEntry`."""
 
     def __init__(self, name: Any, path: Any, absolute: str, kind: int) -> None:
         self.name, self.path, self._absolute, self._kind = name, path, absolute, kind
@@ -338,7 +338,7 @@ class Entry:
 
 
 class Entries(Iterator[Entry]):
-    """Stands for the iterator of `os.scandir`."""
+    """Emulates the iterator of `os.scandir`."""
 
     def __init__(self, entries: list[Entry]) -> None:
         self._left = entries[::-1]

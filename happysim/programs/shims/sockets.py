@@ -47,7 +47,7 @@ def _emulate(
 
 
 def _of_real_socket(name: str, around: Around, real: Any, sock: Any, *args: Any, **how: Any) -> Any:
-    """Call the method `name` of the copy of `sock`. Without a copy, the sandbox has the say."""
+    """Call the method `name` of the copy of `sock`. Without a copy, the sandbox decides."""
     network = around.loop.network
     made = None if isinstance(sock, Socket) or is_aside() else Socket.copy_of(network, sock)
     return real(sock, *args, **how) if made is None else getattr(made, name)(*args, **how)

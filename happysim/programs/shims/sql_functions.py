@@ -14,16 +14,16 @@ from functools import lru_cache, partial
 from typing import Any
 
 _NOW = {"current_timestamp": "%Y-%m-%d %H:%M:%S", "current_date": "%Y-%m-%d", "current_time": "%X"}
-# Which of its arguments is the time. Where that is left out, it is now.
+# The index of each function's time argument. If that is omitted, it means now.
 _OF_TIMES = {"date": 0, "time": 0, "datetime": 0, "julianday": 0, "unixepoch": 0, "strftime": 1}
 
 
 def lead_functions(connection: sqlite3.Connection) -> None:
-    """Put them in the place of SQLite's."""
+    """Replace SQLite's time and random functions on `connection`."""
     for name, form in _NOW.items():
         connection.create_function(name, 0, partial(time.strftime, form))
     for name in _OF_TIMES:
-        # As SQLite's own are, so that they may stand in an index.
+        # Deterministic like SQLite's own, so that an index may use them.
         connection.create_function(name, -1, partial(_of_time, name), deterministic=True)
     connection.create_function("random", 0, lambda: random.getrandbits(64) - (1 << 63))
     connection.create_function("randomblob", 1, lambda size: os.urandom(max(1, int(size or 0))))

@@ -264,7 +264,7 @@ class Connection(sqlite3.Connection):
             each.changed("")
 
     def __del__(self) -> None:
-        """A run that is left in the middle is no reason to warn."""
+        """Do not warn about a connection that a discarded run has left open."""
 
     def parts(self) -> Any:
         """Return its state."""
@@ -286,7 +286,7 @@ class Connection(sqlite3.Connection):
 
 def _progress(given: Any) -> Callable[[int, int, int], None]:
     def progress(status: int, remaining: int, total: int) -> None:
-        # Python would sleep for real, and try again for ever.
+        # Python would sleep in real time, and retry forever.
         if status in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED):
             refuse("backs up a database that is locked", "end the open transactions first")
         if given is not None:

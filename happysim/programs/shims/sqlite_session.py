@@ -67,7 +67,7 @@ def threads_here() -> Any:
 
 
 def noted(made: Any) -> Any:
-    """Tell the running program of a connection or a cursor, because garbage may hold a lock."""
+    """Register a connection or cursor with the running program: garbage may hold a lock."""
     around: Any = here.surroundings
     if hasattr(around, "of_sqlite"):
         around.of_sqlite = around.of_sqlite or weakref.WeakSet()

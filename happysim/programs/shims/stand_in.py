@@ -15,7 +15,7 @@ from happysim.sandbox.intercept import REPLACED, here
 
 
 def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
-    """In a program `instead` is called, with its surroundings and the real one first."""
+    """Patch `owner.name` so that a program calls `instead(sandbox, real, *args)`."""
     real = getattr(owner, name)
 
     def call(*args: Any, **how: Any) -> Any:

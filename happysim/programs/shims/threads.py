@@ -119,8 +119,8 @@ def _peek(around: Around, real: Any, event: Any) -> Any:
 def _timeout_clock(real: Callable[[], float]) -> Callable[[], float]:
     """Return the clock of `threading` and `queue`, which only asks whether a wait has timed out.
 
-    So a wait with a timeout does not make the time part of the state. If a thread is notified in
-    vain, its timeout starts again.
+    So a wait with a timeout does not make the time part of the state. If a thread has a spurious
+    wakeup, its timeout starts again.
     """
 
     def clock() -> float:
@@ -279,7 +279,7 @@ STAND_INS: dict[str, Callable[..., Any]] = {
 
 
 def install() -> None:
-    """Make the changes that are not stand-ins. Outside a program they have no effect."""
+    """Make the changes that are not shims. Outside a program they have no effect."""
     for kind in (threading.Thread, Future):
         replace_identity_hash(kind, _hash)
     for module, name in (threading, "_time"), (queue, "time"):

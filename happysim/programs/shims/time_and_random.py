@@ -22,8 +22,8 @@ from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
 from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
-# Some of Python's draws go on until they like an outcome: only so many in a step are choices,
-# and the rest come from one seed.
+# Some of Python's draws use rejection sampling. Only this many in a step are choices, and the rest
+# come from one seed.
 _WIDE_DRAWS_MAX = 3
 # Its workers start by `Thread.start`, which is emulated.
 _SUBMIT = "ThreadPoolExecutor.submit"
@@ -41,7 +41,7 @@ _INSTEAD = {
 
 
 class ProgramSurroundings(VirtualSystem, Sandbox):
-    """Answers clocks and draws by asking the world. What else reaches outside is refused."""
+    """Answers clock readings and draws through the scheduler, and rejects other outside calls."""
 
     def __init__(self, loop: ProgramLoop) -> None:
         watch_accidents()
@@ -66,7 +66,7 @@ class ProgramSurroundings(VirtualSystem, Sandbox):
         # For the history of clients: the lanes of open calls, and what this step has recorded.
         self.calls: set[str] = set()
         self.records: list[tuple[str, str, Any]] = []
-        # What has to be done when the run is discarded.
+        # The cleanups to run when the run is discarded.
         self.at_end: list[Callable[[], None]] = []
         # Its connections and cursors that are alive, once it has one.
         self.of_sqlite: WeakSet[Any] | None = None
@@ -150,7 +150,7 @@ class ProgramSurroundings(VirtualSystem, Sandbox):
         return self.uniques
 
     def entropy(self, length: int) -> bytes:
-        """Bytes that no program has drawn before: keys and tokens, whose value does not matter."""
+        """Return `length` unique bytes, for keys and tokens whose value does not matter."""
         self.loop.note(
             assumption(
                 "UUIDs and tokens were unique, and only one value was tried for each",
@@ -167,7 +167,7 @@ class ProgramSurroundings(VirtualSystem, Sandbox):
 
 
 def program_id(thing: object) -> int:
-    """Stands for `id` in the modules of a program: the same in all equal runs."""
+    """Replace `id` in the modules of a program. The result is the same in all equal runs."""
     around = here.surroundings
     # These two have to agree with what was computed outside of the run.
     code = sys._getframe(1).f_code

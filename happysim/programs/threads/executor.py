@@ -1,4 +1,4 @@
-"""The default executor of a program that cannot tell its worker threads apart."""
+"""The default executor of a program that cannot distinguish its worker threads."""
 
 from __future__ import annotations
 

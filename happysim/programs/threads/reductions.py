@@ -99,7 +99,7 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
 
 
 def note_of_workers(start: Start, fact: str) -> None:
-    """Rule out `Holds` if workers were taken for `twins`, although the program tells them apart."""
+    """Rule out `Holds` if workers were merged as `twins` but the program distinguishes them."""
     known = start.remarks.facts
     known.add((start.name, fact))
     if known >= {(start.name, SKIPPED), (start.name, ASKED)}:

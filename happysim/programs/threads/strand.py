@@ -21,10 +21,10 @@ from happysim.sandbox.intercept import sandboxed
 _T = TypeVar("_T")
 # The methods in C, because `locks.py` replaces those of the class.
 _acquire, _release = _thread.LockType.acquire, _thread.LockType.release
-# The waiting thread wakes up so often, in seconds, to let a watchdog interrupt it.
+# The waiting thread wakes up at this interval, in seconds, to let a watchdog interrupt it.
 _POLL_SECONDS = 0.1
 HANG_SECONDS = 30.0
-# Code that catches everything may swallow `Gone` so often. Then its thread is left asleep.
+# Code that catches everything may swallow `Gone` this many times. Then its thread is left asleep.
 _UNWINDS_MAX = 64
 
 

@@ -39,8 +39,8 @@ from happysim.sandbox.refusal import is_free
 
 # How a step says whether a thread is preempted before a line.
 NEXT_LINE, PREEMPTED = "next line", "preempted"
-# A thread that is preempted so often in a row may be polling, so time may pass. The same goes for
-# one that runs a line so often, if lines are traced.
+# A thread that is preempted this many times in a row may be polling, so time may pass. The same
+# goes for one that runs a line this many times, if lines are traced.
 _POLLING_AFTER = 16
 # Lines in the rest of the standard library are not traced, because its caches change which run.
 _CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
@@ -71,7 +71,7 @@ class Threads:
         self.current: ProgramThread | None = None
         # The thread that runs the event loop, unless that is the checker's.
         self.host: ProgramThread | None = None
-        # The futures of jobs whose failed assertion nobody has retrieved.
+        # The futures of jobs whose failed assertion has not been retrieved.
         self.failed: list[Any] = []
         # The same for all other exceptions.
         self.unread: list[Any] = []

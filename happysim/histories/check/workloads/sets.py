@@ -4,7 +4,7 @@ An element is *known* once its add is acknowledged or, in `set-full`, a read ret
 that begins later and lacks it is *stale*. The element is *lost* if that is the last read.
 
 **Deviates** from Jepsen in two ways. `set` does not count an add as lost if it overlaps the last
-read; the verdict is unknown. `set-full` also rejects an element that nobody tried to add.
+read; the verdict is unknown. `set-full` also rejects an element that no call tried to add.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class _Set:
         return Finding(False, counted(len(missing), f"{kind} element"), (proof, read), why)
 
     def unexpected(self, read: int, elements: Sequence[Frozen]) -> Finding | None:
-        """Return the violation that a read has elements that nobody tried to add, if it has."""
+        """Return a violation if `read` has `elements` that no call tried to add."""
         extra = [thaw(each) for each in dict.fromkeys(elements) if each not in self.attempted]
         if not extra:
             return None

@@ -62,14 +62,14 @@ class Backend:
         self.pid = int.from_bytes(dict(self.greeting).get(wire.KEY, b"")[:4])
 
     def send(self, request: bytes, kinds: bytes) -> list[wire.Message]:
-        """Run `request`, whose messages have `kinds`, and return what it says until it rests."""
+        """Run `request`, whose messages have `kinds`, and return the output until it blocks."""
         self._ends = kinds[-1:] in (wire.QUERY, wire.SYNC, wire.COPY_DONE, wire.COPY_FAIL)
         self._owed = kinds.count(wire.QUERY) + kinds.count(wire.SYNC) or 1
         self._unsent, self.is_synced = memoryview(bytes(self._unsent) + request), False
         return self.resume()
 
     def resume(self, interrupts: bool = False) -> list[wire.Message]:
-        """Let it notice locks and timeouts, or a cancel request, and run until it rests."""
+        """Let it notice locks, timeouts or a cancel request, and run until it blocks."""
         if interrupts:
             os.kill(self.pid, signal.SIGINT)
         if self.is_held:

@@ -32,7 +32,7 @@ class RowLocks:
         self._has_waited |= bool(holder._held - {self._statement})
 
     def has_contended(self, said: list[wire.Message]) -> bool:
-        """Note what the statement has `said`. Return whether it and a holder lock several rows."""
+        """Record the reply `said`. Return whether the statement and a holder lock several rows."""
         features = self._features
         if features is None or not features.may_write:
             return False

@@ -42,7 +42,7 @@ from happysim.programs.servers.postgres.sql_text import (
 
 _GRANTED, _COMMITS = "granted", "commits"
 _PREPARES = wire.PARSE + wire.DESCRIBE + wire.FLUSH + wire.SYNC
-# A waiting request is interrupted so often, before the whole server is restarted instead.
+# A waiting request is interrupted this many times before the whole server is restarted instead.
 _INTERRUPTS_MAX = 4
 _JOINT_BEGIN = assumption(
     "nothing came between a BEGIN that psycopg sent by itself and the next statement",
@@ -57,7 +57,7 @@ _NOTES = {
 
 
 class Database:
-    """The sessions of a cluster. Between inputs, every backend is at rest."""
+    """The sessions of a cluster. Between inputs, every backend is idle or blocked."""
 
     def __init__(self, cluster: Cluster, catalog: Catalog) -> None:
         self.cluster, self.catalog = cluster, catalog
@@ -256,12 +256,12 @@ class Database:
             return Kind.READ
         return Kind.WRITE if (was_open and is_inside) or session.late else Kind.COMMIT
 
-    # -- what a backend says ---------------------------------------------------------------------
+    # -- messages from backends ------------------------------------------------------------------
 
     def _heard(
         self, session: Session, found: list[wire.Message], has_moved: bool, was_open: bool = False
     ) -> None:
-        """Take in what `session` has said in one run. `was_open`: it began in a transaction."""
+        """Process the messages `found` from `session`. `was_open`: it began in a transaction."""
         outcome, traits, sleep, shown = self.outcome, session.traits, 0, []
         for kind, body in found:
             fields = wire.fields_of(body) if kind in (wire.NOTICE, wire.ERROR) else {}
@@ -313,9 +313,9 @@ class Database:
     # -- waiters ---------------------------------------------------------------------------------
 
     def _look_at_waiters(self) -> None:
-        """Find who has got its lock, and start the deadlock timers that will find a cycle.
+        """Find the waiters that got their lock, and start the deadlock timers that find a cycle.
 
-        Where a wait began at no exact time, its timer may fire before that of the latest wait.
+        If a wait began at no exact time, its timer may fire before that of the latest wait.
         """
         waiters = {x.backend.pid: x for x in self.sessions if x.backend.rest is Rest.LOCKED}
         self.has_waited |= bool(waiters)
@@ -380,7 +380,7 @@ class Database:
 def _sent(
     session: Session, begin: list[wire.Message], request: list[wire.Message]
 ) -> list[wire.Message]:
-    """Run `request` and return its reply. The client does not hear the reply to `begin`."""
+    """Run `request` and return its reply. The client does not get the reply to `begin`."""
     if session.late is not None:
         has_timeout = bool(session.due(IDLE_IN_TRANSACTION, 0))
         begin, request = session.late.statement(request, has_timeout)

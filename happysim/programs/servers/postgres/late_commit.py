@@ -58,7 +58,7 @@ class LateCommit:
         (self._after if self.has_begun else self._before).extend(said)
 
     def reply(self) -> list[wire.Message]:
-        """Return all that the client hears. A simple query commits before it sends its last tag."""
+        """Return the client's whole reply. A simple query commits before it sends its last tag."""
         if not self._is_simple:
             return self._before + self._after
         before = [each for each in self._before if each[0] != wire.READY]

@@ -46,7 +46,7 @@ class Saved(NamedTuple):
 
 
 class Session:
-    """`rank` tells it from earlier sessions of `end` whose client has gone while they wait."""
+    """`rank` distinguishes it from waiting sessions of `end` whose client has gone."""
 
     def __init__(self, cluster: Cluster, saved: Saved, rank: int, draws: int) -> None:
         self.end, self.rank, self.startup = saved.end, rank, saved.startup

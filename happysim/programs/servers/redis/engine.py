@@ -1,8 +1,8 @@
 """The `Engine` for Redis and Valkey.
 
-Redis has one event loop, so it is at rest after two round trips on another connection. A state is
-its keys, its scripts, and the connections that watch, block, subscribe or are in a transaction.
-Without such connections it has a snapshot.
+Redis has one event loop, so it is idle after two round trips on another connection. A state is its
+keys, its scripts, and the connections that watch, block, subscribe or are in a transaction. Without
+such connections it has a snapshot.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ _OPTIONS = (
 # in /proc/cpuinfo. It has no other use for `regexec`: mov eax, REG_NOMATCH; ret
 _NO_COUNTER = {"x86_64": {"regexec": lambda data: b"\xb8\x01\0\0\0\xc3"}}
 _CLOCK_PROBES = 8
-# Redis reads so much of a request in one turn of its loop.
+# Redis reads this many bytes of a request in one turn of its loop.
 _READ_BYTES = 16 * 1024
-# Idle connections are kept for so many handshakes, which differ by the names of clients.
+# Idle connections are kept for this many handshakes, which differ by the names of clients.
 _HANDSHAKES_MAX = 32
 _DIRTY = re.compile(rb"^id=(\d+) .* flags=\w*d", re.MULTILINE)
 _ON_TIME = assumption(
@@ -254,7 +254,7 @@ class Redis(RedisProtocol):
                 self._scripts[sha] = script
 
     def _note_randomness(self, session: Session, command: Command, script: bytes) -> None:
-        """Make a random command a choice. Where that is not possible, the verdict says so."""
+        """Make a random command a choice. If that is not possible, the verdict says so."""
         name = command[0]
         source = commands.random_in(script) or name.decode() * (name in commands.RANDOM)
         if name in commands.RANDOM and session.queued is None:

@@ -56,7 +56,7 @@ class Session(Connection):
     def __init__(self, sock: socket.socket, handshake: Handshake) -> None:
         super().__init__(sock)
         self.handshake, self.db, self.is_resp3, self.id = handshake, 0, False, 0
-        # By name: the last command that has changed it for good.
+        # By name: the last command that has changed it permanently.
         self.changes: dict[bytes, Command] = {}
         self.watched: set[tuple[int, bytes]] = set()
         # The commands since MULTI, each with its script, or None outside a transaction.

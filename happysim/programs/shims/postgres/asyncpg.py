@@ -18,13 +18,13 @@ from happysim.programs.shims.postgres.versions import check_version, is_known
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.cpython import attributes_of
 
-# A pool that replaces its connections only after so many queries is taken never to do so.
+# A pool that replaces its connections only after this many queries is assumed never to do so.
 _QUERIES_MAX = 10_000
 _PROTOCOL = "asyncpg.protocol.protocol"
 
 
 def _arguments(around: Around, real: Any, **given: Any) -> Any:
-    """Lead to the world's server, without TLS."""
+    """Redirect the connection to the world's server, without TLS."""
     check_version(around.loop, "asyncpg")
     addresses, parameters, config = real(**given | {"ssl": False, "direct_tls": False})
     host = addresses[0][0] if isinstance(addresses[0], tuple) else None
@@ -93,7 +93,7 @@ def _without(name: str, value: Any) -> Any:
 
 
 def _of_pool(pool: Any) -> Any:
-    """Nobody joins its queue, which counts all items that were ever put."""
+    """Return its parts without the queue's count of all items, because nothing joins the queue."""
     return _without("_queue", pool), pool._queue and _without("_unfinished_tasks", pool._queue)
 
 

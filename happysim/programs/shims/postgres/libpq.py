@@ -55,12 +55,12 @@ class _AddressInfo(ctypes.Structure):
     )
 
 
-# The path of the socket to which libpq is led outside programs, while there is one.
+# The path of the socket to which libpq is redirected outside programs, while there is one.
 RELAYS: list[str] = []
 
 
 class _Caught(threading.local):
-    """What could not pass through libpq. The driver's shim raises it again."""
+    """An exception that could not propagate through libpq. The driver's shim re-raises it."""
 
     error: BaseException | None = None
 

@@ -58,7 +58,7 @@ class Link(ServerEndpoint):
     # An incomplete message that was read, and one that was written.
     half_read = half_written = b""
     parameters: dict[bytes, bytes] = {}  # noqa: RUF012
-    # The prepared statements, and the one whose parameter types the server is about to tell.
+    # The prepared statements, and the one whose parameter types the server is about to describe.
     statements: dict[bytes, Parse] = {}  # noqa: RUF012
     described = b""
     # Those since the last request, and those before it, which a driver may not have parsed yet.
