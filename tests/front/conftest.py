@@ -1,4 +1,4 @@
-"""An empty project, and that of the tutorial, each in a folder of its own."""
+"""Fixtures: an empty project and the tutorial's project, each in its own folder."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def _other_imports(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Print in the same order on a machine that is slow: no search is set aside."""
+    """Disable time slicing, so that a slow machine prints in the same order."""
     monkeypatch.setattr(turns, "FIRST_SECONDS", 600.0)
     monkeypatch.setattr(search_listener, "PATIENCE", 600.0)
     monkeypatch.setattr(progress, "_FIRST_SECONDS", 600.0)

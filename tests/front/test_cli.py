@@ -1,6 +1,6 @@
-"""The command line: what a person types, sees and gets back; each first in its golden file.
+"""The command line: its output, compared with golden files, and its exit codes.
 
-`GOLDEN=write pytest tests/front/test_cli.py` writes the golden files anew; read the diff.
+`GOLDEN=write pytest tests/front/test_cli.py` rewrites the golden files; review the diff.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from tests.support.project import Project
 
 GOLDEN = Path(__file__).parent / "golden"
 
-# Short names for what the tables below ask for.
+# Properties for the tables of cases below.
 HOLDS = "\n@always(counting)\ndef small(world):\n    return world['a'].n < 4\n"
 BREAKS = "\n@always(counting)\ndef tiny(world):\n    return world['a'].n < 2 or 'it is 2'\n"
 
 
 def masked(text: str) -> str:
-    """What a command printed, without what differs from run to run."""
+    """Return a command's output `text` without its timings."""
     return re.sub(r"(?m)(^  .* states?), \d+\.\d s$", r"\1", text)
 
 
@@ -64,7 +64,7 @@ def test_what_a_person_sees_is_in_its_golden_file(
 
 
 def longer(trace: Path) -> str:
-    """A trace with a choice that nothing needs, added by hand."""
+    """Return the text of `trace` with an unnecessary step added."""
     extra = "fire lock lease @ ?\n"
     last = "deliver c1 -> store"
     return trace.read_text().replace(last, f"{extra}{last}")
@@ -144,7 +144,7 @@ def test_a_reachable_property_replays_as_reached(project: Project) -> None:
 
 
 def test_a_timed_trace_replays_in_time(project: Project) -> None:
-    """Found in a simulation, kept with its times, and broken in time until it is mended."""
+    """A simulated failure is saved with its times, and its timed replay fails until it is fixed."""
     project.write("ring.py", RING)
     assert project.run("check", "ring.py", "--save", "kept").code == 1
     (trace,) = [each for each in Path("kept").glob("*/*.trace") if " s\n" in each.read_text()]
@@ -155,7 +155,7 @@ def test_a_timed_trace_replays_in_time(project: Project) -> None:
     late = project.run("replay", "--in-time", str(trace), "--timer", "ring=3")
     assert late.code == 2
     assert "step 1 at 1 s, fire a ring, cannot happen: timer ring has 2 s left" in late.err
-    # The third ring comes after the end of the trace.
+    # The timer fires for the third time after the end of the trace.
     project.write("ring.py", RING.replace("< 2", "< 3"))
     assert project.run("replay", "--in-time", str(trace)).code == 1
     project.write("ring.py", RING.replace("< 2", "< 9"))
@@ -190,7 +190,7 @@ def rings_once(world):
 
 
 def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) -> None:
-    """Exit codes say which: 1 where it happens, 0 where it cannot, 3 where that is not known."""
+    """The exit code is 1 if the trace can happen, 0 if it cannot, and 3 if that is unknown."""
     ring = RING.replace("@bounded(by=simulated(until=5))\n", "")
     project.write("ring.py", ring)
     assert project.run("check", "ring.py", "--save", "kept").code == 1
@@ -226,7 +226,7 @@ def test_a_run_in_time_of_a_scenario_with_a_list_is_saved(project: Project) -> N
 
 
 def test_what_bounds_rule_out_exits_with_0(project: Project) -> None:
-    """Three seconds of one clock are longer than one of another, unless they are far off."""
+    """Three seconds on one clock outlast one second on another, unless the drift is large."""
     two = RING.replace("@bounded(by=simulated(until=5))\n", "")
     two = two.replace('World.of(Bell("a"))', 'World.of(Bell("a"), Bell("b"))')
     project.write("race.py", two.replace("< 2 or", "< world['b'].rang + 3 or"))
@@ -263,7 +263,7 @@ def test_a_scenario_may_name_a_policy_of_its_own(project: Project) -> None:
     assert "within depth 2" in said.out
 
 
-# -- what a person types wrong -------------------------------------------------------------------
+# -- bad usage -----------------------------------------------------------------------------------
 
 MAGIC = "happysim trace 2"
 WRONG = {
@@ -536,11 +536,11 @@ def interrupted(*_: Any, **__: Any) -> None:
 def test_ctrl_c_ends_a_check_with_what_is_known(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # 4 ** 6 worlds; the search looks up once in 512.
+    # 4 ** 6 states; the search reports progress every 512.
     monkeypatch.setattr(progress.Progress, "__call__", interrupted)
     project.count("p.py", MANY)
     said = project.run("check", "p.py")
-    assert said.code == 1  # something is broken, whatever else is unknown
+    assert said.code == 1  # a violation outranks an unknown verdict
     assert re.search(r"later Unknown .* interrupted after [\d,]+ states; if the", said.flat)
     assert re.search(r"soon +Broken \(in 1 step, shortest\)", said.out)
     assert "never_judged" not in said.out
@@ -620,7 +620,7 @@ def test_a_signal_ends_a_real_search_and_its_reader_may_leave_early(project: Pro
         assert search.stderr.readline() == b"searching\n"
         search.send_signal(signal.SIGINT)
         said = search.stderr.read()
-    # The property may be asked again before the signal is there.
+    # The property may be evaluated again before the signal arrives.
     assert (search.returncode, said.replace(b"searching\n", b"")) == (3, b"")
 
 

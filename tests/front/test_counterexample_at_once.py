@@ -38,7 +38,7 @@ BESIDE = "\n@always(endless)\ndef broken(world):\n    return world['a'].ticks < 
 
 
 def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
-    """A search to which a second is so many worlds, however busy the machine is."""
+    """Call `explore` with `seconds` converted to a number of states, so load does not matter."""
     report = explore(*judged, **{**options, "max_worlds": round(30_000 * seconds)})
     return replace(report, stopped="seconds") if report.stopped == "worlds" else report
 

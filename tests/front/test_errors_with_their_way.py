@@ -10,7 +10,7 @@ from happysim.trace import minimize
 from properties.support.sizes import sized
 from tests.support.project import Project
 
-# At the third of three steps of `a` something is wrong; `b` has nothing to do with it.
+# The third of three steps of `a` has a bug; `b` is irrelevant to it.
 WRONG = """
 from happysim import Node, World, action, always, must_break, quiescent, reachable, step_always
 
@@ -142,7 +142,7 @@ def test_what_a_handler_raises_is_shown_beside_what_is_broken(project: Project) 
     assert "tiny: Broken (in 3 steps, shortest)\n" in checked.out
     assert WAY.format(last="╳   act go") in checked.out
     assert "× broken: Counter.go on a raised KeyError: 7" in checked.out
-    # A mistake that is caught is what was wanted, whatever else it does.
+    # An expected violation passes, whatever else the run does.
     project.edit("p.py", ("def tiny(", "def large("))
     project.write(
         "q.py", "from p import large\nfrom happysim import must_break\nq = must_break(large)\n"
@@ -151,7 +151,7 @@ def test_what_a_handler_raises_is_shown_beside_what_is_broken(project: Project) 
     assert (checked.code, "KeyError" in checked.out) == (0, False)
 
 
-# -- in time ---------------------------------------------------------------------------------------
+# -- timed runs ------------------------------------------------------------------------------------
 
 IN_TIME = """
 from happysim import *
@@ -216,7 +216,7 @@ def test_an_error_in_time_is_a_counterexample_without_needless_faults(
     assert said in checked.err
     assert said in checked.out.partition("× broken")[2]
     (path,) = project.root.glob("traces/p/*.trace")
-    # Three times the timer rings and its message arrives.
+    # The timer fires and its message arrives, three times.
     assert "Broken (in 6 steps" in checked.out
     replayed = project.run("replay", str(path))
     assert replayed.code == (2 if "reachable" in judged else 1)

@@ -1,4 +1,4 @@
-"""What is shown, kept and replayed of a failing run in time can happen, until it is mended."""
+"""A timed counterexample that is shown, saved or replayed is feasible until its bug is fixed."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from properties.support.sizes import thinned
 from tests.support.project import Project
 
-# A watchdog that waits less long than a worker may stand still.
+# A watchdog whose timeout is shorter than a worker's longest pause.
 WATCHDOG = """
 from happysim import (
     Clog, Crash, Node, Pause, World, always, at, bounded, message, on, simulated,
@@ -60,7 +60,8 @@ def yard():
 def no_dog_barks_at_the_living(world):
     return not world["dog"].barks
 """
-# Older traces of the same: one without times, and one that lacks what only sets a timer anew.
+# Older traces of the same bug: one without times, and one without the steps that only reset a
+# timer.
 HEAD = """happysim trace 1
 property: yard:no_dog_barks_at_the_living
 scenario: yard:yard
@@ -77,7 +78,7 @@ end
 
 
 def kept(project: Project, name: str) -> str:
-    """The one trace that a check keeps."""
+    """Check `name`, and return the one trace that is saved."""
     assert project.run("check", name, "--save", "kept").code == 1
     (trace,) = Path("kept").glob("*/*.trace")
     return str(trace)
@@ -128,7 +129,7 @@ def test_a_trace_stays_red_until_the_mistake_is_mended(
 
 
 def test_a_message_that_comes_too_late_does_so_after_a_change_as_well(project: Project) -> None:
-    """It was still on its way when the dog barked."""
+    """The message was still in flight when the watchdog fired."""
     faults = "at(2.9, Degrade(Link(constant(2)), 'worker', 'dog'), lasting=3)"
     late = WATCHDOG[: WATCHDOG.index("FAULTS = [")] + f"FAULTS = [{faults}]\n"
     late += WATCHDOG[WATCHDOG.index("@bounded") :]
@@ -141,7 +142,7 @@ def test_a_message_that_comes_too_late_does_so_after_a_change_as_well(project: P
         assert project.run("replay", trace).code == code
 
 
-# It asks once, and never again.
+# It sends one request, and never retries.
 ASKER = """
 from happysim import Node, Partition, World, at, bounded, eventually, message, on, simulated
 
@@ -192,7 +193,7 @@ def test_a_demand_in_time_is_shown_with_its_fault_and_met_once_mended(project: P
     assert project.run("replay", trace).code == 0
 
 
-# Jobs are given once; nothing is left to happen when those of the cut are lost.
+# Jobs are sent once, so nothing more happens if the partition drops them.
 JOBS = """
 from happysim import Node, Partition, Pause, World, at, bounded, message, on, quiescent, simulated
 
@@ -238,7 +239,7 @@ def test_what_a_cut_has_lost_is_shown_with_the_cut(project: Project) -> None:
     assert "pause" not in said.out
 
 
-# Two notes of one second have one stamp.
+# Two notes in the same second get the same timestamp.
 NOTES = """
 from happysim import Node, World, always, bounded, message, on, simulated
 

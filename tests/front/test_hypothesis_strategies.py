@@ -19,7 +19,7 @@ class Add:
 
 
 class Total(Node):
-    """Loses an addition where two overlap: each says what the sum was when it began."""
+    """Loses an update if two additions overlap, because each uses the sum that it read first."""
 
     sum: int = 0
 
@@ -69,10 +69,11 @@ def test_a_run_is_shrunk_to_what_matters() -> None:
         return run.world.is_quiescent and run.world["total"].sum < 2
 
     found = find(runs(adding, adders=3), loses, settings=settings(DRAWN, max_examples=1000))
-    # All have to act. Once one is heard, the others would change nothing: that is no choice.
+    # All adders must act. After one delivery the others would change nothing, so they are not
+    # choices.
     assert len(found.schedule) == 4
     assert repr(found).startswith("adding(adders=3).after(\n    'act a")
-    # What a failing test prints: of dataclasses Hypothesis would print every field.
+    # This is what a failing test prints. Hypothesis would print every field of a plain dataclass.
     assert pretty(found) == repr(found)
     assert pretty(found.schedule[0]) == f"<{found.schedule[0]}>"
 

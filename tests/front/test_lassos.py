@@ -1,4 +1,4 @@
-"""Lassos as a user meets them: drawn, saved, replayed and shrunk."""
+"""Lassos through the command line: drawn, saved, replayed and shrunk."""
 
 from __future__ import annotations
 

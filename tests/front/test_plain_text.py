@@ -1,4 +1,4 @@
-"""Whatever names, messages, reasons and files hold: it reaches a person as text."""
+"""Control characters and markup in names, messages, reasons and files are shown literally."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from rich.table import Table
 from happysim.front.reporting.plain_console import PlainConsole, cell
 from tests.support.project import Project
 
-# Each acts somewhere: on a terminal, in rich, in a browser, in matplotlib.
+# Each part has a special meaning somewhere: in a terminal, rich, a browser or matplotlib.
 ACTING = r"\x1b[2J\u202e\r[bold red]loud[/bold red] [/] </script><b>b</b> $x^2$ $\\frac{}$"
 PROPERTIES = f'''
 @always(counting)

@@ -1,4 +1,4 @@
-"""A signal that ends the command line leaves what is known, and no process behind."""
+"""A signal that ends a command keeps its partial results, and leaves no process behind."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A search that goes on is set aside for the others, and none waits for one without end."""
+"""Searches take turns, so that none waits for one that never ends."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def ended(names, search) -> dict[str, Report]:
 
 
 def run(needed: dict[str, float], interrupted: str = "") -> tuple[list[str], list[str]]:
-    """The names in the order in which they ended; and each turn with its seconds."""
+    """Return the names in order of completion, and each turn with its seconds."""
     made = []
 
     def search(name: str, seconds: float | None) -> Report | None:

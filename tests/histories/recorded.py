@@ -19,13 +19,13 @@ HEADER = ("client", "op", "value", "invoked", "returned", "result")
 
 
 def table(separator: str = ",", header: tuple[str, ...] = HEADER) -> str:
-    """The stale read as a table."""
+    """Return the stale read as a table."""
     rows = [header, *(["" if cell is None else str(cell) for cell in row] for row in STALE)]
     return "".join(f"{separator.join(row)}\n" for row in rows)
 
 
 def verdict(folder: Path, text: str | bytes) -> str:
-    """What the checker says of a file, by its first word: `not` means that it is broken."""
+    """Return the first word of the verdict on a file with `text`. `not` means a violation."""
     path = folder / "history"
     path.write_bytes(text if isinstance(text, bytes) else text.encode())
     found = read_history(path)

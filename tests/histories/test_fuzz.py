@@ -1,4 +1,4 @@
-"""Whatever happens to a file, a reader says what is wrong with it, or reads what was written."""
+"""A damaged file is either read correctly, or rejected with a reason."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ VALUES = st.recursive(SCALARS, lambda inner: st.lists(inner, max_size=3).map(tup
 
 
 def in_edn(value: Any) -> str:
-    """A value as EDN."""
+    """Return `value` as EDN."""
     if isinstance(value, tuple):
         return f"[{' '.join(map(in_edn, value))}]"
     words: dict[Any, str] = {None: "nil", True: "true", False: "false"}

@@ -1,4 +1,4 @@
-"""States that differ only in a corner are two, and no failed assertion goes unheard."""
+"""States that differ only in an obscure place are not merged, and no failed assertion is lost."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def attribute_of(make):
     return lambda bit: with_attribute(make(), bit), lambda held: held.bit
 
 
-# What holds a bit, and what reads it.
+# Objects that hold a bit, and the functions that read it.
 CORNERS = {
     "list": attribute_of(Listed),
     "ordered dict": attribute_of(collections.OrderedDict),

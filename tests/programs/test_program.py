@@ -1,4 +1,4 @@
-"""Ordinary asyncio programs: what they can do wrong in some order of things is found."""
+"""The search finds the schedule-dependent bugs of ordinary asyncio programs."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from happysim.sandbox import watchdog as watch
 
 
 def judged(function, *arguments, **options):
-    """The verdict on a program: that it neither raises nor waits for ever."""
+    """Return the verdict on whether a program neither raises nor deadlocks."""
 
     def scenario():
         return World.of(program("main", function, *arguments, **options))
@@ -340,7 +340,7 @@ async def sells_pears():
     async def buy(name):
         nonlocal left
         if left > 0:
-            await asyncio.sleep(0.05)  # writes it down
+            await asyncio.sleep(0.05)  # simulates a slow write
             left -= 1
             sold.append(name)
 
@@ -353,7 +353,7 @@ def three_buyers() -> World:
 
 
 def test_states_that_are_taken_for_one_have_the_same_future(monkeypatch) -> None:
-    """Against a search that tells states apart by all that has happened."""
+    """Compare with a search that identifies each state by its whole history."""
 
     def outcomes():
         seen = set()
@@ -378,7 +378,7 @@ def test_states_that_are_taken_for_one_have_the_same_future(monkeypatch) -> None
 
 
 def test_a_search_that_looks_at_its_clock_does_not_look_for_the_program(monkeypatch) -> None:
-    """From a first look at a clock on, the time is part of a state."""
+    """The time is part of the state from the first clock reading on."""
     monkeypatch.setattr(watch, "_POLL_SECONDS", 0.0005)
     assert explore(three_buyers).complete
 
@@ -517,7 +517,7 @@ def test_an_assertion_counts_in_any_task_and_other_errors_are_noted() -> None:
     assert (
         "program main raised KeyError in a task or callback that was never awaited" in report.notes
     )
-    assert not report.warnings  # These would fail a check that is strict.
+    assert not report.warnings  # Warnings would fail a strict check.
 
 
 async def awaits_late():

@@ -1,4 +1,4 @@
-"""`happysim diff`: where the runs of two traces part."""
+"""`happysim diff` shows where the runs of two traces diverge."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.project import Project
 
 @pytest.fixture
 def trace(lock: Project) -> Path:
-    """Seven choices, after which a store that is not fenced has taken [2, 1]."""
+    """A trace of seven steps, after which a store without fencing has accepted [2, 1]."""
     return lock.trace()
 
 

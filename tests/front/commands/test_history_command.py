@@ -116,7 +116,7 @@ def test_a_register_may_begin_with_a_value(project: Project) -> None:
 
 
 def test_transactions_on_registers_are_judged_by_trying_orders(project: Project) -> None:
-    """So a value may be written twice, as the 1 here, and a register begin with one."""
+    """This allows a value to be written twice, as 1 is here, and an initial value."""
     rows = [
         ("0", [["w", "x", 1]]),
         ("1", [["r", "x", 1], ["r", "y", 0]]),

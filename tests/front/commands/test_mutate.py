@@ -1,4 +1,4 @@
-"""`happysim mutate` tells which changes of a protocol no property notices."""
+"""`happysim mutate` reports the mutants of a protocol that no property kills."""
 
 from __future__ import annotations
 

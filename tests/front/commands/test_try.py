@@ -1,4 +1,4 @@
-"""`happysim try`: an app is judged by what it answers to requests one after another."""
+"""`happysim try` uses an app's answers to sequential requests as its oracle."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which files hold properties, what importing one does to the others, and what is found in it."""
+"""Finding property files, importing them, and collecting their properties."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ STATED = "\n@always(counting)\ndef small(world):\n    return world['a'].n < 4\n"
 
 
 def names(project: Project, *targets: str) -> list[tuple[str, str]]:
-    """The properties asked for, each with its file."""
+    """Return the properties that `targets` select, each with its file."""
     with fresh_imports(project.root):
         found = collect_properties([parse_target(text) for text in targets], project.root)
     return [(str(path), prop.name) for path, prop in found]
@@ -54,7 +54,8 @@ FILES = {
         (".", ["properties/broken/lock.py", "properties/lock.py"]),
         ("properties", ["properties/broken/lock.py", "properties/lock.py"]),
         ("properties/broken", ["properties/broken/lock.py"]),
-        ("models", ["models/queue.py"]),  # no folder `properties` there: those that mention us
+        # Without a `properties` folder: the files that mention happysim.
+        ("models", ["models/queue.py"]),
         ("models/plain.py", ["models/plain.py"]),
         ("properties/test_lock.py", ["properties/test_lock.py"]),  # asked for by name
     ],
@@ -121,7 +122,7 @@ def test_a_file_that_failed_is_not_taken_for_a_whole_one_the_next_time(
                 import_file(path, project.root)
 
 
-# -- what is in a module -------------------------------------------------------------------------
+# -- collecting ----------------------------------------------------------------------------------
 
 
 def test_properties_come_in_order_each_once_and_named_as_they_are_assigned(

@@ -45,7 +45,7 @@ def run(pytester: pytest.Pytester) -> Runner:
 
 @pytest.fixture
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, list[str]]]:
-    """Each search that was made: its scenario, and the properties judged in it."""
+    """A list of the searches made, each with its scenario and its properties."""
     made = []
     explore = turns.explore
 

@@ -1,4 +1,4 @@
-"""What breaks a property is shown while pytest still waits for another search."""
+"""A counterexample is shown while pytest still waits for another search."""
 
 from __future__ import annotations
 

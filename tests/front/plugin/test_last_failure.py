@@ -1,4 +1,4 @@
-"""What was broken the last time is tried first, and searched for only where it is mended."""
+"""The last counterexample is replayed first, and a search runs only if it is fixed."""
 
 from __future__ import annotations
 

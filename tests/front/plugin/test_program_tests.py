@@ -1,4 +1,4 @@
-"""Coroutine functions as tests, judged over every order of what may happen."""
+"""Async tests are checked over all their schedules."""
 
 from __future__ import annotations
 

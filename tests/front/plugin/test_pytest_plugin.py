@@ -111,7 +111,7 @@ def test_a_test_is_found_where_its_property_is_written(project: Project, run: Ru
     assert str([(place, line, "small"), (place, line + 3, "over")]) in run("-s").stdout.str()
 
 
-# -- how properties are judged -------------------------------------------------------------------
+# -- checking properties -------------------------------------------------------------------------
 
 
 def test_the_properties_of_a_scenario_share_one_search(
@@ -222,7 +222,7 @@ def test_what_goes_wrong_in_a_search_is_told_with_its_place(project: Project, ru
     result = run()
     result.assert_outcomes(failed=3)
     said = result.stdout.str()
-    # What pytest warns of is behind; where it runs under CI, it says it all again in its summary.
+    # Drop the warnings, and the short summary in which pytest repeats each failure under CI.
     said = said.partition("warnings summary")[0].partition("short test summary info")[0]
     assert said.count("ZeroDivisionError: division by zero\n  at properties/p.py:") == 2
     assert said.count("      return 1 / 0\n") == 2
@@ -246,7 +246,7 @@ def test_ctrl_c_in_a_search_ends_the_session(
 
     def pressed(*asked: Any, **options: Any) -> Any:
         report = explore(*asked, max_worlds=2, **options)
-        object.__setattr__(report, "stopped", "interrupt")  # what a search makes of Ctrl-C
+        object.__setattr__(report, "stopped", "interrupt")  # as a search reports Ctrl-C
         return report
 
     monkeypatch.setattr(turns, "explore", pressed)

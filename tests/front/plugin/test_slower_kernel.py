@@ -1,4 +1,4 @@
-"""An installation without the native kernel says so, once, to who has waited for searches."""
+"""A missing native kernel is mentioned once, after a slow search."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project
 
-# Six scenarios, stated over and over in turn.
+# Six scenarios, whose properties are interleaved.
 MANY = """
 def of(node="a"):
     return counting(node)
@@ -47,6 +47,6 @@ def test_the_properties_of_a_scenario_go_to_one_worker(project: Project, run: Ru
     assert sorted(workers) == [*"abcdef"]
     assert all(len(each) == 1 for each in workers.values())
     assert len(set.union(*workers.values())) == 2
-    # None is set aside for a scenario that is another worker's.
+    # No search is paused for a scenario of another worker.
     searches = sorted((project.root / "searches").read_text().splitlines())
     assert searches == ["counting() None", *(f"of(node='{name}') None" for name in "abcdef")]

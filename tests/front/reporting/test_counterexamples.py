@@ -1,4 +1,4 @@
-"""Counterexamples as a person sees them: drawn, saved, and with the command that replays them."""
+"""Counterexamples are drawn, and saved with the command that replays them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Errors as text: the message, and the lines of the person's own code behind it."""
+"""Formatting errors: the message, and the lines of the user's code that led to it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def q(world):
 
 
 def text_of(project: Project, name: str, body: str) -> str:
-    """The text of an error that is raised while a property is checked."""
+    """Return the text of an error that is raised while a property is checked."""
     project.count("p.py", STATED.format(body))
     with project.imported("p.py") as module, pytest.raises(Exception) as raised:  # noqa: PT011
         check(getattr(module, name))

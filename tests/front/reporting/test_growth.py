@@ -1,4 +1,4 @@
-"""Why a search has no end, with the line that gives it one."""
+"""The diagnosis of an infinite state space, and the bound that it suggests."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ def clock(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> Clock:
 
 
 def lines_at(console: Console, clock: Clock, *seconds: float) -> list[str]:
-    """What the line says after looking at these times, without repetitions."""
+    """Return the distinct texts of the progress line at the times `seconds`."""
     found: list[str] = []
     with Progress(console, "two_clients()") as line:
         for now in seconds:

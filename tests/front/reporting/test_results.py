@@ -1,4 +1,4 @@
-"""What a verdict means: passed, failed or not decided."""
+"""The result of a verdict: passed, failed or inconclusive."""
 
 from __future__ import annotations
 

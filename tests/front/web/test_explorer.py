@@ -1,4 +1,4 @@
-"""The explorer without its page: what it shows, what it keeps, and whom it answers."""
+"""The explorer's backend: its views, its saved traces, and its access checks."""
 
 from __future__ import annotations
 
@@ -218,7 +218,7 @@ def test_without_its_packages_the_command_says_what_to_install(
     assert (said.code, "pip install starlette uvicorn" in said.err) == (2, True)
 
 
-# -- whom the server answers -----------------------------------------------------------------------
+# -- access checks ---------------------------------------------------------------------------------
 
 LOOK = {"start": "", "path": [], "at": 0}
 OURS = {
@@ -229,7 +229,7 @@ OURS = {
 
 
 def ask(explored: Explored, path: str, body: Any = None, **changed: str | None) -> tuple[int, str]:
-    """What the server answers to a request with our own headers, but for those that are changed."""
+    """Return the server's response to a request with the page's headers, except those `changed`."""
     pytest.importorskip("starlette", reason="the explorer needs starlette")
     pytest.importorskip("uvicorn", reason="the explorer needs uvicorn")
     from happysim.front.web.explorer_server import application  # noqa: PLC0415 - optional

@@ -1,4 +1,4 @@
-"""The page of a run: that it holds all of it, and as data alone."""
+"""The HTML page of a run holds the whole run, and only as data."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from happysim.front.web.html_page import page, page_data
 from happysim.search.schedule import Run, follow
 from tests.support.project import Project
 
-# What would end the script, or begin another, if it were taken for HTML.
+# This would end the script and start another if it were parsed as HTML.
 HOSTILE = "</script><script>document.title = 'mine'</script><!--"
 
 
@@ -50,7 +50,7 @@ def run() -> Run:
 
 
 def data_of(written: str) -> Any:
-    """What the page hands to its script."""
+    """Return the data that the page `written` passes to its script."""
     (line,) = re.findall(r"(?m)^const run = (.*);$", written)
     return json.loads(line)
 

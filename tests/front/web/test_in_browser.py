@@ -25,7 +25,7 @@ from tests.support.project import LOCK, Project
 
 pytestmark = pytest.mark.slow
 ROOT = Path(__file__).resolve().parents[3]
-# Nothing is fetched, and nobody is told that a browser has started.
+# Keep the browser from making any background requests.
 QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
 # Without these, Chromium spends CPU time on emulating a GPU and on starting processes.
 CHEAP = ["--disable-gpu", "--disable-software-rasterizer", "--disable-site-isolation-trials"]

@@ -18,7 +18,7 @@ from happysim.histories.recording import FileError
 from happysim.spec.linearizability.limits import Limits
 from tests.histories.recorded import verdict
 
-# Two writes, of which one failed, one whose end nobody knows, and a read that overlaps it.
+# Two writes, of which one failed; an indeterminate one; and a read that overlaps it.
 LINES = """\
 {:process 0, :type :invoke, :f :write, :value 1, :time 10}
 {:process 0, :type :ok, :f :write, :value 1, :time 20}
@@ -33,14 +33,14 @@ LINES = """\
 
 
 def as_json(line: str) -> str:
-    """A map of these lines as an object."""
+    """Convert an EDN `line` to a JSON object."""
     line = re.sub(r":(\w+) ", r'"\1": ', line)
     line = re.sub(r":(\w+)(?=[,}])", r'"\1"', line)
     return line.replace("nil", "null").replace("[1 2]", "[1, 2]")
 
 
 def as_log(line: str) -> str:
-    """A map of these lines as `jepsen.util` logs it."""
+    """Convert an EDN `line` to the format that `jepsen.util` logs."""
     found = re.fullmatch(
         r"\{:process (\S+), :type (\S+), :f (\w*:\w+)(?:, :value ([^:]*))?, .*", line
     )
@@ -50,7 +50,7 @@ def as_log(line: str) -> str:
 
 
 def as_row(line: str) -> str:
-    """A map of these lines as a row of a table."""
+    """Convert an EDN `line` to a row of a table."""
     cells = json.loads(as_json(line))
     value = cells.get("value")
     text = "" if value is None else str(value).strip("[]")
@@ -89,7 +89,7 @@ def test_every_format_gives_the_same_history(tmp_path: Path, form: str) -> None:
 
 @pytest.mark.parametrize("separator", [",", ";", "\t"])
 def test_maps_that_a_spreadsheet_has_split_are_put_together(tmp_path: Path, separator: str) -> None:
-    """It takes each comma for the end of a cell, and doubles the quotes in it."""
+    """A spreadsheet splits a line at each comma, and doubles the quotes in a cell."""
     lines = [line.replace(":value 2", ':value "a, b"') for line in MAPS]
     saved = io.StringIO()
     rows = csv.writer(saved, delimiter=separator)
@@ -185,7 +185,7 @@ def test_a_log_whose_operation_is_damaged_is_refused(tmp_path: Path) -> None:
 
 
 def test_lines_that_were_sorted_otherwise_are_refused(tmp_path: Path) -> None:
-    """Or the verdict would be that of another history."""
+    """Otherwise the verdict would be that of another history."""
     rows = "1,invoke,write,1,1\n1,ok,write,1,2\n1,invoke,write,2,5\n1,ok,write,2,6\n"
     rows += "2,invoke,read,,3\n2,ok,read,1,4\n"
     with pytest.raises(FileError, match="line 6: its time 3 is before that of line 5"):

@@ -45,7 +45,7 @@ def test_other_formats_say_the_same(tmp_path: Path) -> None:
 
 
 def test_transactions_without_clients_have_no_times(tmp_path: Path) -> None:
-    """So Elle's own examples are written."""
+    """Elle's own examples are written this way."""
     text = "".join(
         f"{{:type {kind}, :value {value}}}\n"
         for kind, value in [

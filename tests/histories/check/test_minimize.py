@@ -1,4 +1,4 @@
-"""The smallest wrong part: wrong by itself, and no more of it than needed."""
+"""A minimized violation is non-linearizable by itself, and has no needless call."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from happysim.worlds.history import History
 
 
 def one_after_another(*calls: tuple[Any, Any]) -> list[TimedCall]:
-    """Calls of two clients in turn, none of which overlap."""
+    """Return `calls` as sequential calls of two alternating clients."""
     return [
         TimedCall(f"c{at % 2}", operation, 2 * at, 2 * at + 1, result)
         for at, (operation, result) in enumerate(calls)
@@ -27,7 +27,7 @@ def one_after_another(*calls: tuple[Any, Any]) -> list[TimedCall]:
 
 
 def part_of(calls: Sequence[TimedCall], object: Any) -> list[int]:
-    """The calls of the smallest part, of which none may be missing."""
+    """Return the calls of the minimized violation."""
     found = linearize(History.timed(calls), object)
     part = smallest_part(calls, object, found)
     assert part.is_smallest
@@ -43,7 +43,7 @@ KNOWN = {
     "lost update": (
         CasRegister(0),
         [(Cas(0, 1), True), *[(Read(), 1)] * 9, (Cas(0, 2), True)],
-        [9, 10],  # the value was 1, and nobody wrote 0 again
+        [9, 10],  # the value was 1, and no call wrote 0 again
     ),
     "another key": (
         KeyValue(),
@@ -76,7 +76,7 @@ def test_the_first_wrong_return_is_found_from_any_guess() -> None:
 
 
 def has_order(calls: Sequence[TimedCall], held: Sequence[int]) -> bool:
-    """By trying all orders: whether the held calls fit, wherever the others took effect."""
+    """Return by brute force whether the `held` calls are linearizable, with the others free."""
     for count in range(len(held), len(calls) + 1):
         for order in permutations(range(len(calls)), count):
             if not set(held) <= set(order):
@@ -137,7 +137,7 @@ def test_a_part_that_is_too_much_to_find_is_the_beginning(monkeypatch: pytest.Mo
 
 
 def test_a_free_call_takes_effect_only_as_it_did() -> None:
-    """A free compare-and-set that found 1 there explains no 3 where nobody wrote 1."""
+    """A free compare-and-set from 1 to 3 cannot explain a read of 3 if no call wrote 1."""
     calls = one_after_another((Cas(1, 3), True), (Read(), 3))
     assert not FreeCalls(calls, CasRegister()).order([1])[0]
     assert FreeCalls(calls, CasRegister(1)).order([1]) == (True, (0, 1))

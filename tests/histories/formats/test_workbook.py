@@ -20,7 +20,7 @@ Rows = list[list[str | float]]
 
 
 def save(path: Path, **sheets: Rows) -> None:
-    """A workbook with these sheets, and no more in it than it needs."""
+    """Write a minimal workbook with `sheets` to `path`."""
     named = "".join(
         f'<sheet name="{name}" sheetId="{number}" r:id="r{number}"/>'
         for number, name in enumerate(sheets, 1)

@@ -1,6 +1,6 @@
 """Differential test: generated statements on two SQLite connections, on stock Python and searched.
 
-Nobody releases a lock while a statement waits, so a result also says whether SQLite has waited.
+No lock is released while a statement waits, so a result also says whether SQLite has waited.
 """
 
 from __future__ import annotations

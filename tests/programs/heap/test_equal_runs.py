@@ -1,4 +1,4 @@
-"""Nothing that happens beside a run makes it differ: the collector, the watch, the real clock."""
+"""The collector, the watchdog and the real clock do not make equal runs differ."""
 
 import asyncio
 import gc
@@ -86,7 +86,7 @@ def test_the_watch_keeps_nothing_alive_where_it_looks_while_a_state_is_told(monk
     home, seen = sys._getframe(), []
 
     class Name(str):
-        """It is asked for its hash by code that Python has made, as that of a named tuple is."""
+        """Its hash is requested by generated code, such as that of a named tuple."""
 
         def __hash__(self):
             seen.append(running_in(sys._getframe(1), home))

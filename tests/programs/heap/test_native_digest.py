@@ -1,4 +1,4 @@
-"""The native walk says, byte for byte, what the walk in Python says."""
+"""The native walk produces the same bytes as the Python walk."""
 
 import asyncio
 import csv

@@ -1,4 +1,4 @@
-"""Zones give the orders that whole numbers of delays give, tried one by one."""
+"""Zones give the same orders as enumerating all integer delays."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from happysim.programs.schedulers import zone
 
 
 def by_zones(events, now=zone.NOW, waiting=(), done=(-1,)):
-    """An event is the one that sets it off, and the least and the most of its delay."""
+    """Yield the orders of `events`. Each is its cause, and its minimum and maximum delay."""
     for number, (cause, least, most) in enumerate(events):
         if cause == done[-1]:
             now, waiting = zone.with_time(now, least, most), (*waiting, number)

@@ -160,7 +160,7 @@ def processes_in(folder: Path) -> list[str]:
     for each in Path("/proc").glob("[0-9]*"):
         try:
             found += [each.name] * str((each / "cwd").readlink()).startswith(str(folder))
-        except OSError:  # It has ended, or is somebody else's.
+        except OSError:  # It has ended, or belongs to another user.
             continue
     return found
 

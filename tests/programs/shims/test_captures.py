@@ -1,4 +1,4 @@
-"""What a run logs, prints and warns of is heard by that run, whole, and by no other."""
+"""A run captures all of its own logs, output and warnings, and none of another run's."""
 
 import asyncio
 import io

@@ -1,4 +1,4 @@
-"""Libraries of the package index run in programs as they are."""
+"""Libraries from PyPI run unmodified in programs."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ aiohttp, aiosqlite, fastapi, httpx = map(
     pytest.importorskip, ("aiohttp", "aiosqlite", "fastapi", "httpx")
 )
 web, redis = map(pytest.importorskip, ("aiohttp.web", "redis.asyncio"))
-# What is tried here is that they run; `test_network.py` has the orders.
+# These tests only check that the libraries run; `test_network.py` covers the orders.
 QUICK = {"latency": 0.01, "overlaps": 0}
 
 

@@ -1,4 +1,4 @@
-"""What a program changes of all that was there before it leaks into no other run, or program."""
+"""A program's changes to existing objects leak into no other run or program."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What makes a search of programs fast changes nothing that it finds."""
+"""The optimizations of a search of programs do not change its results."""
 
 import asyncio
 import random
@@ -20,7 +20,7 @@ ACTS = "ask", "post", "hurry", "sleep", "job", "race"
 
 
 async def plays(scripts, logs_ports=False):
-    """Clients of one counter. It returns all that anybody has seen."""
+    """Run `scripts` as clients of one counter, and return all that they have seen."""
     heard = []
 
     async def serve(reader, writer):
@@ -59,7 +59,7 @@ async def plays(scripts, logs_ports=False):
 
 
 def results(*arguments, faults=None, **options):
-    """Each result with the fewest choices that lead to it; and how many worlds there are."""
+    """Return the least depth of each result, and the number of states."""
     first = World.of(program("p", plays, *arguments, **options), faults=faults or Faults())
     found, depths, waiting = {}, {first: 0}, [first]
     for world in waiting:
@@ -78,7 +78,7 @@ def results(*arguments, faults=None, **options):
 
 
 def without_shortcuts(monkeypatch):
-    """Each step is made from the beginning, and connections and timers stay as they were made."""
+    """Replay each step from the start, and do not renumber connections or timers."""
     told = local.Content
 
     def as_made(self, walk):
@@ -188,7 +188,7 @@ def test_most_steps_go_on_with_a_run_that_is_alive(monkeypatch):
     monkeypatch.setattr(states, "Running", lambda each: made.append(each) or Running(each))
     report = explore(World.of(program("p", jobs, 12, overlaps=0)))
 
-    # Were only the first run of each state kept, half of the steps of this grid would need one.
+    # If only the first instance of each state were kept, half of these steps would need a new one.
     assert len(made) < report.steps / 5
 
 
