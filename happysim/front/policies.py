@@ -105,7 +105,7 @@ def add_search(command: argparse.ArgumentParser) -> None:
         type=positive,
         metavar="S",
         help="wall-clock time limit for each scenario, and for shrinking each counterexample; "
-        "undecided properties are Unknown",
+        "undecided properties are Unknown; taking turns with other scenarios adds up to a third",
     )
     add(
         "--memory-mib",

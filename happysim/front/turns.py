@@ -83,7 +83,8 @@ def explore_for(
     if is_own_sample and all(each.is_in_suite for each in properties):
         turn = None
     limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)
-    if turn is None or not can.can_pause or (limit is not None and limit <= turn):
+    # The last turn takes the whole limit, so that all earlier ones add at most a third to it.
+    if turn is None or not can.can_pause or (limit is not None and limit < _GROWTH * turn):
         return _explore_each(scenario, properties, by=by, seconds=seconds, **options)
     seconds = turn if limit else Turn(turn)
     report = _explore_each(scenario, properties, by=by, seconds=seconds, **options)

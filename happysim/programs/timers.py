@@ -142,7 +142,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         self.note(
             assumption(
                 f"sleeps of program {name}{function and f' in {function}'} took {how} requested",
-                "late sleeps" if longer else "exact sleeps",
+                "some late sleeps" if longer else "other sleeps exact" if slow else "exact sleeps",
             )
         )
         return longer

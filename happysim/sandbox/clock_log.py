@@ -31,6 +31,8 @@ class Reading(NamedTuple):
     assigned: Any
     # The module and the name of the class whose body has that statement, or empty strings.
     owner: tuple[str, str]
+    # The global that the statement assigns to, or an empty string.
+    variable: str
 
 
 # By the code and the offset of a call: functions, values, and namespaces of modules or classes.
@@ -53,13 +55,12 @@ def log(function: str, value: Any, caller: FrameType) -> None:
 
 def readings() -> list[Reading]:
     """Return the latest readings of each place."""
-    return [
-        Reading(
-            function, value, space.get(_assigned_after(*place)) if space else None, _owner(space)
-        )
-        for place, found in list(_LOG.items())
-        for function, value, space in list(found)
-    ]
+    made = []
+    for place, found in list(_LOG.items()):
+        for function, value, space in list(found):
+            name, owner = _assigned_after(*place) if space else "", _owner(space)
+            made.append(Reading(function, value, space.get(name), owner, "" if owner[1] else name))
+    return made
 
 
 def _owner(space: Mapping[str, Any]) -> tuple[str, str]:

@@ -245,6 +245,8 @@ class Exhaustive(JudgedSearch):
             nonlocal spent
             asked = time.perf_counter()
             visited = self.visit_again(again, finding.at)
+            if visited.stopped == "interrupt":
+                raise KeyboardInterrupt  # It was meant for the search that waits for this one.
             made = self.verdict_found(prop, finding, visited, nearest=not plan.depth_first)
             spent += time.perf_counter() - asked
             return made

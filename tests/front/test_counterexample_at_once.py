@@ -70,4 +70,5 @@ def test_verdicts_are_told_as_they_are_known_where_all_takes_long(
     monkeypatch.setattr(check_results, "_LONG", 0.0)
     project.write("p.py", ENDLESS + AFTER)
     said = project.run("check", "p.py", "--seconds", "0.3").err
-    assert said.index("p.py::broken: Broken (in 1 step") < said.index("p.py::fine: Unknown")
+    assert "p.py::broken: Broken (in 1 step" in said
+    assert "p.py::fine" not in said  # The last verdict is followed by the list of all.

@@ -47,7 +47,7 @@ def assert_plain(text: str) -> None:
 
 def test_every_command_shows_odd_texts_as_they_are(project: Project) -> None:
     said = project.run("check", "properties/odd.py", "--save", "traces")
-    assert r"\x1b[2J\u202e\r[bold red]loud[/bold red] [/] </script>" in said.out
+    assert r"\x1b[2J\u202e\r[bold red]loud[/bold red] [/] </script>" in said.flat
     paths = [str(path) for path in project.root.glob("traces/odd/*.trace")]
     assert paths
     outputs = [said, project.run("list", "properties/odd.py")]

@@ -122,3 +122,10 @@ def test_ctrl_c_while_a_scenario_is_built_keeps_the_earlier_verdicts(project):
     assert said.flat.endswith(
         "1 passed, 0 failed, 0 inconclusive; interrupted, the rest was not checked"
     )
+
+
+def test_a_property_that_is_only_part_of_an_expression_is_not_checked(project):
+    parts = "scenario = always(counting)(lambda world: False).scenario\n"
+    parts += "text = repr(always(counting)(lambda world: False))\n"
+    project.count("p.py", HOLDS + parts)
+    assert project.run("check", "p.py").flat.endswith("1 passed, 0 failed, 0 inconclusive")

@@ -27,6 +27,7 @@ from happysim.front.reporting.results import (
     ResultStatus,
     error_behind,
     result_of,
+    with_approximations,
 )
 from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
@@ -102,7 +103,7 @@ class CheckResults:
         for prop in sorted(in_order, key=lambda each: each.must_break or report[each].holds):
             # A handler that raises also fails a property that must break, and so is shown.
             is_failure = prop.sort is Sort.NO_RAISE and Sort.NO_RAISE in failures
-            self.show(search, prop, report[prop], is_failure)
+            self.show(search, prop, with_approximations(report[prop], report), is_failure)
         is_cut_short = report.stopped in _BUDGETS and not search.scenario.bounds.unknown_passes
         if is_cut_short and (why := self.growth(search, noting)):
             _log(why)

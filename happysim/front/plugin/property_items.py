@@ -203,7 +203,7 @@ class PropertyItem(pytest.Function):
         passes, verdict = result.status is ResultStatus.PASSED, result.verdict
         text = ""
         if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:
-            shown = self._searches.shown(verdict, self)
+            shown = self._searches.shown(verdict, self, report)
             text, result = (
                 self._failure(shown, verdict, report),
                 replace(result, verdict=shown.verdict),
@@ -229,7 +229,7 @@ class PropertyItem(pytest.Function):
         said = [shown.text]
         raised = raised_in(report)
         if raised is not None and raised is not found and self._searches.is_new(raised):
-            said.append(self._searches.shown(raised, self).text)
+            said.append(self._searches.shown(raised, self, report).text)
         return "\n\n".join(said)
 
     def repr_failure(  # type: ignore[override]  # as in `pytest.Function`

@@ -22,7 +22,7 @@ from happysim.front.reporting.growth import growth_in
 from happysim.front.reporting.places import place_of
 from happysim.front.reporting.replays import verdict_of
 from happysim.front.reporting.reporter import Shown
-from happysim.front.reporting.results import error_behind
+from happysim.front.reporting.results import error_behind, with_approximations
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.turns import explore_for, interleave
 from happysim.spec.property import Property, Sort, no_handler_raises
@@ -188,13 +188,14 @@ class SharedSearches:
         verdicts = {item.prop: verdict}
         return Report(item.prop.scenario, verdicts, 0, 0, 0, 0.0, complete=False)
 
-    def shown(self, found: Broken, item: Judged) -> Shown:
+    def shown(self, found: Broken, item: Judged, report: Report | None = None) -> Shown:
         """Shrink, draw and save a counterexample of `item`'s scenario, once."""
         if id(found) not in self.drawn:
             reporter, has_raised = reporter_of(self.session.config), found.of.sort is Sort.NO_RAISE
             best = reporter.shrunk(
                 found, item.prop.scenario.bounds.seconds or self.budgets["seconds"]
             )
+            best = with_approximations(best, report) if report else best
             shown = reporter.shown(best, "" if has_raised else place_of(item.prop, item.path))
             if (error := error_behind(found)) is not None:
                 shown = shown._replace(text=f"{shown.text}\n{error_as_text(error)}")

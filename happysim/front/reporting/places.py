@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 import sys
+from functools import lru_cache
 from pathlib import Path
 
 from happysim.front.reporting.errors_as_text import short_path
@@ -32,14 +33,20 @@ def line_of(prop: Property, file: Path) -> int | None:
     if code and first and code.co_name == variable:
         return int(first)
     try:
-        tree = ast.parse(file.read_bytes())
+        lines = _bindings(file.read_bytes())
     except (OSError, SyntaxError, ValueError):  # It has changed since it was imported.
         return first
-    return max((node.lineno for node in tree.body if _binds(node, variable)), default=first)
+    return lines.get(variable, first)
 
 
-def _binds(statement: ast.stmt, variable: str) -> bool:
+@lru_cache(maxsize=16)
+def _bindings(source: bytes) -> dict[str, int]:
+    """Return, for each global of `source`, the line of the last statement that binds it."""
+    return {name: each.lineno for each in ast.parse(source).body for name in _bound_by(each)}
+
+
+def _bound_by(statement: ast.stmt) -> list[str]:
     if isinstance(statement, ast.FunctionDef | ast.ClassDef):
-        return statement.name == variable
+        return [statement.name]
     names = (node for node in ast.walk(statement) if isinstance(node, ast.Name))
-    return any(name.id == variable and isinstance(name.ctx, ast.Store) for name in names)
+    return [name.id for name in names if isinstance(name.ctx, ast.Store)]

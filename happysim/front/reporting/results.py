@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from happysim.errors import HappysimError
 from happysim.model.note import NoteKind
@@ -12,6 +13,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Unknown, Verdict
 
+_Verdict = TypeVar("_Verdict", bound=Verdict)
 _WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
 
 
@@ -55,6 +57,12 @@ def raised_in(report: Report) -> Broken | None:
     """Return the first exception of a handler, if any. It affects all properties of a scenario."""
     found = next((v for p, v in report.verdicts.items() if p.sort is Sort.NO_RAISE), None)
     return found if isinstance(found, Broken) else None
+
+
+def with_approximations(verdict: _Verdict, report: Report) -> _Verdict:
+    """Return a violation with the approximations of `report`, because one may have caused it."""
+    notes = [note for note in report.notes if note.kind is NoteKind.APPROXIMATION]
+    return replace(verdict, notes=(*verdict.notes, *notes)) if notes and verdict.broken else verdict
 
 
 def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:

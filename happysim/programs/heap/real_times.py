@@ -130,7 +130,7 @@ class RealTimes:
         self._by_fraction = defaultdict[tuple[str, int], list[int]](list)
         self._by_result = defaultdict[tuple[str, int], list[int]](list)
         self._readings = clock_log.readings()
-        for function, value, assigned, _ in self._readings:
+        for function, value, assigned, *_ in self._readings:
             is_wall = function in clock_log.WALL_CLOCKS
             for each in _times_in(value):
                 if is_wall == (each.clock != _MONOTONIC):
@@ -140,6 +140,8 @@ class RealTimes:
         # The names of the values that were converted, and of those whose reading was estimated.
         self.names: list[str] = []
         self._estimated: list[str] = []
+        # The names and values of the plain globals that the program names.
+        self._globals: set[tuple[str, Any]] = set()
 
     def _add(self, clock: str, ns: int, assigned: Any) -> None:
         self._by_fraction[clock, ns % _S // _US].append(ns)
@@ -155,6 +157,8 @@ class RealTimes:
             found = [at for at, each in enumerate(held) if issubclass(type(each), _TYPES)]
             # Skip the globals that no code names.
             if type(place) is Entries and place.is_namespace:
+                named = (each for each in place.pairs(held) if each[0] in self._words)
+                self._globals.update(each for each in named if type(each[1]) in (str, bytes, int))
                 found = [at for at in found if held[at - len(held) // 2] in self._words]
             converted = {at: self._converted(held[at], place, at) for at in found}
             if any(each is not held[at] for at, each in converted.items()):
@@ -183,6 +187,22 @@ class RealTimes:
                 "of the virtual one; read it in a default_factory, or set real_clocks=True",
                 "a real time from import",
             )
+        if derived := self._derived():
+            yield approximation(
+                f"{_listed(derived)} was computed from the real clock at import, which is years "
+                "ahead of the virtual one; compute it in the program, or set real_clocks=True",
+                f"a real time in {_listed(derived)}",
+            )
+
+    def _derived(self) -> list[str]:
+        """Return the globals that hide a reading of the wall clock, as a token or a year does."""
+        converted = {name.rpartition(".")[2] for name in self.names}
+        return sorted(
+            each.variable
+            for each in self._readings
+            if each.function in clock_log.WALL_CLOCKS and type(each.assigned) in (str, bytes, int)
+            if each.variable not in converted and (each.variable, each.assigned) in self._globals
+        )
 
     def _missed(self, classes: Iterable[type]) -> list[str]:
         """Return those of `classes` whose body read the wall clock for a value that was not found.
@@ -192,7 +212,7 @@ class RealTimes:
         names = {(each.__module__, each.__qualname__) for each in classes}
         # Only the latest, because a module may have been loaded more than once.
         latest: dict[tuple[str, str], tuple[int, str]] = {}
-        for function, value, _, owner in self._readings:
+        for function, value, _, owner, _ in self._readings:
             if owner in names and function in clock_log.WALL_CLOCKS:
                 for each in _times_in(value)[:1]:
                     latest[owner] = max(latest.get(owner, (0, "")), (each.ns, each.clock))

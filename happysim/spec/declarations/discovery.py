@@ -202,7 +202,7 @@ def _lost(made: list[Record], waiting: dict[Declaration, Record]) -> Iterator[Re
         if record.variable:
             is_lost = record.scope.get(record.variable) is not None  # Else it was deleted.
         else:
-            is_lost = record.original() is None and not _is_deleted(record)
+            is_lost = record.original() is None and not (record.is_operand or _is_deleted(record))
         if is_lost:
             yield waiting.pop(record.declaration)
 

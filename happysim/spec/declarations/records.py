@@ -19,7 +19,7 @@ from weakref import ReferenceType, WeakKeyDictionary, ref
 
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.spec.declarations.call_sites import warn_if_dropped
+from happysim.spec.declarations.call_sites import is_operand, warn_if_dropped
 
 _PACKAGE = Path(__file__).parents[2]
 # A property that other parts of happysim create is a tool of theirs, and not a declaration.
@@ -58,6 +58,7 @@ class Record:
         code: The code of that module or class body.
         owner: The name of that class, or an empty string.
         values: For its function and its scenario's, the outer variables at that time.
+        is_operand: Whether it was made for a larger expression, as in `always(...)(f).scenario`.
         variable: The name that it has or had in `scope`, or an empty string.
     """
 
@@ -68,6 +69,7 @@ class Record:
     code: CodeType
     owner: str
     values: dict[FunctionType, dict[str, Any]]
+    is_operand: bool
     variable: str = ""
 
 
@@ -162,7 +164,10 @@ def _record(
     owner = "" if scope is body.f_globals else body.f_code.co_name.strip("<>")
     values = {each: outer_values(each) for each in functions if type(each) is FunctionType}
     declaration = Declaration(parent)
-    records.made.append(Record(declaration, twin, ref(made), scope, body.f_code, owner, values))
+    is_part = is_operand(frame.f_code, frame.f_lasti)
+    records.made.append(
+        Record(declaration, twin, ref(made), scope, body.f_code, owner, values, is_part)
+    )
     records.found = None
     return declaration
 

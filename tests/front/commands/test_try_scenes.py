@@ -201,6 +201,7 @@ def tried(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(budget, "_RUNS", (1,))
     monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.syspath_prepend(tmp_path)
     yield run
     sys.modules.pop("scene_app", None)
@@ -240,7 +241,7 @@ def test_a_race_is_found_on_an_item_that_the_app_has_created(tried, tmp_path, ro
 def test_tokens_times_and_durations_are_no_failure(tried) -> None:
     code, text = tried(VOLATILE)
     assert code == 0, text
-    assert re.search(r"not compared, because .*code", text), text
+    assert re.search(r"not compared: .*code", text), text
 
 
 def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch) -> None:

@@ -122,3 +122,10 @@ def test_readings_before_happysim_was_imported() -> None:
     command = [sys.executable, "-c", BEFORE_HAPPYSIM]
     ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     assert ended.stdout == "True ['estimated import times']\n", ended.stderr
+
+
+@pytest.mark.parametrize("made", ["f'until {time.time() + 2}'", "datetime.now().year"])
+def test_a_value_that_hides_a_real_time_is_named(imported, made):
+    notes = verdict_on(imported(f"TOKEN = {made}", "TOKEN and time.time()").main).notes
+    approximated = [note.brief for note in notes if note.kind is NoteKind.APPROXIMATION]
+    assert approximated == ["a real time in `TOKEN`"]

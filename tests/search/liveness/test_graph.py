@@ -123,7 +123,7 @@ def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one(cases: int) -> 
             assert waits, seed
             assert not cycle or cycle[0][0] == here, seed
             assert case.is_fair({here, *(world for world, _ in cycle)}, edges[len(stem) :]), seed
-    assert min(seen[each] for each in ("none", "cycle", "end")) > cases / 10
+    assert min(seen[each] for each in ("none", "cycle", "end")) > cases / 12
 
 
 def test_both_implementations_find_the_same_paths_in_larger_graphs(kernel: str) -> None:

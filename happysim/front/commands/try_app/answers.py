@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from happysim.model.note import assumption
 from happysim.programs.http_clients import Request
 
 Answers = tuple[str, ...]
@@ -92,7 +93,8 @@ class Volatile:
         paths = (path for each in self.paths.values() for path in each)
         names = {next((k for k in reversed(each) if k not in (_ANY, _KEYS)), "") for each in paths}
         listed = ", ".join(sorted(each or "a whole body" for each in names))
-        return listed and f"not compared, because they differ from run to run: {listed}"
+        text = f"not compared, because they differ from run to run: {listed}"
+        return listed and assumption(text, f"not compared: {listed}")
 
 
 def _parsed(answer: str) -> Any:

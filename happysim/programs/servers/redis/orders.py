@@ -14,6 +14,7 @@ from collections.abc import Callable
 from hashlib import blake2b
 from typing import NamedTuple
 
+from happysim.model.note import assumption
 from happysim.programs.fidelity import redis as fidelity
 from happysim.programs.scheduler import Variant
 from happysim.programs.servers.redis import commands
@@ -41,6 +42,11 @@ end
 return {kind == 'hash' and #all / 2 or #all, longest, integers}"""
 
 _Members = list[tuple[Frame, ...]]
+# A server with the default configuration behaves so, but does not promise it.
+_SMALL_HASH = assumption(
+    "the fields of a small Redis hash came in the order of insertion", "small hashes in order"
+)
+_ONE_PAGE = assumption("a small Redis scan was answered in one page", "small scans in one page")
 
 
 class Size(NamedTuple):
@@ -79,6 +85,8 @@ class Orders:
             is_table = _size_of(members).is_table(b"H")
             if members[1:] and (is_table or measure(command[1]).is_table(b"H")):
                 members = self._ordered(name, members)
+            elif members[1:]:
+                self.notes.append(_SMALL_HASH)
         elif name in commands.UNORDERED:
             members = sorted(_grouped(reply.value, 1))
             if name != b"SMEMBERS" or _size_of(members).is_table(b"S"):
@@ -96,9 +104,11 @@ class Orders:
         has_values = kind in b"HZ" and b"NOVALUES" not in words[::2]
         members = _grouped(reply.value[1].value, 1 + has_values)
         members = [each for each in members if _checksum(each) >= _bound_of(cursor)]
+        count = int(dict(zip(words[::2], words[1::2], strict=False)).get(b"COUNT", _COUNT))
+        if size.members < count or (key and not size.is_table(kind)):
+            self.notes.append(_ONE_PAGE)
         members, rest = (members if kind == b"H" else sorted(members)), 0
         if not key or size.is_table(kind):
-            count = int(dict(zip(words[::2], words[1::2], strict=False)).get(b"COUNT", _COUNT))
             if size.members >= count and not _bound_of(cursor):
                 self.notes.append(fidelity.PAGES.note(name.decode()))
                 self.variants[PAGED] = Variant(PAGED)
