@@ -53,7 +53,7 @@ def agrees_with_golden(name: str, text: str) -> None:
         ("shrink.txt", "shrink {long}", 0),
     ],
 )
-def test_what_a_person_sees_is_in_its_golden_file(
+def test_the_output_matches_its_golden_file(
     lock: Project, name: str, command: str, code: int
 ) -> None:
     trace = lock.trace() if "{" in command else Path()
@@ -74,7 +74,7 @@ def test_a_saved_trace_is_in_its_golden_file(lock: Project) -> None:
     agrees_with_golden("trace.txt", lock.trace().read_text())
 
 
-def test_a_replay_of_what_is_mended_says_what_has_changed(lock: Project) -> None:
+def test_a_replay_of_a_fixed_bug_says_what_has_changed(lock: Project) -> None:
     trace = lock.trace()
     lock.edit("properties/lock.py", ("not self.fenced or ", ""))
     said = lock.run("replay", str(trace))
@@ -114,7 +114,7 @@ def test_the_exit_code_says_how_it_went(
     assert project.run("check", "p.py", *options).code == code
 
 
-def test_replay_tells_broken_from_mended_and_a_witness_from_a_counterexample(
+def test_replay_distinguishes_broken_from_fixed_and_witness_from_counterexample(
     project: Project,
 ) -> None:
     project.count("p.py", BREAKS)
@@ -143,7 +143,7 @@ def test_a_reachable_property_replays_as_reached(project: Project) -> None:
     assert project.run("replay", str(trace)).code == 3
 
 
-def test_a_timed_trace_replays_in_time(project: Project) -> None:
+def test_a_timed_trace_replays_in_virtual_time(project: Project) -> None:
     """A simulated failure is saved with its times, and its timed replay fails until it is fixed."""
     project.write("ring.py", RING)
     assert project.run("check", "ring.py", "--save", "kept").code == 1
@@ -214,7 +214,7 @@ def test_a_saved_trace_is_realised_within_bounds_or_ruled_out(project: Project) 
     assert "rings_once is no longer violated: this schedule does not violate it" in mended.err
 
 
-def test_a_run_in_time_of_a_scenario_with_a_list_is_saved(project: Project) -> None:
+def test_a_timed_run_of_a_scenario_with_a_list_is_saved(project: Project) -> None:
     ring = RING.replace("def one():", "def one(names=()):")
     ring = ring.replace('Bell("a")', "*map(Bell, names)")
     project.write("ring.py", ring.replace("@always(one)", "@always(one, names=['a'])"))
@@ -225,7 +225,7 @@ def test_a_run_in_time_of_a_scenario_with_a_list_is_saved(project: Project) -> N
         assert project.run("replay", str(trace)).code == 1
 
 
-def test_what_bounds_rule_out_exits_with_0(project: Project) -> None:
+def test_a_trace_that_bounds_rule_out_exits_with_0(project: Project) -> None:
     """Three seconds on one clock outlast one second on another, unless the drift is large."""
     two = RING.replace("@bounded(by=simulated(until=5))\n", "")
     two = two.replace('World.of(Bell("a"))', 'World.of(Bell("a"), Bell("b"))')
@@ -323,7 +323,7 @@ WRONG = {
 
 
 @pytest.mark.parametrize(("command", "said"), WRONG.values(), ids=WRONG)
-def test_bad_usage_is_told_in_a_line_and_exits_with_2(
+def test_bad_usage_is_reported_in_a_line_and_exits_with_2(
     project: Project, command: str, said: str
 ) -> None:
     project.count("p.py", HOLDS)
@@ -368,7 +368,7 @@ def test_one_file_that_cannot_be_imported_does_not_hide_the_others(project: Proj
     assert "happysim: properties/wrong.py: cannot be imported: SyntaxError: " in said.err
 
 
-def test_a_demand_is_searched_beside_the_others(project: Project) -> None:
+def test_a_liveness_property_is_searched_beside_the_others(project: Project) -> None:
     again = "\n@eventually(counting)\ndef never(world):\n    return False\n"
     project.count("p.py", f"from happysim import eventually\n{HOLDS}{again}")
     for by in ([], ["--by", "bfs"]):
@@ -378,20 +378,20 @@ def test_a_demand_is_searched_beside_the_others(project: Project) -> None:
         assert "liveness violated; the run can stop here" in said.out
 
 
-def test_the_version_is_told(project: Project) -> None:
+def test_the_version_is_printed(project: Project) -> None:
     assert re.fullmatch(r"happysim \d+\.\d+\.\d+(\.dev\d+)?\n", project.run("--version").out)
 
 
 # -- details of a check --------------------------------------------------------------------------
 
 
-def test_what_must_break_is_drawn_only_where_asked(lock: Project) -> None:
+def test_an_expected_violation_is_drawn_only_on_request(lock: Project) -> None:
     target = "properties/lock.py::caught"
     assert "broken: the store took [2, 1]" not in lock.run("check", target).out
     assert "broken: the store took [2, 1]" in lock.run("check", target, "--show").out
 
 
-def test_a_handler_that_raises_is_drawn_where_another_mistake_should_be_caught(
+def test_a_raising_handler_is_drawn_if_another_violation_was_expected(
     project: Project,
 ) -> None:
     project.count(
@@ -405,7 +405,7 @@ def test_a_handler_that_raises_is_drawn_where_another_mistake_should_be_caught(
     assert "no_handler_raises: Broken (in 1 step, shortest)" in said.out
 
 
-def test_what_is_unknown_and_may_be_is_not_told_to_hold(project: Project) -> None:
+def test_an_allowed_unknown_is_not_reported_to_hold(project: Project) -> None:
     loose = "\n@bounded(max_worlds=2, unknown_passes=True)\ndef s():\n    return counting()\n"
     project.count("p.py", f"from happysim import bounded\n{HOLDS}{loose}part = small.over(s)\n")
     said = project.run("check", "p.py")
@@ -413,14 +413,14 @@ def test_what_is_unknown_and_may_be_is_not_told_to_hold(project: Project) -> Non
     assert "\n1 passed, 0 failed, 1 inconclusive (1 allowed)\n" in said.out
 
 
-def test_a_random_find_is_shrunk_and_says_from_what(lock: Project) -> None:
+def test_a_random_counterexample_is_shrunk_and_shows_its_original_length(lock: Project) -> None:
     said = lock.run("check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3")
     found = re.search(r"unfenced: violated in (\d+) steps; shrinking.*: Broken \(in 7 ", said.flat)
     assert found is not None
     assert int(found[1]) > 7
 
 
-def test_a_property_asked_for_twice_is_judged_once(lock: Project) -> None:
+def test_a_property_requested_twice_is_checked_once(lock: Project) -> None:
     said = lock.run("check", "properties/lock.py::caught", "properties", "properties/lock.py")
     assert said.out.count("  caught  ") == 1
 
@@ -436,7 +436,7 @@ def test_a_handler_that_raises_is_drawn_once_for_all_its_properties(project: Pro
     assert said.out.count("saved: traces/p/no_handler_raises--") == 1
 
 
-def test_a_vacuous_run_says_so_and_is_unknown_where_strict(project: Project) -> None:
+def test_a_vacuous_run_is_reported_and_is_unknown_in_strict_mode(project: Project) -> None:
     scenario = "lambda: World.of(Counter('a'), faults=Faults(drops=1))"
     project.count("p.py", f"from happysim import Faults\np = always({scenario})(bool)\n")
     for code, options in ((0, []), (3, ["--strict"])):
@@ -450,7 +450,7 @@ def test_a_name_with_brackets_is_printed_as_it_is(project: Project) -> None:
     assert "[red]it[/red] is [2]" in project.run("check", "p.py").out.splitlines()[-3]
 
 
-def test_of_a_long_reason_the_table_has_the_first_line_and_the_picture_all(
+def test_a_long_reason_is_cut_in_the_table_and_whole_in_the_diagram(
     project: Project,
 ) -> None:
     project.count("p.py", BREAKS.replace("it is 2", "it is 2\\nand more"))
@@ -473,7 +473,7 @@ def test_a_trace_that_was_edited_is_not_overwritten(lock: Project) -> None:
 # -- show and shrink -----------------------------------------------------------------------------
 
 
-def test_show_says_so_where_the_trace_breaks_nothing_any_more(project: Project) -> None:
+def test_show_reports_a_trace_that_no_longer_fails(project: Project) -> None:
     project.count("p.py", BREAKS)
     trace = project.trace("p.py")
     project.count("p.py", BREAKS.replace("< 2", "< 9"))
@@ -498,7 +498,7 @@ def test_shrink_leaves_the_old_trace_and_writes_beside_it(lock: Project, folder:
     assert Path(new).parent == Path(beside, "lock")
 
 
-def test_shrink_of_what_is_not_broken_says_that_there_is_nothing_to_do(project: Project) -> None:
+def test_shrink_of_a_passing_trace_says_that_there_is_nothing_to_do(project: Project) -> None:
     project.count("p.py", BREAKS)
     trace = project.trace("p.py")
     project.count("p.py", BREAKS.replace("< 2", "< 9"))
@@ -533,7 +533,7 @@ def interrupted(*_: Any, **__: Any) -> None:
     raise KeyboardInterrupt
 
 
-def test_ctrl_c_ends_a_check_with_what_is_known(
+def test_ctrl_c_ends_a_check_with_its_partial_results(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # 4 ** 6 states; the search reports progress every 512.
@@ -548,7 +548,7 @@ def test_ctrl_c_ends_a_check_with_what_is_known(
     assert project.run("check", "p.py::later").code == 3
 
 
-def test_ctrl_c_ends_a_check_in_time_and_not_one_scenario_of_it(
+def test_ctrl_c_ends_a_whole_timed_check_and_not_one_scenario(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(progress.Progress, "__call__", interrupted)
@@ -624,7 +624,7 @@ def test_a_signal_ends_a_real_search_and_its_reader_may_leave_early(project: Pro
     assert (search.returncode, said.replace(b"searching\n", b"")) == (3, b"")
 
 
-def test_a_terminal_that_knows_ascii_alone_is_given_no_more(lock: Project) -> None:
+def test_an_ascii_terminal_gets_only_ascii(lock: Project) -> None:
     command = [sys.executable, "-m", "happysim", "replay", str(lock.trace())]
     environment = {**os.environ, "PYTHONIOENCODING": "ascii"}
     finished = subprocess.run(command, env=environment, capture_output=True, check=False)

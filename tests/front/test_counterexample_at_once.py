@@ -64,7 +64,7 @@ def test_neither_an_undecided_property_nor_an_endless_scenario_holds_it_back(
     assert "@bounded(within=lambda world: all(each.ticks <= 5 " in said.err
 
 
-def test_verdicts_are_told_as_they_are_known_where_all_takes_long(
+def test_verdicts_are_logged_as_they_arrive_in_a_long_check(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(check_results, "_LONG", 0.0)

@@ -50,7 +50,7 @@ WAY = """
     ],
 )
 @pytest.mark.parametrize("by", sized(["bfs", "pct"], ["bfs", "dfs", "uniform", "pct"]))
-def test_what_a_handler_does_wrong_is_a_counterexample(
+def test_a_handler_error_is_a_counterexample(
     project: Project, handler: str, said: str, by: str
 ) -> None:
     project.write("p.py", WRONG.format(handler=handler) + BY_HAND)
@@ -90,9 +90,7 @@ def test_what_a_handler_does_wrong_is_a_counterexample(
         ("p = must_break(always(counting)(lambda w: 1 // (3 - w['a'].n) < 9))\n", "raised Zero"),
     ],
 )
-def test_what_a_property_does_wrong_is_a_counterexample(
-    project: Project, judged: str, said: str
-) -> None:
+def test_a_property_error_is_a_counterexample(project: Project, judged: str, said: str) -> None:
     project.write("p.py", WRONG.format(handler="pass") + judged)
     checked = project.run("check", "p.py")
     assert checked.code == 2
@@ -121,7 +119,7 @@ def test_a_guard_that_raises_is_a_counterexample(project: Project, by: str, step
     assert "no longer violated" in project.run("replay", str(path)).out
 
 
-def test_an_error_does_not_keep_others_from_being_judged(project: Project) -> None:
+def test_an_error_does_not_keep_other_properties_from_being_checked(project: Project) -> None:
     raises = "@always(counting)\ndef p(world):\n    return 1 // (3 - world['a'].n) < 9\n"
     small = "@always(counting)\ndef small(world):\n    return world['a'].n < 4\n"
     tiny = "@always(counting)\ndef tiny(world):\n    return world['a'].n < 2\n"
@@ -133,7 +131,7 @@ def test_an_error_does_not_keep_others_from_being_judged(project: Project) -> No
     assert "p: Broken (in 3 " in checked.out
 
 
-def test_what_a_handler_raises_is_shown_beside_what_is_broken(project: Project) -> None:
+def test_a_handler_exception_is_shown_beside_a_violation(project: Project) -> None:
     tiny = "@always(counting, wrong=True)\ndef tiny(world):\n    return world['b'].n < 3\n"
     project.write("p.py", WRONG.format(handler="raise KeyError(7)") + tiny)
     checked = project.run("check", "p.py")
@@ -207,7 +205,7 @@ NEVER = RAISES.replace("<", ">")
         ),
     ],
 )
-def test_an_error_in_time_is_a_counterexample_without_needless_faults(
+def test_a_timed_error_is_a_counterexample_without_needless_faults(
     project: Project, handler: str, judged: str, said: str, by: str
 ) -> None:
     project.write("p.py", IN_TIME.format(handler=handler) + judged)
@@ -225,9 +223,7 @@ def test_an_error_in_time_is_a_counterexample_without_needless_faults(
 
 @pytest.mark.parametrize("by", ["bfs", "simulated"])
 @pytest.mark.parametrize("wrong", ["7", "call('nobody', Add())", "post('nobody', Add())"])
-def test_what_a_client_script_does_wrong_is_a_counterexample(
-    project: Project, wrong: str, by: str
-) -> None:
+def test_a_client_script_error_is_a_counterexample(project: Project, wrong: str, by: str) -> None:
     script = f"def user():\n    yield sleep(0.5)\n    yield {wrong}\n"
     project.write("p.py", IN_TIME.format(handler="pass") + script + TRUE)
     project.edit("p.py", ('Counter("a")', 'Counter("a"), Script("c", user)'))
@@ -236,14 +232,16 @@ def test_what_a_client_script_does_wrong_is_a_counterexample(
     assert "script c" in checked.out.partition("× broken")[2], checked.err
 
 
-def test_an_error_of_one_property_among_several_catches_no_mistake(project: Project) -> None:
+def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
+    project: Project,
+) -> None:
     judged = f"p = must_break(together(counting, always(counting)({RAISES})))"
     project.write("p.py", IN_TIME.format(handler="pass") + judged)
     assert project.run("check", "p.py").code == 2
 
 
 @pytest.mark.parametrize(("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)])
-def test_a_long_way_in_time_is_shown(
+def test_a_long_timed_run_is_shown(
     project: Project, monkeypatch: pytest.MonkeyPatch, handler: str, code: int
 ) -> None:
     monkeypatch.setattr(minimize, "_LONG", 5)

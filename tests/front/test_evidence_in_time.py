@@ -84,7 +84,7 @@ def kept(project: Project, name: str) -> str:
     return str(trace)
 
 
-def test_the_picture_has_the_fault_that_mattered_and_what_set_the_timer_anew(
+def test_the_diagram_has_the_relevant_fault_and_the_timer_reset(
     project: Project,
 ) -> None:
     project.write("yard.py", WATCHDOG)
@@ -110,9 +110,7 @@ CHANGES = {
 @pytest.mark.parametrize(
     ("change", "how"), thinned(product(CHANGES, ["new", "timed", "untimed"]), 2)
 )
-def test_a_trace_stays_red_until_the_mistake_is_mended(
-    project: Project, change: str, how: str
-) -> None:
+def test_a_trace_fails_until_the_bug_is_fixed(project: Project, change: str, how: str) -> None:
     project.write("yard.py", WATCHDOG)
     if how == "new":
         trace = kept(project, "yard.py")
@@ -128,7 +126,7 @@ def test_a_trace_stays_red_until_the_mistake_is_mended(
         assert project.run("replay", "--in-time", trace).code == code
 
 
-def test_a_message_that_comes_too_late_does_so_after_a_change_as_well(project: Project) -> None:
+def test_a_late_message_is_still_late_after_a_code_change(project: Project) -> None:
     """The message was still in flight when the watchdog fired."""
     faults = "at(2.9, Degrade(Link(constant(2)), 'worker', 'dog'), lasting=3)"
     late = WATCHDOG[: WATCHDOG.index("FAULTS = [")] + f"FAULTS = [{faults}]\n"
@@ -182,7 +180,7 @@ def it_is_answered(world):
 """
 
 
-def test_a_demand_in_time_is_shown_with_its_fault_and_met_once_mended(project: Project) -> None:
+def test_a_timed_property_is_shown_with_its_fault_and_holds_once_fixed(project: Project) -> None:
     project.write("ask.py", ASKER.replace("AGAIN", ""))
     trace = kept(project, "ask.py")
     said = project.run("replay", trace)
@@ -230,7 +228,7 @@ def all_is_done(world):
 """
 
 
-def test_what_a_cut_has_lost_is_shown_with_the_cut(project: Project) -> None:
+def test_messages_lost_in_a_partition_are_shown_with_the_partition(project: Project) -> None:
     project.write("jobs.py", JOBS)
     said = project.run("replay", kept(project, "jobs.py"))
     assert said.code == 1
@@ -327,7 +325,7 @@ def in_time(world):
 """
 
 
-def test_a_property_that_reads_the_time_says_the_same_of_the_evidence(project: Project) -> None:
+def test_a_property_that_reads_the_time_agrees_on_the_counterexample(project: Project) -> None:
     project.write("properties/deadline.py", DEADLINE)
     said = project.run("replay", str(project.trace("properties/deadline.py")))
     assert "violated in 3 steps, as recorded" in said.out

@@ -42,7 +42,7 @@ def saved(project: Project, name: str = "overtaken") -> str:
     return str(project.trace(f"p.py::{name}"))
 
 
-def test_a_bar_leads_from_the_end_of_the_cycle_to_its_beginning() -> None:
+def test_the_diagram_links_the_end_of_the_cycle_to_its_start() -> None:
     verdict = check(broken.answer_lost)
     bars = [line[:3] for line in show(verdict, width=100).splitlines()[3:-1]]
     assert bars == ["  0", "  1", "  2", "╭►3", "│ 4", "╰─ "]
@@ -109,7 +109,7 @@ def test_a_replay_follows_the_code(
         ("cycle: 7\nhot: 5", "remove one"),
     ],
 )
-def test_a_wrong_header_is_refused(project: Project, header: str, said: str) -> None:
+def test_a_wrong_header_is_rejected(project: Project, header: str, said: str) -> None:
     path = saved(project)
     project.edit(path, ("cycle: 7", header))
     replayed = project.run("replay", path)
@@ -128,7 +128,7 @@ def test_stem_and_cycle_shrink(seed: int) -> None:
     assert (len(small.schedule), small.cycle, small.minimal) == (5, 3, True)
 
 
-def test_a_cycle_that_is_not_fair_is_no_counterexample() -> None:
+def test_an_unfair_cycle_is_not_a_counterexample() -> None:
     found = check(broken.token_lost)
     with pytest.raises(ValueError, match="does not violate"):
         shrink(replace(found, cycle=1))
@@ -137,7 +137,7 @@ def test_a_cycle_that_is_not_fair_is_no_counterexample() -> None:
     assert lasso_of(follow(world, found.schedule[:-1]), found.of) is None
 
 
-def test_a_replay_sees_that_a_timer_is_no_longer_set_anew(project: Project) -> None:
+def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> None:
     source = Path(test_renewals.__file__).read_text(encoding="utf-8")
     project.write("p.py", source)
     path = str(project.trace("p.py::stands"))

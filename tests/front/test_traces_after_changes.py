@@ -155,7 +155,7 @@ def test_a_bug_one_step_beyond_a_schedule_that_is_followed_exactly_fails(
 
 
 @pytest.mark.parametrize("name", ["paid twice", "paid twice, timed", "no retry, timed"])
-def test_a_handler_that_now_raises_before_the_bug_is_no_fix(project: Project, name: str) -> None:
+def test_a_handler_that_now_raises_before_the_bug_is_not_a_fix(project: Project, name: str) -> None:
     path = saved(project, FAILURES[name].source)
     project.edit("system.py", ("host.send(to, body)", "raise KeyError(to)"))
     said = project.run("replay", path)

@@ -67,7 +67,7 @@ def test_one_search_alone_has_no_turns_and_one_with_an_error_no_report() -> None
     assert run({"wrong": 0.0, "long": 9.0}) == (["long None"], ["wrong 1.0", "long None"])
 
 
-def test_what_is_known_at_ctrl_c_is_told() -> None:
+def test_partial_results_are_reported_at_ctrl_c() -> None:
     order, _ = run({"a": 9.0, "b": 9.0, "c": 0.5, "d": 9.0}, interrupted="b")
     assert order == ["c None", "b interrupt", "a interrupt", "d interrupt"]
 

@@ -89,7 +89,7 @@ def test_a_table_has_the_verdict_of_its_calls(
 
 
 @pytest.mark.parametrize("text", ["[1, 2", '{"a": }', '{"a": 1, "a": 2}', "[{}] 2", "[" * 9999])
-def test_what_is_no_json_is_refused(text: str) -> None:
+def test_invalid_json_is_rejected(text: str) -> None:
     with pytest.raises(FileError, match="line 1"):
         json_table(text, (), Limits())
 
@@ -97,6 +97,6 @@ def test_what_is_no_json_is_refused(text: str) -> None:
 @pytest.mark.parametrize(
     "form", ["1 {}", "[{{'a': {}}}]".replace("'", '"'), "op,start,end\nread,{},2\n"]
 )
-def test_a_number_without_end_is_no_accident(form: str) -> None:
+def test_a_huge_number_raises_a_file_error(form: str) -> None:
     with pytest.raises(FileError):
         history_of(form.format("9" * 5000))

@@ -112,7 +112,7 @@ async def hides(make, read, wrong):
 
 
 @pytest.mark.parametrize("corner", CORNERS)
-def test_a_bit_is_found_wherever_it_lies(corner) -> None:
+def test_a_bit_is_found_wherever_it_is_stored(corner) -> None:
     for wrong in 0, 1:
         assert "AssertionError" in str(verdict_on(program("main", hides, *CORNERS[corner], wrong)))
 
@@ -176,7 +176,7 @@ UNAWAITED = {
 
 
 @pytest.mark.parametrize("way", UNAWAITED)
-def test_an_assertion_that_nobody_awaits_counts(way) -> None:
+def test_an_assertion_in_a_task_that_is_never_awaited_counts(way) -> None:
     async def main():
         UNAWAITED[way]()
         await asyncio.sleep(1)

@@ -75,7 +75,7 @@ async def both_wait(in_one_order):
     await asyncio.gather(hold(first, second), hold(*others))
 
 
-def test_a_program_that_waits_for_ever_is_broken_with_its_line() -> None:
+def test_a_deadlocked_program_is_broken_with_its_line() -> None:
     broken = judged(both_wait, False)
     assert isinstance(broken, Broken)
     assert "nothing else can happen (test_program.py, line" in str(broken)
@@ -93,7 +93,7 @@ async def two_timers(first, second):
     assert rung == [first, second], rung
 
 
-def test_timers_ring_in_the_order_of_their_times_and_those_of_one_moment_in_any() -> None:
+def test_timers_fire_by_deadline_and_ties_in_any_order() -> None:
     assert isinstance(judged(two_timers, 1, 2), Holds)
     assert isinstance(judged(two_timers, 2, 1), Broken)
 
@@ -128,7 +128,7 @@ async def beats():
         await asyncio.sleep(5)
 
 
-def test_a_program_that_beats_for_ever_has_few_states() -> None:
+def test_an_endless_heartbeat_has_few_states() -> None:
     def scenario():
         return World.of(program("main", beats))
 
@@ -174,7 +174,7 @@ async def waits_for_an_answer(patience):
         writer.close()
 
 
-def test_what_is_on_its_way_takes_as_long_as_is_said() -> None:
+def test_a_packet_takes_the_given_latency() -> None:
     assert isinstance(judged(waits_for_an_answer, 0.15), Broken)
     assert isinstance(judged(waits_for_an_answer, 5), Holds)
     assert isinstance(judged(waits_for_an_answer, 0.15, latency=(0, 0.01)), Holds)
@@ -210,7 +210,7 @@ async def nobody_listens():
         await asyncio.open_connection("127.0.0.1", 7000)
 
 
-def test_a_connection_is_refused_where_nobody_listens() -> None:
+def test_a_connection_is_refused_without_a_listener() -> None:
     assert isinstance(judged(nobody_listens), Holds)
 
 
@@ -323,12 +323,12 @@ async def starts_a_thread():
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
     ],
 )
-def test_what_cannot_be_varied_is_refused(target, arguments, kind, message) -> None:
+def test_uncontrollable_calls_are_rejected(target, arguments, kind, message) -> None:
     with pytest.raises(kind, match=message):
         judged(target, *arguments)
 
 
-def test_what_cannot_be_run_is_refused() -> None:
+def test_a_target_that_cannot_run_is_rejected() -> None:
     with pytest.raises(ProtocolError, match="is not a function"):
         program("main", 3)
     assert issubclass(ProgramError, HappysimError)
@@ -352,7 +352,7 @@ def three_buyers() -> World:
     return World.of(program("shop", sells_pears))
 
 
-def test_states_that_are_taken_for_one_have_the_same_future(monkeypatch) -> None:
+def test_merged_states_have_the_same_future(monkeypatch) -> None:
     """Compare with a search that identifies each state by its whole history."""
 
     def outcomes():
@@ -377,13 +377,13 @@ def test_states_that_are_taken_for_one_have_the_same_future(monkeypatch) -> None
     assert fewer.worlds < all_of_them.worlds
 
 
-def test_a_search_that_looks_at_its_clock_does_not_look_for_the_program(monkeypatch) -> None:
+def test_clock_readings_of_the_search_do_not_count_for_the_program(monkeypatch) -> None:
     """The time is part of the state from the first clock reading on."""
     monkeypatch.setattr(watch, "_POLL_SECONDS", 0.0005)
     assert explore(three_buyers).complete
 
 
-def test_a_crash_begins_a_program_anew() -> None:
+def test_a_crash_restarts_a_program() -> None:
     def scenario():
         return World.of(program("main", two_timers, 1, 2), faults=Faults(crashes=1, restarts=1))
 
@@ -410,7 +410,7 @@ async def measures_by_its_loop():
         await asyncio.sleep(0.95)
 
 
-def test_states_that_differ_in_what_a_clock_will_say_are_two() -> None:
+def test_states_with_different_future_clock_readings_are_not_merged() -> None:
     assert isinstance(judged(measures), Broken)
     assert isinstance(judged(measures_by_its_loop), Broken)
 
@@ -427,7 +427,7 @@ def test_a_log_line_makes_no_state_of_its_own(caplog) -> None:
 
 
 @pytest.mark.parametrize("latency", [(2, 1), -1, "soon"])
-def test_a_latency_that_is_no_time_is_refused(latency) -> None:
+def test_an_invalid_latency_is_rejected(latency) -> None:
     with pytest.raises(ProtocolError, match="program main, latency"):
         program("main", beats, latency=latency)
 
@@ -495,7 +495,7 @@ def test_a_task_is_cancelled_at_each_await_by_budget() -> None:
     assert judged(borrows, True, cancels=1).holds
 
 
-def test_a_sleep_takes_longer_where_that_is_declared() -> None:
+def test_a_sleep_takes_longer_if_that_is_declared() -> None:
     assert judged(two_timers, 1, 2, slow=0.9).holds
     assert judged(two_timers, 1, 2, slow=1.1).broken
     assert judged(two_timers, 1, 2, slow={"ring": 1.1}).broken
@@ -525,7 +525,7 @@ async def awaits_late():
         await (await leaves_a_task(AssertionError))
 
 
-def test_an_error_that_is_caught_later_is_none() -> None:
+def test_an_error_that_is_caught_later_does_not_count() -> None:
     assert judged(awaits_late).holds
 
 
@@ -535,7 +535,7 @@ async def parses():
     list(held)
 
 
-def test_an_object_without_content_is_named_with_its_line() -> None:
+def test_an_unhashable_object_is_named_with_its_line() -> None:
     notes = explore(World.of(program("main", parses))).notes
     assert any("reader" in each and "parses, line" in each for each in notes), notes
 
@@ -549,7 +549,7 @@ def test_an_object_without_content_is_named_with_its_line() -> None:
         ((beats,), {"slow": "very"}, "slow"),
     ],
 )
-def test_what_makes_no_program_is_refused(given, options, message) -> None:
+def test_an_invalid_program_is_rejected(given, options, message) -> None:
     with pytest.raises(ProtocolError, match=message):
         program("main", *given, **options)
 
@@ -561,5 +561,5 @@ async def polls_for_jobs():
 
 
 @pytest.mark.parametrize("overlaps", [0, 1])
-def test_who_polls_for_what_is_on_its_way_gets_it(overlaps) -> None:
+def test_a_polling_loop_gets_the_data_in_flight(overlaps) -> None:
     assert judged(polls_for_jobs, overlaps=overlaps).holds

@@ -125,7 +125,7 @@ async def order_of_ties(how):
 
 
 @pytest.mark.parametrize("how", ["deadline", 0, 1])
-def test_timers_that_are_due_together_fire_in_any_order_unless_told_not_to(how) -> None:
+def test_timers_that_are_due_together_fire_in_any_order_by_default(how) -> None:
     assert outcomes_of(order_of_ties, how) == {"ab", "ba"}
     assert outcomes_of(order_of_ties, how, reorder_timers=False) == {"ab"}
     ordered = program("main", order_of_ties, how, reorder_timers=False)

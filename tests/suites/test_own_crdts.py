@@ -118,7 +118,7 @@ def test_an_exception_in_a_rare_merge_is_a_violation():
     assert "two writers" in found["no_handler_raises"]
 
 
-def test_an_exception_that_is_no_precondition_is_a_violation():
+def test_an_exception_that_is_not_a_precondition_is_a_violation():
     def divide(counter):
         counter.increment()
         return 1 / (2 - counter.value())

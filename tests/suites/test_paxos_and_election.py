@@ -68,7 +68,7 @@ def cases_of(suite: Suite) -> set[str]:
     return {each.name.partition("[")[2][:-1] for each in suite}
 
 
-def test_a_value_that_nobody_learned_still_binds_higher_ballots() -> None:
+def test_an_unlearned_value_still_binds_higher_ballots() -> None:
     promised = {"a": ONE, "b": TWO, "c": TWO}
     votes = [("a", ONE, "x"), ("c", TWO, "y")]
     assert unsafe_proposal(ABC, promised, votes) == ""

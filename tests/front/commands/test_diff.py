@@ -25,9 +25,7 @@ def edited(lock: Project, trace: Path, old: str, new: str) -> str:
     return "other.trace"
 
 
-def test_the_same_choices_part_where_they_lead_to_different_worlds(
-    lock: Project, trace: Path
-) -> None:
+def test_equal_choices_diverge_if_they_lead_to_different_states(lock: Project, trace: Path) -> None:
     fenced = edited(lock, trace, "fenced = False", "fenced = True")
     said = lock.run("diff", str(trace), fenced)
     assert said.code == 1
@@ -41,7 +39,7 @@ def test_the_same_choices_part_where_they_lead_to_different_worlds(
     )
 
 
-def test_a_run_parts_from_another_by_its_choice_or_its_end(lock: Project, trace: Path) -> None:
+def test_runs_diverge_at_a_different_choice_or_when_one_ends(lock: Project, trace: Path) -> None:
     cut = trace.read_text().partition("fire lock lease")[0]
     lock.write("other.trace", f"{cut}end\n")
     said = lock.run("diff", str(trace), "other.trace")
@@ -57,12 +55,12 @@ def test_a_run_parts_from_another_by_its_choice_or_its_end(lock: Project, trace:
     )
 
 
-def test_a_run_does_not_part_from_itself(lock: Project, trace: Path) -> None:
+def test_a_run_does_not_diverge_from_itself(lock: Project, trace: Path) -> None:
     said = lock.run("diff", str(trace), str(trace))
     assert (said.code, said.out.rpartition("\n\n")[2]) == (0, "The runs are the same.\n")
 
 
-def test_a_run_parts_from_one_that_ends_in_an_error() -> None:
+def test_a_run_diverges_from_one_that_ends_in_an_error() -> None:
     class Fragile(Node):
         limit: int
 

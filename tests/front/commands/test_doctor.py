@@ -17,7 +17,7 @@ def lines(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
     return {what.strip(): found.strip() for what, found in output if what.strip()}
 
 
-def test_where_all_is_well_it_names_what_is_used(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_healthy_installation_lists_its_components(capsys: pytest.CaptureFixture[str]) -> None:
     built = find_spec("happysim.kernel._native") is not None
     assert main(["doctor"]) == (0 if built else 2)
     output = lines(capsys)
@@ -36,7 +36,7 @@ def test_a_kernel_that_was_asked_for_is_named(
     assert "fast is not a kernel" in lines(capsys)["kernel"]
 
 
-def test_what_is_missing_comes_with_the_way_to_get_it(
+def test_a_missing_component_comes_with_installation_advice(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv(switch.VARIABLE, raising=False)

@@ -77,7 +77,7 @@ def test_limits_reach_the_search(project: Project, monkeypatch: pytest.MonkeyPat
     assert limits == {"budget": 1_000_000, "seconds": None, "memory_mib": None}
 
 
-def test_whole_seconds_decide_nothing_that_depends_on_them(project: Project) -> None:
+def test_a_verdict_that_depends_on_whole_seconds_is_unknown(project: Project) -> None:
     """A spreadsheet shows dates without their fractions."""
     day = "2024-03-04 10:00:0"
     rows = f"a,write,1,{day}0,{day}0,\na,write,2,{day}1,{day}1,\nb,read,,{day}%d,{day}%d,%d\n"
@@ -101,7 +101,7 @@ def test_whole_seconds_decide_nothing_that_depends_on_them(project: Project) -> 
         ("kv", "read,1", 2),
     ],
 )
-def test_each_model_judges_its_operations(
+def test_each_model_checks_its_operations(
     project: Project, model: str, operations: str, code: int
 ) -> None:
     rows = [f"{each},{at},{at}.5,ok" for at, each in enumerate(operations.split())]
@@ -115,7 +115,7 @@ def test_a_register_may_begin_with_a_value(project: Project) -> None:
     assert project.run("history", "check", "calls.csv", "--initial", "0").code == 0
 
 
-def test_transactions_on_registers_are_judged_by_trying_orders(project: Project) -> None:
+def test_register_transactions_are_checked_by_trying_orders(project: Project) -> None:
     """This allows a value to be written twice, as 1 is here, and an initial value."""
     rows = [
         ("0", [["w", "x", 1]]),
@@ -162,7 +162,7 @@ class Counter(SequentialObject):
 
 
 @pytest.mark.parametrize("model", ["counter:Counter", "counter.py:Counter"])
-def test_an_object_of_ones_own_takes_the_operations_beside_it(project: Project, model: str) -> None:
+def test_a_custom_model_takes_the_operations_of_its_module(project: Project, model: str) -> None:
     project.write("counter.py", COUNTER)
     calls = "".join(
         f'{{"process": 1, "type": "{kind}", "f": "{name}", "value": {value}}}\n'
@@ -188,7 +188,7 @@ def test_an_object_of_ones_own_takes_the_operations_beside_it(project: Project, 
         ("counter:Total", "Total is not a sequential specification"),
     ],
 )
-def test_a_model_that_is_none_is_told(project: Project, model: str, message: str) -> None:
+def test_an_invalid_model_is_reported(project: Project, model: str, message: str) -> None:
     project.write("counter.py", COUNTER)
     project.write("good.csv", GOOD)
     said = project.run("history", "check", "good.csv", "--model", model)
@@ -241,7 +241,7 @@ def test_texts_of_a_history_are_data_in_its_page(project: Project) -> None:
     assert written.lower().count("<script") == written.lower().count("</script") == 1
 
 
-def test_the_page_of_a_history_that_holds_has_no_wrong_part() -> None:
+def test_the_page_of_a_valid_history_shows_no_violation() -> None:
     found = history_of(GOOD)
     data = history_data(found, "linearizable", None, "good.csv")
     assert [call[4] for call in data["calls"]] == ["", ""]
@@ -272,7 +272,7 @@ The history does satisfy serializable.
 """
 
 
-def test_transactions_are_judged_by_a_contract(project: Project) -> None:
+def test_transactions_are_checked_against_an_isolation_level(project: Project) -> None:
     project.write("stale.edn", TRANSACTIONS)
     said = project.run("history", "check", "stale.edn")
     assert (said.code, said.err) == (0, "")
@@ -283,7 +283,7 @@ def test_transactions_are_judged_by_a_contract(project: Project) -> None:
     assert same == strict
 
 
-def test_what_does_not_go_with_transactions_is_refused(project: Project) -> None:
+def test_options_that_do_not_apply_to_transactions_are_rejected(project: Project) -> None:
     project.write("stale.edn", TRANSACTIONS)
     project.write("good.csv", GOOD)
     for options, said in [
@@ -302,7 +302,7 @@ def test_what_does_not_go_with_transactions_is_refused(project: Project) -> None
         assert said in err
 
 
-def test_whole_seconds_do_not_tell_what_is_strict(project: Project) -> None:
+def test_whole_seconds_cannot_decide_strict_serializability(project: Project) -> None:
     rows = [
         "client,value,start,end",
         'a,"[[:append :x 1]]",2024-05-01 10:00:00,2024-05-01 10:00:01',
@@ -315,7 +315,7 @@ def test_whole_seconds_do_not_tell_what_is_strict(project: Project) -> None:
     assert "unknown: its times are whole seconds" in said.out
 
 
-def test_calls_are_judged_by_a_weaker_contract(project: Project) -> None:
+def test_calls_are_checked_against_a_weaker_consistency_model(project: Project) -> None:
     project.write("stale.csv", STALE)
     said = project.run("history", "check", "stale.csv", "--contract", "sequential")
     assert (said.code, said.err) == (0, "")
@@ -328,7 +328,7 @@ def test_calls_are_judged_by_a_weaker_contract(project: Project) -> None:
     assert "Line 2 must see line 3, of the same client (read your writes)." in said.out
 
 
-def test_a_weaker_contract_needs_to_know_the_clients(project: Project) -> None:
+def test_a_weaker_consistency_model_needs_the_clients(project: Project) -> None:
     project.write("nobody.csv", "op,value,start,end,result\nwrite,1,0.1,0.2,\nread,,0.3,0.4,\n")
     code, _, err = project.run("history", "check", "nobody.csv", "--contract", "sequential")
     assert code == 2

@@ -44,7 +44,7 @@ def lamp(project: Project) -> Project:
 
 
 @pytest.mark.parametrize("workers", ["1", "3"])
-def test_each_change_is_told_in_the_order_of_the_file(lamp: Project, workers: str) -> None:
+def test_mutants_are_reported_in_source_order(lamp: Project, workers: str) -> None:
     before = lamp.files()
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", workers)
     assert said.out.splitlines()[:-1] == [
@@ -58,24 +58,24 @@ def test_each_change_is_told_in_the_order_of_the_file(lamp: Project, workers: st
     assert (said.code, lamp.files()) == (1, before)
 
 
-def test_it_passes_once_all_is_noticed_or_marked(lamp: Project) -> None:
+def test_it_passes_once_all_mutants_are_killed_or_excluded(lamp: Project) -> None:
     lamp.edit("lamp.py", ('self.state = "off"', 'self.state = "off"  # pragma: no mutate'))
     lamp.edit("properties/room.py", ('== "on"', '== "on" and world["a"].log != ""'))
     assert lamp.run("mutate", "lamp.py").code == 0
 
 
-def test_no_change_stays_behind_as_bytecode(lamp: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_mutant_is_left_as_bytecode(lamp: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "dont_write_bytecode", False)
     assert "mutants: 2 of 3;" in lamp.run("mutate", "lamp.py", "--sample", "2").out
     assert not list(lamp.root.rglob("lamp*.pyc"))
 
 
-def test_runs_in_time_notice_changes_too(lamp: Project) -> None:
+def test_simulations_kill_mutants_too(lamp: Project) -> None:
     lamp.edit("properties/room.py", ("def room", "@bounded(by=simulated(1, 4, until=3))\ndef room"))
     assert "1 killed, 1 survived, 1 not covered" in lamp.run("mutate", "lamp.py").out
 
 
-def test_a_search_that_loses_its_end_is_inconclusive(project: Project) -> None:
+def test_a_mutant_with_an_endless_search_is_inconclusive(project: Project) -> None:
     project.count("p.py", "small = always(counting)(lambda world: world['a'].n <= 3)\n")
     out = project.run("mutate", "p.py", "--show").out
     assert (
@@ -85,7 +85,7 @@ def test_a_search_that_loses_its_end_is_inconclusive(project: Project) -> None:
     assert "world[" not in out, "the property beside the protocol is not to be changed"
 
 
-def test_what_the_nodes_name_is_changed_and_nothing_else() -> None:
+def test_only_code_that_the_nodes_use_is_mutated() -> None:
     source = "A = True\nB = False\ndef f(): return not A\ndef g(): return not B\nclass N: x = f\n"
     names = [each.name for each in wanted_mutants(source, {"N"})]
     assert names == ["module: True -> False", "f: not A -> A"]
@@ -112,7 +112,7 @@ def test_bad_input_is_named(lamp: Project, file: str, change: tuple[str, str], w
     assert (said.code, wanted in said.err, "Traceback" in said.err) == (2, True, False), said
 
 
-def test_no_process_is_left_where_trials_are_broken_off() -> None:
+def test_interrupted_trials_leave_no_process() -> None:
     before = multiprocessing.active_children()
     ending = apart(iter([Job(n, time.sleep, (n,), 100) for n in (0, 1000)]), 2)
     assert next(ending).job.key == 0

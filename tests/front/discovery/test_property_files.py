@@ -60,7 +60,7 @@ FILES = {
         ("properties/test_lock.py", ["properties/test_lock.py"]),  # asked for by name
     ],
 )
-def test_a_folder_stands_for_its_files_of_properties(
+def test_a_folder_selects_its_property_files(
     project: Project, asked: str, files: list[str]
 ) -> None:
     for name, text in FILES.items():
@@ -112,9 +112,7 @@ def test_a_file_elsewhere_never_takes_the_name_of_another_module(
 
 
 @pytest.mark.parametrize("folder", ["", "else-where/"])
-def test_a_file_that_failed_is_not_taken_for_a_whole_one_the_next_time(
-    project: Project, folder: str
-) -> None:
+def test_a_failed_import_leaves_no_partial_module(project: Project, folder: str) -> None:
     path = project.write(f"{folder}half.py", "x = 1\nx / 0\n")
     with fresh_imports(project.root):
         for _ in range(2):
@@ -133,7 +131,7 @@ def test_properties_come_in_order_each_once_and_named_as_they_are_assigned(
     assert names(project, "p.py") == [("p.py", "small"), ("p.py", "zulu"), ("p.py", "alpha")]
 
 
-def test_one_made_from_another_module_s_counts_and_one_imported_from_it_does_not(
+def test_a_derived_property_is_collected_and_an_imported_one_is_not(
     project: Project,
 ) -> None:
     project.count("properties/base.py", STATED)
@@ -153,7 +151,7 @@ def test_one_made_from_another_module_s_counts_and_one_imported_from_it_does_not
     ]
 
 
-def test_one_from_a_helper_without_a_name_there_is_at_home_where_it_is_assigned(
+def test_a_property_from_a_helper_belongs_to_the_module_that_assigns_it(
     project: Project,
 ) -> None:
     stated = "\ndef small(limit):\n    return always(counting)(lambda w: w['a'].n < limit)\n"

@@ -17,7 +17,7 @@ def small(world):
 Searches = list[tuple[str, list[str]]]
 
 
-def test_a_kept_counterexample_stands_for_a_search(
+def test_a_saved_counterexample_replaces_the_search(
     project: Project, run: Runner, searches: Searches
 ) -> None:
     project.count("properties/p.py", TWO)
@@ -33,7 +33,7 @@ def test_a_kept_counterexample_stands_for_a_search(
     assert searches == [("counting()", ["two", "small"]), ("counting()", ["small"])]
 
 
-def test_what_is_mended_is_searched_again(
+def test_a_fixed_property_is_searched_again(
     project: Project, run: Runner, searches: Searches
 ) -> None:
     project.count("properties/p.py", TWO)
@@ -46,7 +46,7 @@ def test_what_is_mended_is_searched_again(
     assert searches == [both, rest, both]
 
 
-def test_a_counterexample_of_other_arguments_is_none(
+def test_a_counterexample_with_other_arguments_is_ignored(
     project: Project, run: Runner, searches: Searches
 ) -> None:
     to_two = "@pytest.mark.parametrize('name', %s)\n@always(counting)\ndef two"

@@ -105,7 +105,7 @@ def test_a_module_marks_all_of_its_properties(project: Project, run: Runner) -> 
     run().assert_outcomes(skipped=3, xfailed=2, xpassed=1)
 
 
-def test_what_is_skipped_is_not_searched(
+def test_a_skipped_property_is_not_searched(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:
     project.write("properties/p.py", marked("@pytest.mark.skipif(True, reason='here')"))

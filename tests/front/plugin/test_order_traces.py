@@ -150,7 +150,7 @@ def test_only_the_last_example_of_hypothesis_is_saved(pytester, run) -> None:
 
 
 @pytest.mark.slow
-def test_a_kept_trace_is_a_test_of_its_own_also_under_xdist(pytester) -> None:
+def test_a_saved_trace_is_a_test_of_its_own_also_under_xdist(pytester) -> None:
     pytester.makepyfile(test_race=RACE)
     pytester.makeini("[pytest]\naddopts = -n 1")
     result = pytester.runpytest_subprocess(*QUIET, "--happysim-save", "traces")

@@ -51,7 +51,7 @@ def test_a_test_fails_with_the_run_that_breaks_it(pytester) -> None:
     )
 
 
-def test_what_cannot_be_judged_fails_and_says_why(pytester) -> None:
+def test_a_test_that_cannot_be_checked_fails_and_says_why(pytester) -> None:
     pytester.makepyfile(TESTS)
     result = pytester.runpytest("-p", "no:cacheprovider", "-k", "not in_order")
     result.assert_outcomes(passed=1, failed=2)
@@ -179,7 +179,7 @@ async def test_gives_up_in_one_order(how, wrong):
 """
 
 
-def test_the_habits_of_pytest_mean_what_they_mean_elsewhere(pytester) -> None:
+def test_pytest_features_behave_as_usual(pytester) -> None:
     pytester.makepyfile(HABITS)
     result = pytester.runpytest("-p", "no:cacheprovider", "-rN")
     result.assert_outcomes(passed=8, skipped=1, xfailed=1, failed=10)
@@ -252,14 +252,14 @@ def test_it_is_gone():
 """
 
 
-def test_what_is_torn_down_knows_what_the_run_did(pytester) -> None:
+def test_a_teardown_sees_the_effects_of_the_run(pytester) -> None:
     pytester.makepyfile(AFTERWARDS)
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(passed=3, failed=2)
     result.stdout.fnmatch_lines(["*_ test_judged_by_a_fixture?1? _*", "*_a_fixture?2? _*"])
 
 
-def test_a_wrong_option_is_told_with_the_right_ones(pytester) -> None:
+def test_a_wrong_option_is_reported_with_the_valid_ones(pytester) -> None:
     marked = "@pytest.mark.every_order({})\nasync def test_{}(): pass\n"
     pytester.makepyfile("import pytest\n" + marked.format("latancy=1", 1) + marked.format(5, 2))
     result = pytester.runpytest("-p", "no:cacheprovider")

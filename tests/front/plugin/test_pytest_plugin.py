@@ -41,7 +41,7 @@ LOCK_IDS = [
         (("--import-mode=importlib",), LOCK_IDS),
     ],
 )
-def test_the_id_of_a_test_is_the_theorem_and_each_is_collected_once(
+def test_a_test_id_names_the_property_and_each_is_collected_once(
     project: Project, run: Runner, options: tuple[str, ...], wanted: list[str]
 ) -> None:
     project.write("properties/lock.py", LOCK)
@@ -125,7 +125,7 @@ def test_the_properties_of_a_scenario_share_one_search(
     ]
 
 
-def test_what_is_not_selected_is_not_searched(
+def test_a_deselected_property_is_not_searched(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:
     project.write("properties/lock.py", LOCK)
@@ -160,7 +160,7 @@ def test_unknown_fails_unless_the_scenario_says_that_it_passes(
     result.stdout.fnmatch_lines(wanted)
 
 
-def test_a_fault_that_never_happened_fails_where_strict(project: Project, run: Runner) -> None:
+def test_a_fault_that_never_happened_fails_in_strict_mode(project: Project, run: Runner) -> None:
     world = "World.of(Counter('a'), faults=Faults(drops=1))"
     project.count(
         "properties/p.py", f"from happysim import Faults\np = always(lambda: {world})(bool)\n"
@@ -204,9 +204,7 @@ def test_the_folder_of_counterexamples_can_be_set(project: Project, run: Runner)
     assert not (project.root / ".happysim").exists()
 
 
-def test_a_mistake_passes_where_it_is_caught_and_fails_where_not(
-    project: Project, run: Runner
-) -> None:
+def test_an_expected_violation_passes_only_if_it_is_found(project: Project, run: Runner) -> None:
     project.count("properties/p.py", f"{HOLDS}{CAUGHT}missed = must_break(small)\nsmall = None\n")
     result = run()
     result.assert_outcomes(passed=1, failed=1)
@@ -216,7 +214,7 @@ def test_a_mistake_passes_where_it_is_caught_and_fails_where_not(
 RAISES = "\ndef s():\n    return 1 / 0\np = always(s)(bool)\nq = always(s)(bool)\n"
 
 
-def test_what_goes_wrong_in_a_search_is_told_with_its_place(project: Project, run: Runner) -> None:
+def test_an_error_in_a_search_is_reported_with_its_location(project: Project, run: Runner) -> None:
     seven = "\n@always(counting)\ndef seven(world):\n    return 7\n"
     project.count("properties/p.py", RAISES + seven)
     result = run()
@@ -230,7 +228,7 @@ def test_what_goes_wrong_in_a_search_is_told_with_its_place(project: Project, ru
     assert ".py:" not in said.replace("properties/p.py:", "")
 
 
-def test_a_search_that_goes_wrong_is_not_made_again_for_each_property(
+def test_a_failed_search_is_not_repeated_for_each_property(
     project: Project, run: Runner, searches: list[tuple[str, list[str]]]
 ) -> None:
     project.count("properties/p.py", RAISES)
@@ -346,7 +344,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
         (("def tiny", "def huge"), "no longer has a property 'tiny'; it has huge"),
     ],
 )
-def test_the_trace_of_a_mistake_must_break_as_recorded(
+def test_the_trace_of_an_expected_violation_must_break_as_recorded(
     project: Project, run: Runner, trace: Path, change: tuple[str, str], said: str
 ) -> None:
     caught = ("@always(counting)", "@must_break\n@always(counting)")
@@ -368,7 +366,7 @@ def test_a_witness_is_shown_and_saved_on_request(project: Project, run: Runner) 
     run(str(trace)).assert_outcomes(passed=1)
 
 
-def test_the_trace_of_a_witness_must_lead_there(project: Project, run: Runner) -> None:
+def test_the_trace_of_a_witness_must_reach_its_property(project: Project, run: Runner) -> None:
     text = "\n@reachable(counting)\ndef two(world):\n    return world['a'].n == 2\n"
     project.count("properties/p.py", text)
     project.witness("properties/p.py", "two")

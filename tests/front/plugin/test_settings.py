@@ -36,7 +36,9 @@ def test_every_setting_is_an_option_of_check() -> None:
     assert {*_PARAMETERS} - of_one_search <= set(SETTINGS), "name the new parameter in SETTINGS"
 
 
-def test_a_setting_bounds_what_no_scenario_bounds(project: Project, run: Runner) -> None:
+def test_a_setting_applies_unless_the_scenario_has_its_own_bound(
+    project: Project, run: Runner
+) -> None:
     project.count("properties/p.py", PROPERTIES)
     run().assert_outcomes(passed=2)
     result = run("-o", "happysim_max_worlds=2")
@@ -71,7 +73,7 @@ def test_ci_has_settings_of_its_own(
         ("happysim_ci=pace = 7", "happysim_ci: 'pace = 7': write NAME = VALUE, with one of by, *"),
     ],
 )
-def test_a_setting_that_means_nothing_is_refused(
+def test_an_invalid_setting_is_rejected(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, setting: str, said: str
 ) -> None:
     monkeypatch.setenv("CI", "true")

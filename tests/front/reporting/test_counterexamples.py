@@ -54,7 +54,7 @@ def test_a_saved_trace_is_named_with_the_command_that_replays_it(
     assert replay_command(tmp_path / "a b.trace") == "replay: happysim replay 'a b.trace'"
 
 
-def test_what_no_schedule_breaks_cannot_be_saved(tmp_path: Path) -> None:
+def test_a_violation_without_a_schedule_cannot_be_saved(tmp_path: Path) -> None:
     verdict = check(nine)
     assert isinstance(verdict, Broken)
     assert shrink_and_prove(verdict) is verdict

@@ -38,7 +38,7 @@ def text_of(project: Project, name: str, body: str) -> str:
     return error_as_text(raised.value)
 
 
-def test_of_an_error_of_ours_the_innermost_own_line_is_told(project: Project) -> None:
+def test_a_happysim_error_shows_the_innermost_user_line(project: Project) -> None:
     assert text_of(project, "p", "return {}[7]") == (
         "property p raised KeyError: 7; a property returns True, False or a message that says what "
         "is wrong\n  at p.py:19, in inner\n      return {}[7]"
@@ -46,7 +46,7 @@ def test_of_an_error_of_ours_the_innermost_own_line_is_told(project: Project) ->
 
 
 @pytest.mark.parametrize("body", ["return {}[7]", "return json.loads('{')"])
-def test_of_any_other_error_each_own_line_is_told_and_no_library_s(
+def test_any_other_error_shows_all_user_lines_and_no_library_line(
     project: Project, body: str
 ) -> None:
     error, *lines = text_of(project, "q", body).splitlines()
@@ -61,13 +61,13 @@ def test_of_any_other_error_each_own_line_is_told_and_no_library_s(
     ]
 
 
-def test_notes_are_told_and_what_has_no_line_has_none() -> None:
+def test_notes_are_shown_and_an_error_without_a_user_line_has_none() -> None:
     error = HappysimError("this is wrong")
     error.add_note("at choice 3 of 7")
     assert error_as_text(error) == "this is wrong\n  at choice 3 of 7"
 
 
-def test_what_is_no_mistake_of_the_person_is_told_with_its_traceback() -> None:
+def test_an_error_outside_user_code_is_shown_with_its_traceback() -> None:
     with pytest.raises(AttributeError) as raised:
         short_path(None)  # type: ignore[arg-type]
     assert error_as_text(raised.value).startswith("Traceback (most recent call last):\n")

@@ -106,11 +106,11 @@ def test_a_field_that_grows_is_named_and_its_bound_ends_the_search(
     )
 
 
-def test_a_client_that_asks_for_ever_is_named() -> None:
+def test_a_client_that_sends_forever_is_named() -> None:
     assert why(asking, 200).startswith("the client script client has made ")
 
 
-def test_where_nothing_grows_nothing_is_said() -> None:
+def test_nothing_is_reported_if_nothing_grows() -> None:
     assert why(small) == ""
     assert growth_in(scenario_of(small)) == ""
 
@@ -159,7 +159,7 @@ def test_a_timer_whose_data_grows_is_named() -> None:
     assert why(World.of(Retrier("a")), 100).startswith("the timer `retry` of a is set with ever")
 
 
-def test_a_bound_is_said_to_hide_livelocks_where_one_is_looked_for() -> None:
+def test_a_suggested_bound_warns_that_it_may_hide_livelocks() -> None:
     scenario = scenario_of(lambda: World.of(Log("log")))
     explore(scenario, max_worlds=100)
     assert "would hide a livelock" in growth_in(scenario, [eventually(log)(lambda world: False)])

@@ -41,7 +41,7 @@ def lines_at(console: Console, clock: Clock, *seconds: float) -> list[str]:
     return found
 
 
-def test_it_tells_seldom_and_beside_the_output_where_that_is_no_terminal(
+def test_progress_is_logged_rarely_if_the_output_is_not_a_terminal(
     clock: Clock, capsys: pytest.CaptureFixture[str]
 ) -> None:
     out = io.StringIO()
@@ -57,7 +57,7 @@ def test_it_tells_seldom_and_beside_the_output_where_that_is_no_terminal(
     assert out.getvalue() == ""
 
 
-def test_it_tells_worlds_speed_depth_memory_and_time(clock: Clock) -> None:
+def test_progress_shows_states_speed_depth_memory_and_time(clock: Clock) -> None:
     console = Console(file=io.StringIO(), force_terminal=True)
     first, second = lines_at(console, clock, 2, 12)
     assert first.startswith("two_clients(): 2,000 states, 4,000 transitions/s, depth 7, ")
@@ -65,7 +65,7 @@ def test_it_tells_worlds_speed_depth_memory_and_time(clock: Clock) -> None:
     assert second.startswith("two_clients(): 12,000 states, 4,000 transitions/s, depth 7, ")
 
 
-def test_it_is_told_anew_five_times_a_second_at_the_most(clock: Clock) -> None:
+def test_progress_is_updated_at_most_five_times_a_second(clock: Clock) -> None:
     console = Console(file=io.StringIO(), force_terminal=True)
     lines = lines_at(console, clock, 0.1, 0.19, 0.3, 0.4, 0.45, 0.9)
     assert [line.partition(" states")[0] for line in lines] == [

@@ -133,27 +133,27 @@ def test_a_verdict_means_one_of_three_outcomes(
 
 
 @pytest.mark.parametrize("prop", [below_four, three, ends_at_three, must_break(nine.over(looking))])
-def test_a_handler_that_raises_fails_what_is_not_broken_itself(prop: Property) -> None:
+def test_a_raising_handler_fails_the_properties_that_are_not_violated(prop: Property) -> None:
     found = result(prop.over(counting, kind=Raiser))
     assert found.status is ResultStatus.FAILED
     assert "Raiser.go on a raised KeyError: 'two'" in found.text
 
 
-def test_a_handler_that_raises_does_not_hide_what_is_broken_before() -> None:
+def test_a_raising_handler_does_not_hide_an_earlier_violation() -> None:
     broken, other = (prop.over(counting, kind=Raiser) for prop in (below_two, below_four))
     report = explore(broken.scenario, broken, other)
     assert result_of(broken, report).text == "Broken (in 2 steps, shortest): n is 2"
     assert result_of(other, report).verdict.of.name == "no_handler_raises"
 
 
-def test_a_mistake_behind_a_handler_that_raises_is_not_caught_and_says_why() -> None:
+def test_an_expected_violation_behind_a_raising_handler_fails_and_says_why() -> None:
     found = result(must_break(ends_at_three.over(counting, kind=Raiser)))
     assert found.status is ResultStatus.FAILED
     assert found.text.startswith("should be broken, but a handler raises: Raiser.go on a raised")
     assert found.verdict.of.name == "no_handler_raises"
 
 
-def test_a_fault_that_never_happened_is_reported_and_undecided_where_strict() -> None:
+def test_a_fault_that_never_happened_is_inconclusive_in_strict_mode() -> None:
     prop = below_four.over(counting, faults=Faults(drops=1))
     for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):
         found = result(prop, strict=strict)
@@ -162,7 +162,7 @@ def test_a_fault_that_never_happened_is_reported_and_undecided_where_strict() ->
     assert result(below_four, strict=True).status is ResultStatus.PASSED
 
 
-def test_runs_in_time_without_the_faults_they_ask_for_are_vacuous_too() -> None:
+def test_simulations_without_their_requested_faults_are_vacuous_too() -> None:
     policy = simulated(runs=2, until=1, faults=[randomly(Crash(), every=1e9)])
     prop = below_four.over(looking)
     for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):

@@ -109,7 +109,7 @@ def test_each_choice_says_what_it_would_do(explored: Explored) -> None:
     ]
 
 
-def test_a_path_is_judged_and_its_last_world_may_be_left_for_an_earlier_one(
+def test_a_path_is_checked_and_an_earlier_state_can_be_selected(
     explored: Explored,
 ) -> None:
     shown = explored.look("", [ONE, TWO], 0)
@@ -129,13 +129,13 @@ def test_a_handler_that_raises_ends_the_path(explored: Explored) -> None:
     assert (shown["choices"], "no room" in shown["ended"]) == ([], True)
 
 
-def test_where_it_takes_a_clock_to_go_on_the_world_is_shown_all_the_same(tmp_path: Path) -> None:
+def test_a_state_whose_next_step_needs_a_clock_is_still_shown(tmp_path: Path) -> None:
     shown = Explored(Subject(scenario_of(clocked)), tmp_path, seconds=5).look("", [], 0)
     assert (shown["choices"], "a search has no clock" in shown["ended"]) == ([], True)
     assert "n.seen = 0" in shown["run"]["lines"]
 
 
-def test_of_several_first_worlds_one_is_shown_and_the_others_are_named(tmp_path: Path) -> None:
+def test_one_of_several_initial_states_is_shown_and_the_others_are_named(tmp_path: Path) -> None:
     world = adding()
     scenario = scenario_of(lambda: {"fresh": world, "one": world.after(ONE)})
     explored = Explored(Subject(scenario), tmp_path, seconds=5)
@@ -158,19 +158,19 @@ def test_a_violation_and_a_witness_are_found(explored: Explored) -> None:
     assert sorted(explored.find("", [], "is_six")["path"]) == [TWO, FOUR]
 
 
-def test_a_violation_is_looked_for_from_the_world_that_is_shown(explored: Explored) -> None:
+def test_a_violation_is_searched_from_the_shown_state(explored: Explored) -> None:
     assert explored.find("", [TWO], "is_never_three")["path"] == [TWO, ONE]
     said = explored.find("", [ONE], "is_six")["said"]
     assert said.startswith("is_six, from this state: Unknown (a handler raised")
 
 
-def test_a_path_is_kept_as_a_trace(explored: Explored, tmp_path: Path) -> None:
+def test_a_path_is_saved_as_a_trace(explored: Explored, tmp_path: Path) -> None:
     assert "replay: happysim replay" in explored.keep("", [FOUR], "is_never_three")
     (path,) = tmp_path.glob("*/*.trace")
     assert read(path).schedule == (FOUR,)
 
 
-def test_nothing_else_can_be_taken_than_the_choices_of_the_scenario(explored: Explored) -> None:
+def test_only_choices_of_the_scenario_can_be_taken(explored: Explored) -> None:
     with pytest.raises(ScheduleError, match="not enabled here: deliver giver -> sum Add"):
         explored.look("", [ONE, ONE], 2)
     with pytest.raises(ExploreError, match=r"unknown property 'os\.system'; choose from is_never"):
@@ -180,7 +180,7 @@ def test_nothing_else_can_be_taken_than_the_choices_of_the_scenario(explored: Ex
 # -- the command -----------------------------------------------------------------------------------
 
 
-def test_a_target_is_a_property_or_a_scenario_with_all_that_is_stated_over_it(
+def test_a_target_is_a_property_or_a_scenario_with_all_its_properties(
     lock: Project,
 ) -> None:
     def names(target: str) -> list[str]:
@@ -276,7 +276,7 @@ def test_our_own_page_is_answered(explored: Explored) -> None:
         ({"content_length": "9999999"}, "too long"),
     ],
 )
-def test_a_request_that_is_not_of_our_page_is_refused(
+def test_a_request_from_another_page_is_rejected(
     explored: Explored, changed: dict[str, str | None], why: str
 ) -> None:
     status, said = ask(explored, "/keep", {**LOOK, "property": "is_six"}, **changed)
@@ -284,12 +284,12 @@ def test_a_request_that_is_not_of_our_page_is_refused(
     assert not list(explored.folder.iterdir())
 
 
-def test_a_stranger_s_name_for_this_server_shows_not_even_the_page(explored: Explored) -> None:
+def test_a_foreign_host_name_does_not_even_get_the_page(explored: Explored) -> None:
     assert ask(explored, "/", host="example.org:8000")[0] == 403
 
 
 @pytest.mark.parametrize("body", [[], {"start": "", "path": "x", "at": 0}, {"path": []}])
-def test_a_request_that_makes_no_sense_is_told_so(explored: Explored, body: Any) -> None:
+def test_a_malformed_request_gets_an_error(explored: Explored, body: Any) -> None:
     status, said = ask(explored, "/look", body)
     assert (status, "malformed request" in said) == (400, True)
 

@@ -93,7 +93,7 @@ def test_texts_of_a_run_are_data_and_never_markup(run: Run) -> None:
     assert written.lower().count("<script") == written.lower().count("</script") == 1
 
 
-def test_a_page_that_cannot_be_written_is_told(lock: Project) -> None:
+def test_an_unwritable_page_is_reported(lock: Project) -> None:
     said = lock.run("show", str(lock.trace()), "--html", "nowhere/run.html")
     assert said.code == 2
     assert "nowhere/run.html cannot be written: No such file or directory" in said.err

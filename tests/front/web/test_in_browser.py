@@ -174,7 +174,7 @@ def open_explorer(page: Any, address: str) -> None:
     page.wait_for_url(f"{address}&at=0")
 
 
-def test_the_explorer_goes_to_a_violation_and_back_and_keeps_the_path(
+def test_the_explorer_goes_to_a_violation_and_back_and_saves_the_path(
     address: str, served: Path, page: Any
 ) -> None:
     open_explorer(page, address)

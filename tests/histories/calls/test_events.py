@@ -172,19 +172,19 @@ WRONG = {
 
 
 @pytest.mark.parametrize("cause", WRONG)
-def test_a_history_that_no_clients_make_is_refused(tmp_path: Path, cause: str) -> None:
+def test_a_history_that_clients_cannot_produce_is_rejected(tmp_path: Path, cause: str) -> None:
     lines, message = WRONG[cause]
     with pytest.raises(FileError, match=re.escape(message)):
         verdict(tmp_path, "\n".join(lines))
 
 
-def test_a_log_whose_operation_is_damaged_is_refused(tmp_path: Path) -> None:
+def test_a_log_whose_operation_is_damaged_is_rejected(tmp_path: Path) -> None:
     damaged = FORMS["log"].replace(":ok\t:read\t2", ":ok")
     with pytest.raises(FileError, match="line 10: part of an operation"):
         verdict(tmp_path, damaged)
 
 
-def test_lines_that_were_sorted_otherwise_are_refused(tmp_path: Path) -> None:
+def test_lines_that_are_out_of_order_are_rejected(tmp_path: Path) -> None:
     """Otherwise the verdict would be that of another history."""
     rows = "1,invoke,write,1,1\n1,ok,write,1,2\n1,invoke,write,2,5\n1,ok,write,2,6\n"
     rows += "2,invoke,read,,3\n2,ok,read,1,4\n"

@@ -61,7 +61,7 @@ def test_transactions_without_clients_have_no_times(tmp_path: Path) -> None:
     assert isolation(found).anomalies[0].name == "circular information flow (G1c)"
 
 
-def test_what_is_no_transaction_is_refused_with_its_line(tmp_path: Path) -> None:
+def test_an_invalid_transaction_is_rejected_with_its_line(tmp_path: Path) -> None:
     odd = EVENTS.replace("[:r :x [1]]", "[:add :x [1]]")
     with pytest.raises(HistoryError, match=r"odd\.edn, line 1: \('add', 'x', \(1,\)\) is not an"):
         read(tmp_path, "odd.edn", odd)

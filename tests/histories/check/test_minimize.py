@@ -64,7 +64,7 @@ KNOWN = {
 
 
 @pytest.mark.parametrize("name", KNOWN)
-def test_the_part_is_what_a_person_would_point_to(name: str) -> None:
+def test_the_minimized_violation_has_the_expected_calls(name: str) -> None:
     object, calls, expected = KNOWN[name]
     assert part_of(one_after_another(*calls), object) == expected
 
@@ -127,7 +127,9 @@ def test_parts_are_wrong_and_minimal_by_brute_force() -> None:
     assert broken > 20
 
 
-def test_a_part_that_is_too_much_to_find_is_the_beginning(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_violation_that_is_too_costly_to_minimize_is_a_prefix(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("happysim.histories.check.free_calls._BUDGET", 0)
     calls = one_after_another(*WRITES[:3], (Read(), 1), *WRITES[3:9])
     part = smallest_part(calls, Register(), linearize(History.timed(calls), Register()))

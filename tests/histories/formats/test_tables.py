@@ -216,7 +216,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("cause", REFUSED)
-def test_what_may_mean_two_things_is_refused(tmp_path: Path, cause: str) -> None:
+def test_an_ambiguous_table_is_rejected(tmp_path: Path, cause: str) -> None:
     text, message = REFUSED[cause]
     with pytest.raises(FileError, match=re.escape(message)):
         verdict(tmp_path, text)

@@ -82,7 +82,7 @@ async def drops_a_cursor():
     connection.execute("drop table t")
 
 
-def test_the_watch_keeps_nothing_alive_where_it_looks_while_a_state_is_told(monkeypatch):
+def test_the_watchdog_keeps_nothing_alive_while_a_state_is_hashed(monkeypatch):
     home, seen = sys._getframe(), []
 
     class Name(str):
@@ -125,7 +125,7 @@ async def draws_in_sqlite():
     assert -(2**63) <= number < 2**63
 
 
-def test_sqlite_has_the_chance_of_the_program():
+def test_sqlite_has_the_randomness_of_the_program():
     assert verdict_on(program("p", draws_in_sqlite)).is_sampled
 
 
@@ -136,5 +136,5 @@ async def binds_bytes():
     return rows.fetchone()
 
 
-def test_a_parameter_is_known_by_its_content():
+def test_a_parameter_is_compared_by_value():
     assert result_of(binds_bytes) == (b"a",)

@@ -76,7 +76,7 @@ async def echoes():
 
 
 @needs_native
-def test_a_program_has_the_same_states_by_either(monkeypatch):
+def test_a_program_has_the_same_states_with_either_walk(monkeypatch):
     def states():
         world, found = World.of(program("p", echoes)), []
         while world.choices():
@@ -90,7 +90,7 @@ def test_a_program_has_the_same_states_by_either(monkeypatch):
     assert states() == native, REMEDY
 
 
-def test_what_is_deep_is_told_and_what_is_too_deep_raises():
+def test_deep_values_are_hashed_and_too_deep_ones_raise():
     def nested(depth, value):
         for _ in range(depth):
             value = [value]
@@ -112,7 +112,7 @@ class Twin:
     pass
 
 
-def test_equal_objects_in_a_set_are_told_apart_by_who_holds_them() -> None:
+def test_equal_objects_in_a_set_are_distinguished_by_their_holders() -> None:
     one, other, third = Twin(), Twin(), Twin()
 
     def told(*parts):

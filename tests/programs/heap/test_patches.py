@@ -70,7 +70,7 @@ async def decorated(wrap):
     assert wrap(None, "") in ("ab", "ba")
 
 
-def test_so_is_that_of_a_decorator() -> None:
+def test_a_patch_by_a_decorator_is_private_to_its_run() -> None:
     assert_holds(verdict_on(program("main", decorated)))
     assert textwrap.wrap("real") == ["real"]
 
@@ -81,7 +81,7 @@ async def counts_in_a_library(wrong):
     assert wrong != calendar.EPOCH
 
 
-def test_so_is_a_number_that_it_changes_there() -> None:
+def test_a_patched_number_is_private_to_its_run() -> None:
     verdicts = [verdict_on(program("main", counts_in_a_library, 1970 + n)) for n in range(3)]
     assert [each.holds for each in verdicts] == [False, False, True]
     assert calendar.EPOCH == 1970
@@ -99,7 +99,7 @@ async def takes_turns(wrong):
 
 @pytest.mark.parametrize("path", [PATH, "textwrap.dedent"])
 @pytest.mark.parametrize("way", ["new", "side_effect", "autospec"])
-def test_a_fake_that_was_there_before_begins_anew_in_each_run(path, way) -> None:
+def test_an_existing_fake_is_reset_in_each_run(path, way) -> None:
     left = [2, 1]
     how = {"new": lambda *_: left.pop()} if way == "new" else {"side_effect": [1, 2]}
     with patch(path, **how, autospec=way == "autospec"):

@@ -119,7 +119,7 @@ def results_of(target, **options):
     return found
 
 
-def test_content_and_histories_and_single_runs_come_to_the_same_results(monkeypatch) -> None:
+def test_fingerprints_histories_and_single_runs_give_the_same_results(monkeypatch) -> None:
     by_content = results_of(all_in_one, overlaps=0)
     assert by_content == {((0, 1), 2), ((2, 0), 1)}
     once = program("main", all_in_one, latency=(0.001, 100))
@@ -158,7 +158,7 @@ async def overlapping():
 
 
 @pytest.mark.parametrize(("overlaps", "most"), [(0, 1), (1, 2), (unlimited, 3)])
-def test_so_many_arrivals_overlap_as_is_said(overlaps, most) -> None:
+def test_overlaps_limits_the_overlapping_arrivals(overlaps, most) -> None:
     assert max(results_of(overlapping, overlaps=overlaps)) == most
 
 
@@ -223,7 +223,7 @@ async def polls():
         await asyncio.sleep(1)
 
 
-def test_who_connects_again_for_ever_has_few_states() -> None:
+def test_a_client_that_reconnects_forever_has_few_states() -> None:
     programs = program("store", Store()), program("ann", polls)
     assert_holds(verdict_on(*programs))
     with pytest.raises(TimeoutError, match="the programs are still running"):
@@ -236,7 +236,7 @@ async def says_nothing():
         await reader.readline()
 
 
-def test_a_client_that_waits_for_ever_is_told_with_what_it_awaits() -> None:
+def test_a_deadlocked_client_is_reported_with_what_it_awaits() -> None:
     programs = program("store", Store()), program("ann", says_nothing)
     assert "ann is blocked: says_nothing awaits StreamReader.readline()" in str(
         verdict_on(*programs)

@@ -193,7 +193,7 @@ async def register(is_early):
 
 
 @pytest.mark.parametrize("is_early", [False, True])
-def test_a_program_between_a_script_and_a_node_is_judged_linearizable(is_early) -> None:
+def test_a_program_between_a_script_and_a_node_is_checked_for_linearizability(is_early) -> None:
     def client():
         yield call("front", Write(1))
         yield call("front", Read())
@@ -250,7 +250,7 @@ def test_one_partition_lies_between_programs_and_nodes() -> None:
     assert "TimeoutError" in show(verdict, width=200)
 
 
-def test_who_awaits_an_answer_that_is_lost_is_stuck() -> None:
+def test_awaiting_a_lost_answer_is_a_deadlock() -> None:
     processes = Cell("cell"), program("ann", adds)
     assert_holds(verdict_on(*processes, faults=Faults(crashes=1)))
     verdict = shrink(verdict_on(*processes, faults=Faults(drops=1)))
@@ -308,7 +308,7 @@ def test_the_same_coroutine_calls_nodes_that_really_run() -> None:
         ("cell", Get("x"), "cell has no handler for Get"),
     ],
 )
-def test_a_call_that_cannot_be_made_is_refused(to, sent, message) -> None:
+def test_an_invalid_call_is_rejected(to, sent, message) -> None:
     async def main():
         await call(to, sent)
 

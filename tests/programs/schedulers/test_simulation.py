@@ -69,7 +69,7 @@ def asking(**world) -> World:
     ],
     ids=str,
 )
-def test_a_fault_befalls_one_program_and_not_the_other(fault) -> None:
+def test_a_fault_hits_one_program_and_not_the_other(fault) -> None:
     run = simulate(asking, faults=[at(0.5, fault, lasting=4)], until=4)
     assert (run.world["ann"].is_done, run.world["bob"].is_done) == (False, True)
     assert run.run(10).world["ann"].is_done
@@ -138,7 +138,7 @@ def nothing_is_forgotten(world):
 
 
 @pytest.mark.slow
-def test_a_swarm_finds_what_needs_the_crash_of_one_and_shrinks_it() -> None:
+def test_a_swarm_finds_and_shrinks_a_bug_that_needs_one_crash() -> None:
     by = swarm(1, until=10, workers=1, menu=(("crashes", Crash()),))
     verdict = shrink(check(nothing_is_forgotten, by=by))
     assert "crash store" in map(str, verdict.schedule)
@@ -153,7 +153,7 @@ def test_a_recorded_run_happens_again() -> None:
     assert replay_in_time(forgetful, run.schedule).schedule == run.schedule
 
 
-def test_who_waits_in_vain_is_stuck() -> None:
+def test_waiting_forever_is_a_deadlock() -> None:
     with pytest.raises(HandlerRaised, match=r"is blocked: hold awaits Lock.acquire"):
         simulate(World.of(program("main", both_wait, False)))
     lost = simulated(faults=[at(0, Partition(["ann"], ["cell"]), lasting=1)])
@@ -174,7 +174,7 @@ async def keeps(syncs):
     return "new"
 
 
-def test_files_meet_the_faults_of_disks() -> None:
+def test_disk_faults_apply_to_files() -> None:
     def found(syncs, fault, when=1):
         faults = Faults(crashes=1, unsynced_loss=True, fills=1)
         world = World.of(program("main", keeps, syncs, folder="kept"), faults=faults)
@@ -193,7 +193,7 @@ async def draws():
     return random.random()
 
 
-def test_chance_goes_by_the_seed() -> None:
+def test_randomness_follows_the_seed() -> None:
     world = World.of(program("main", draws))
     drawn = [simulate(world, seed=n % 10).world["main"].result for n in range(20)]
     assert drawn[:10] == drawn[10:]

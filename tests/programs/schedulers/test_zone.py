@@ -41,13 +41,13 @@ def by_numbers(events):
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_every_order_that_delays_allow_is_met_and_no_other(seed) -> None:
+def test_exactly_the_orders_that_delays_allow_are_visited(seed) -> None:
     draw = random.Random(seed).randrange
     events = [(draw(-1, n), least := draw(3), least + draw(3)) for n in range(5)]
     assert set(by_zones(events)) == set(by_numbers(events))
 
 
-def test_a_time_that_is_read_binds_what_is_to_come() -> None:
+def test_a_clock_reading_constrains_later_events() -> None:
     both = zone.with_time(zone.with_time(zone.NOW, 0, 4), 10, 10)
     after_first = zone.only(zone.as_first(both, 1, (1, 2)), (1, 0, 2))
     read = zone.with_limit(zone.with_limit(after_first, 0, 1, 3), 1, 0, -3)

@@ -175,7 +175,7 @@ def waits_for_job():
     connect(socket_timeout=None).blpop("jobs")
 
 
-def test_a_blocking_command_that_nobody_serves_is_a_deadlock() -> None:
+def test_a_blocking_command_that_is_never_served_is_a_deadlock() -> None:
     def scenario() -> World:
         return World.of(redis_server("db"), program("ann", waits_for_job))
 

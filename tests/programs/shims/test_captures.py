@@ -108,7 +108,7 @@ def outside():
 
 
 @pytest.mark.parametrize("way", [each for name, each in globals().items() if name[:3] == "by_"])
-def test_every_order_is_heard_and_nothing_is_left_behind(way, caplog) -> None:
+def test_logs_are_captured_in_every_order_and_nothing_is_left_behind(way, caplog) -> None:
     before, given = outside(), caplog if "caplog" in way.__name__ else None
 
     assert_holds(verdict_on(program("main", listens, way, given, "")))
@@ -117,7 +117,7 @@ def test_every_order_is_heard_and_nothing_is_left_behind(way, caplog) -> None:
 
 
 @pytest.mark.parametrize("name", ["capsys", "capfd", "recwarn"])
-def test_a_fixture_that_hears_all_runs_is_refused(name, request) -> None:
+def test_a_fixture_that_captures_all_runs_is_rejected(name, request) -> None:
     with pytest.raises(ProgramError, match=f"{name}.*mix the output of all runs.*write `with "):
         verdict_on(program("main", listens, by_stdout, request.getfixturevalue(name), ""))
 
@@ -130,6 +130,6 @@ async def logs_for_ever():
         await asyncio.sleep(1)
 
 
-def test_lines_for_the_screen_make_no_states() -> None:
+def test_log_lines_for_the_terminal_add_no_states() -> None:
     assert_holds(verdict_on(program("main", logs_for_ever)))
     assert not log.handlers

@@ -105,7 +105,7 @@ class Writer(Node):
         open(self.path, self.mode).close()  # noqa: PTH123
 
 
-def test_the_stand_ins_of_programs_make_no_difference_to_a_handler(tmp_path) -> None:
+def test_the_shims_of_programs_do_not_affect_a_handler(tmp_path) -> None:
     program("log", logs, folder="data")
     with pytest.raises(DeterminismError, match="calls open"):
         World.of(Writer("writer", str(tmp_path / "made")))

@@ -114,7 +114,7 @@ async def fills(count):
         SLOTTED.count += 1
 
 
-def test_a_property_sees_the_globals_of_each_program_and_nobody_else_does() -> None:
+def test_only_a_property_sees_the_globals_of_each_program() -> None:
     @quiescent(lambda: World.of(program("a", fills, 2), program("b", fills, 3)))
     def own(world):
         a, b = world["a"].globals, world["b"].globals
@@ -125,7 +125,7 @@ def test_a_property_sees_the_globals_of_each_program_and_nobody_else_does() -> N
     assert not QUEUE
 
 
-def test_what_cannot_be_put_back_is_refused_by_its_name() -> None:
+def test_state_that_cannot_be_restored_is_rejected_by_name() -> None:
     tickets = (number for number in range(9))
     next(tickets)
 

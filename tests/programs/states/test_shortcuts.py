@@ -91,7 +91,7 @@ def without_shortcuts(monkeypatch):
 
 
 @pytest.mark.slow
-def test_the_order_in_which_connections_were_opened_makes_no_worlds(monkeypatch):
+def test_the_order_of_opening_connections_adds_no_states(monkeypatch):
     scripts = ("job", "ask"), ("job", "ask")
     found, worlds = results(scripts, overlaps=0)
     without_shortcuts(monkeypatch)
@@ -196,13 +196,13 @@ def working(rounds=3, is_wrong=True):
     return World.of(program("p", jobs, rounds, is_wrong))
 
 
-def test_what_a_run_has_found_is_made_shortest_at_once_where_that_is_cheap():
+def test_a_counterexample_is_made_shortest_at_once_if_that_is_cheap():
     found, report = until_raised(working)
     assert found.shortest
     assert report.runs
 
 
-def test_what_holds_does_so_in_all_worlds():
+def test_holds_is_based_on_all_states():
     def right():
         return working(is_wrong=False)
 
@@ -218,12 +218,12 @@ async def takes_the_first():
     assert len(done) == 1
 
 
-def test_a_mistake_that_needs_an_overlap_is_found_after_the_rounds():
+def test_a_bug_that_needs_an_overlap_is_found_after_the_rounds():
     assert verdict_on(program("p", takes_the_first, overlaps=0)).holds
     assert verdict_on(program("p", takes_the_first)).shortest
 
 
-def test_what_a_round_has_found_outlasts_a_budget():
+def test_a_counterexample_from_a_round_survives_the_end_of_the_budget():
     def right():
         return working(is_wrong=False)
 

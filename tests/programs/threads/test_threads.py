@@ -587,7 +587,7 @@ def forget_a_future():
 @pytest.mark.parametrize(
     "function", [forget_a_job, forget_a_thread, forget_a_future, lambda: together(fail)]
 )
-def test_an_assertion_that_nobody_retrieves_fails_the_program(function) -> None:
+def test_an_unretrieved_assertion_fails_the_program(function) -> None:
     assert "AssertionError: in a thread" in str(verdict_on(program("main", function)))
 
 

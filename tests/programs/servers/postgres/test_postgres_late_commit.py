@@ -110,7 +110,7 @@ def states_of(*workers):
     ],
     ids=["one client", "no rows", "transactions"],
 )
-def test_no_state_is_added_if_nobody_could_notice(monkeypatch, workers):
+def test_no_state_is_added_if_no_session_could_notice(monkeypatch, workers):
     states = states_of(*workers)
     monkeypatch.setattr(late_commit, "can_stop", lambda kinds: False)
     assert states_of(*workers) == states
@@ -118,7 +118,7 @@ def test_no_state_is_added_if_nobody_could_notice(monkeypatch, workers):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("level", ["read committed", "repeatable read", "serializable"])
-def test_a_commit_that_nobody_has_overtaken_merges_and_loses_no_outcome(monkeypatch, level):
+def test_a_commit_that_is_not_overtaken_merges_and_loses_no_outcome(monkeypatch, level):
     reads = simply, f"begin isolation level {level}", "table log", NEXT, "table log", "commit"
     workers = (simply, NEXT, NEXT), reads
     merged, states = outcomes(*workers, sql="table log"), states_of(*workers)
