@@ -88,7 +88,7 @@ class Survey(NamedTuple):
     Attributes:
         identity: Equal for states with the same future at the same time, on every start. With
             None, the state is identified by its input history.
-        sessions: The connections for which the server holds state. Closing another is no event.
+        sessions: The connections for which the server holds state. Closing another is not an event.
         events: What is due if no request comes.
         leases: Future times in its data. Like those of `events`, they set the length of a pause.
         lines: Short facts, such as `total = 1`. A counterexample shows those that are new.

@@ -281,7 +281,7 @@ class Loop(TimedLoop):
         try:
             while not self._stopping:
                 self.is_blocked = False
-                # Between turns this thread is no part of the state, so it must not keep any.
+                # Between turns this thread is not part of the state, so it must not keep any.
                 me.preempted, me.is_fresh, me.owes_delay, me.has_timed_out = 0, False, False, False
                 me.strand.pause()
                 self.is_blocked = True

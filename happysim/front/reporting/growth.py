@@ -116,7 +116,7 @@ def _sent_for_ever(tables: Tables) -> Iterator[tuple[Choice, str]]:
 
 
 def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
-    """Yield the fields that grow most: class, name, whether the length grows, and the maximum."""
+    """Yield the growing fields, largest first: class, name, whether a length, and maximum."""
     found = []
     for process, met in _in_order(tables):
         if not isinstance(process, NodeProcess):

@@ -1,6 +1,6 @@
 """The client's side of a connection to a real server.
 
-Connecting and the handshake are no events: they happen inside the client's step. Each request then
+Connecting and the handshake are not events: they happen inside the client's step. Each request then
 becomes one packet, which carries the handshake, and the line of the user's code as its `host`.
 """
 
@@ -58,7 +58,7 @@ class ServerEndpoint(Endpoint):
     has_session, unanswered = False, 0
     # Whether its last request came from outside the functions that `droppable` names.
     is_spared = False
-    # Whether that request belongs to a framework's own handshake, which is no choice either.
+    # Whether that request belongs to a framework's own handshake, which is not a choice either.
     is_prompt = False
     decoder: tls.Decoder | None = None
 

@@ -91,7 +91,7 @@ class Observer:
             self._values = self._reader.snapshot(self._scopes([]))
 
     def cause(self, kind: str, what: Any) -> Cause | None:
-        """Return the actor that the coming event concerns, if any."""
+        """Return the actor and the site that the coming event concerns, if any."""
         if kind == CANCEL:
             task = next(e for e in self._loop.tasks if getattr(e, "_happysim_number", 0) == what)
             waiter, site = task._fut_waiter, site_of(stack_of(task), self._ownership)

@@ -236,7 +236,7 @@ def _check_names(names: Sequence[str], others: Sequence[str], faults: Faults) ->
 
 
 def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
-    """Restrict the partitions in `faults` to `nodes`, which is how older traces have them."""
+    """Restrict `faults` to the `nodes` beside the programs, as older traces expect."""
     sides = [tuple(name for name in side if name in nodes) for side in faults.splits]
     faults = replace(faults, splits=tuple(filter(None, sides)))
     if sides and not faults.splits:

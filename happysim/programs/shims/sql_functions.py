@@ -1,6 +1,6 @@
 """Replacements for SQLite's time and random functions that use the program's virtual ones."""
 
-# ruff: noqa: TID251 - the surroundings of a program answer these calls
+# ruff: noqa: TID251 - the sandbox of a program answers these calls
 
 from __future__ import annotations
 

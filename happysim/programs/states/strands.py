@@ -42,7 +42,7 @@ def traced_line() -> Hashable:
 def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:
     """Return the innermost line of the program, with the emulated function that it has called.
 
-    That tells the start of a `with lock:` from its end.
+    That distinguishes the start of a `with lock:` from its end.
     """
     called = ""
     for frame in inner_first:

@@ -172,7 +172,7 @@ def _topics(plans: Collection[Plan]) -> dict[Plan, set[str | int]]:
     found: dict[Plan, set[str | int]] = {}
     for plan in plans:
         request = plan.request
-        # The token of a login is in a header, and is no item.
+        # The token of a login is in a header, and is not an item.
         sent = request.path + request.body
         items = {each.label for at, each in enumerate(request.references) if f"<<{at}>>" in sent}
         found[plan] = {*items, *nouns_of(request)}

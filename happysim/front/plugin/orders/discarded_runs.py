@@ -1,7 +1,7 @@
 """Keeps the garbage of discarded runs from failing tests.
 
-A search abandons most runs halfway, and their objects then warn in `__del__` that nobody closed
-them. Collecting after each test would cost more than most checks do. So such errors are ignored
+A search abandons most runs halfway, and their objects then warn in `__del__` that they were not
+closed. Collecting after each test would cost more than most checks do. So such errors are ignored
 during checked tests, and the garbage is collected before any other test and at the end.
 """
 
