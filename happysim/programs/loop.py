@@ -23,7 +23,7 @@ from happysim.model.raised import Stack
 from happysim.programs.blame import own_error, rejection
 from happysim.programs.config import Start
 from happysim.programs.errors import ProgramError, is_assertion
-from happysim.programs.frames import logged_stack, own_caller, place
+from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
 from happysim.programs.other_loop import OtherLoop
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import PACES, STEPWISE
@@ -220,7 +220,12 @@ class Loop(TimedLoop):
             super().call_exception_handler(context)
 
     def unheard(
-        self, error: BaseException, message: str, is_noted: bool = True, task: object = None
+        self,
+        error: BaseException,
+        message: str,
+        is_noted: bool = True,
+        task: object = None,
+        in_thread: bool = False,
     ) -> None:
         """Record an error that Python would only log. A failed assertion fails the program."""
         if not self.is_over and (own := own_error(error)) is not None:
@@ -231,7 +236,9 @@ class Loop(TimedLoop):
             self.logged.append(logged_stack(message, error, self, task))
             if is_noted:
                 what = f"program {self.start.name} raised {type(error).__name__}"
+                at = place_of_error(error, self.start.ownership)
                 text = f"{what} in a task or callback that was never awaited"
+                text = f"{what} in a thread{at and f' ({at})'}" if in_thread else text
                 self.note(Note(NoteKind.UNHANDLED, text))
 
     # -- a loop that a plain function runs -------------------------------------------------------

@@ -116,7 +116,8 @@ def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
     ("policy", "own", "turn", "given", "stopped"),
     [
         (None, 2.0, 4.0, 2.0, "seconds"),
-        (None, 2.0, 1.0, 1.0, "turn"),
+        (None, 4.0, 1.0, 1.0, "turn"),
+        (None, 2.0, 1.0, 2.0, "seconds"),
         (None, None, 4.0, 4.0, "turn"),
         (None, None, None, None, "seconds"),
         (portfolio(seconds=2), None, 4.0, None, "seconds"),

@@ -143,7 +143,8 @@ def test_a_few_runs_break_nothing_and_check_everything(protocol: str) -> None:
     reports = soak(protocol, sized(1, 2))
     assert reports
     assert broken(reports) == []
-    assert all(report.handler_calls > 0 and report.warnings == () for report in reports)
+    assert all(report.handler_calls > 0 for report in reports)
+    assert [note for report in reports for note in report.warnings] == []
 
 
 @pytest.mark.parametrize("protocol", thinned((each for each in LOADS if each != "lock"), 3))

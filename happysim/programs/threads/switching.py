@@ -156,7 +156,7 @@ class Threads:
             return
         if is_followed(getattr(hook, "__module__", "threading")) and not is_assertion(error):
             hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
-        self.loop.unheard(error, f"Exception in thread {self.number}")
+        self.loop.unheard(error, f"Exception in thread {self.number}", in_thread=True)
 
     def close(self) -> None:
         """Unwind all threads."""

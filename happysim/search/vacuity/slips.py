@@ -29,6 +29,10 @@ def slips_in(prop: Property) -> Iterator[str]:
                 case ast.Call(ast.Name("all"), [ast.GeneratorExp(each) | ast.ListComp(each)]):
                     if _ends_in_message(each):
                         yield f"in line {node.lineno}, all() takes the message after `or` for true"
+                case ast.Assert(
+                    ast.GeneratorExp() | ast.ListComp(ast.Compare(), [ast.comprehension(ifs=[])])
+                ):
+                    yield f"line {node.lineno} asserts a comprehension without all() around it"
     if prop.sort is Sort.STEP_ALWAYS and is_users(prop.function):
         code = prop.function.__code__
         before, after, *_ = *code.co_varnames[: code.co_argcount], "_", "_"

@@ -145,7 +145,7 @@ def _of_statement(statement: ast.stmt) -> _Guards:
             return []
         case ast.Return(ast.expr() as test) | ast.Assert(test):
             return _of_test(test)
-        case ast.If(test, body, []) if _is_simple(test) and _has_check(body):
+        case ast.If(test, body, []) if _is_simple(_element_of_any(test)) and _has_check(body):
             return [_Trigger(test, "true")]
         case ast.If(test, body, []) if not _has_check(body):
             return [] if _of_block(body) == [] else _of_failure(test)
@@ -153,6 +153,14 @@ def _of_statement(statement: ast.stmt) -> _Guards:
             is_trigger = _is_collection(items) and _has_check(body)
             return [_Trigger(items, "nonempty")] if is_trigger else _of_block(body)
     return None
+
+
+def _element_of_any(test: ast.expr) -> ast.expr:
+    """Return the condition inside `any(... for ...)`, or else `test` itself."""
+    match test:
+        case ast.Call(ast.Name("any"), [ast.GeneratorExp(element)]):
+            return element
+    return test
 
 
 def _of_test(test: ast.expr) -> _Guards:

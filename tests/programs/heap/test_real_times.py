@@ -126,6 +126,7 @@ def test_readings_before_happysim_was_imported() -> None:
 
 @pytest.mark.parametrize("made", ["f'until {time.time() + 2}'", "datetime.now().year"])
 def test_a_value_that_hides_a_real_time_is_named(imported, made):
-    notes = verdict_on(imported(f"TOKEN = {made}", "TOKEN and time.time()").main).notes
+    module = imported(f"TOKEN = {made}", "TOKEN and time.time() > 0")
+    notes = verdict_on(program("main", module.main)).notes
     approximated = [note.brief for note in notes if note.kind is NoteKind.APPROXIMATION]
     assert approximated == ["a real time in `TOKEN`"]

@@ -1,5 +1,6 @@
 """Checks that can never fail because of how they are written, each beside its correct form."""
 
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -63,6 +64,20 @@ def elements(world):
     return not (world["p"].pc[0] == "cs" and world["p"].pc[1] == "cs")
 
 
+def any_typo(world):
+    if any(each.pc[0] == "CS" for each in world.nodes(Pair)):
+        assert world["p"].pc[1] == "idle"
+
+
+def any_state(world):
+    if any(each.pc[0] == "cs" for each in world.nodes(Pair)):
+        assert world["p"].pc[1] == "idle"
+
+
+def list_without_all(world):
+    assert [each.pc[0] == "idle" for each in world.nodes(Pair)]
+
+
 def one_side(before, after):
     return len(before["p"].pc) >= len(before["p"].pc)
 
@@ -77,6 +92,8 @@ def both_sides(before, after):
         (always, message_inside, message_outside, "all() takes the message"),
         (always, count_of_typo, count_of_state, "was always 0"),
         (always, elements_typo, elements, "was never true"),
+        (always, any_typo, any_state, "was never true"),
+        (always, list_without_all, message_outside, "without all()"),
         (step_always, one_side, both_sides, "never reads `after`"),
     ],
 )
@@ -145,3 +162,14 @@ def submits(reads):
 def test_an_exception_in_a_future_that_is_never_read_is_a_warning():
     said = [warnings(no_deadlock(World.of(program("p", submits, each)))) for each in (False, True)]
     assert said == ["program p raised ValueError in a job whose future was never read", ""]
+
+
+def dies():
+    thread = threading.Thread(target=lambda: [][0])
+    thread.start()
+    thread.join()
+
+
+def test_an_exception_that_ends_a_thread_is_a_warning_with_its_line():
+    said = warnings(no_deadlock(World.of(program("p", dies))))
+    assert said.startswith("program p raised IndexError in a thread (test_slips.py, line ")

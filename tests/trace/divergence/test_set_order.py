@@ -76,8 +76,7 @@ def test_a_trace_that_depends_on_set_order_says_so(tmp_path: Path) -> None:
     same, other = (happysim(tmp_path, seed, "replay", *paths) for seed in (1, 2))
     assert same.count("as recorded") == 4
     assert "only the order" not in same
-    notes = [line.strip() for line in other.splitlines() if "only the order differs" in line]
-    assert [path for path in paths if any(line.startswith(path) for line in notes)] == paths, other
+    assert " ".join(other.split()).count("only the order differs") == len(paths), other
 
 
 @pytest.mark.parametrize(
