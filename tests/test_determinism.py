@@ -192,6 +192,7 @@ def other_pythons() -> list[str]:
     return [versions[each] for each in sorted(versions)]
 
 
+@pytest.mark.slow
 def test_no_version_of_python_changes_a_byte(expected: str, expected_in_time: str) -> None:
     pythons = other_pythons()
     if not pythons:
@@ -237,6 +238,7 @@ print(World.of(*(Sender(f"n{number}") for number in range(9))).step("act n0 send
 """
 
 
+@pytest.mark.slow
 def test_known_limit_iterating_a_plain_set_made_in_the_handler_depends_on_the_hash_seed() -> None:
     # happysim can only order the sets in a handler's fields, messages and arguments.
     outputs = {

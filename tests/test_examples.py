@@ -228,6 +228,7 @@ def test_a_script_runs_from_another_folder_and_under_the_alias(tmp_path: Path) -
     assert_in_order(python(tmp_path, script.name), DISTRIBUTED[source.name].prints)
 
 
+@pytest.mark.slow
 def test_the_asyncio_race_is_found_and_the_lock_fixes_it(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -236,6 +237,7 @@ def test_the_asyncio_race_is_found_and_the_lock_fixes_it(
     assert_in_order(output, ["Broken", "the balance is -60", "With the lock: Holds (exhaustive"])
 
 
+@pytest.mark.slow
 def test_a_stalled_holder_of_a_redis_lock_loses_a_deposit_unless_it_is_fenced(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
@@ -247,12 +249,14 @@ def test_a_stalled_holder_of_a_redis_lock_loses_a_deposit_unless_it_is_fenced(
     assert_in_order(capsys.readouterr().out, expected)
 
 
+@pytest.mark.slow
 def test_the_custom_protocol_passes_its_tests_and_its_saved_trace(tmp_path: Path) -> None:
     shutil.copytree(EXAMPLES / "custom_protocol", tmp_path / "custom_protocol")
     output = python(tmp_path, "-m", "pytest", "-v", *arguments_of("custom_protocol"))
     assert_in_order(output, ["test_bank.py", ".trace", "3 passed"])
 
 
+@pytest.mark.slow
 def test_the_saved_trace_fails_if_the_bug_returns(
     happysim_command: Command, tmp_path: Path
 ) -> None:
@@ -264,6 +268,7 @@ def test_the_saved_trace_fails_if_the_bug_returns(
     assert_in_order(output, ["as recorded", "crash", "the balance is 200"])
 
 
+@pytest.mark.slow
 def test_try_finds_the_seat_that_is_sold_twice(happysim_command: Command) -> None:
     code, output = happysim_command(EXAMPLES, arguments_of("fastapi_app.py"))
     assert code == 1, output
@@ -276,6 +281,7 @@ def test_the_history_has_a_stale_read(happysim_command: Command) -> None:
     assert_in_order(output, ["not linearizable", "cas 1 2", "line 10"])
 
 
+@pytest.mark.slow
 def test_a_published_crdt_converges_unless_clients_share_an_id(happysim_command: Command) -> None:
     pytest.importorskip("pycrdt")
     code, output = happysim_command(EXAMPLES, arguments_of("pycrdt_text.py"))

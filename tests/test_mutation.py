@@ -234,6 +234,7 @@ def test_the_result_of_an_earlier_run_is_not_a_verdict(project: Path) -> None:
         tried(project, TWICE)
 
 
+@pytest.mark.slow
 def test_a_change_that_cannot_be_swapped_in_is_rejected(project: Path) -> None:
     alone(changes_are_refused, project)
 
@@ -254,11 +255,13 @@ def spin() -> None:
         pass
 
 
+@pytest.mark.slow
 def test_a_trial_that_takes_too_long_ends() -> None:
     (ended,) = apart(iter([Job("spin", spin, (), 0.1)]), 1)
     assert ended.fault == TIME_RAN_OUT
 
 
+@pytest.mark.slow
 def test_a_mutant_is_caught_by_the_check_that_runs_its_line(project: Path) -> None:
     check = tried(project, TWICE)[TWICE.name].by
     assert check == "test_counter.py::test_twice"
@@ -284,6 +287,7 @@ def test_a_survivor_is_reported_until_it_has_a_reason(
     assert [lived.name in each for each in wanting] == [True] * (not is_explained)
 
 
+@pytest.mark.slow
 def test_every_reason_is_about_an_existing_mutant_and_admits_no_harm() -> None:
     for file, explained in mutation.reasons().items():
         there = {each.name for each in mutants((ROOT / file).read_text(), assignments=True)}

@@ -66,6 +66,7 @@ def outcome_of(dice, progress=None, **how):
     return report.steps, report.depth, str(verdict), verdict.notes
 
 
+@pytest.mark.slow
 def test_a_worker_runs_the_current_code_without_having_its_file(pool, load):
     found = []
     for text in (DICE, DICE.replace("20", "6")):
@@ -125,10 +126,12 @@ def printed(source, *arguments):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
+@pytest.mark.slow
 def test_classes_without_a_source_file_are_shipped():
     assert printed(DICE, "spawn", "600").startswith("Broken")
 
 
+@pytest.mark.slow
 def test_a_budget_ends_a_handler_in_a_worker_that_was_forked_for_it():
     endless = DICE.replace("self.shows = host", "while True: pass  # ")
     assert "the time ran out" in printed(endless, "fork", "1")

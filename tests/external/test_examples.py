@@ -16,6 +16,7 @@ from happysim.faults import Crash, randomly
 EXAMPLES = Path(__file__).parents[2] / "examples" / "external"
 
 
+@pytest.mark.slow
 def test_the_voter_holds() -> None:
     assert check(runpy.run_path(str(EXAMPLES / "check_voter.py"))["one_leader"]).holds
 

@@ -610,6 +610,7 @@ def p(world):
 """
 
 
+@pytest.mark.slow
 def test_a_signal_ends_a_real_search_and_its_reader_may_leave_early(project: Project) -> None:
     project.count("p.py", ENDLESS)
     command = [sys.executable, "-m", "happysim", "check", "p.py"]

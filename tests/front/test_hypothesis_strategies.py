@@ -49,6 +49,7 @@ def test_a_drawn_run_is_one_of_the_scenario(run: Run) -> None:
     assert run.world == run.worlds[0].after(*run.schedule)
 
 
+@pytest.mark.slow
 def test_every_run_is_drawn() -> None:
     wanted = {
         tuple(map(str, (one, two))) for one, after in adding().steps() for two, _ in after.steps()
@@ -78,6 +79,7 @@ def test_a_run_is_shrunk_to_what_matters() -> None:
     assert pretty(found.schedule[0]) == f"<{found.schedule[0]}>"
 
 
+@pytest.mark.slow
 def test_a_run_is_reported_as_code_that_rebuilds_it() -> None:
     def named(adders: int) -> dict[str, World]:
         return {"x": adding(adders)}
@@ -95,6 +97,7 @@ class Fragile(Node):
         raise ValueError("no")
 
 
+@pytest.mark.slow
 def test_a_handler_that_raises_fails_the_test_and_names_the_run() -> None:
     @settings(DRAWN)
     @given(runs(World.of(Fragile("f"))))

@@ -104,6 +104,7 @@ def outcome(case: Case, options: Options, by: Bfs) -> Any:
     return verdicts, counts, report.warnings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("examples", [sized(10, 25), pytest.param(2000, marks=pytest.mark.slow)])
 @pytest.mark.usefixtures("_same_code")
 def test_interrupts_anywhere_change_nothing(
@@ -150,6 +151,7 @@ def not_both(world: World) -> bool:
     return not (world["a"].is_set and world["b"].is_set)
 
 
+@pytest.mark.slow
 def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path) -> None:
     """The state was already checked via another parent, which the checkpoint does not record."""
 
@@ -349,6 +351,7 @@ def with_checksum(data: bytes) -> bytes:
     return data + zlib.crc32(data).to_bytes(4, "little")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flips", [sized(6, 20), pytest.param(2000, marks=pytest.mark.slow)])
 def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path, flips: int) -> None:
     file, damaged = tmp_path / "search.checkpoint", tmp_path / "damaged"

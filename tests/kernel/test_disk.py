@@ -140,6 +140,7 @@ print(report.stopped, report[found].schedule == check(found, by=bfs()).schedule)
 """
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="limits its files on Linux only")
 def test_a_full_disk_stops_the_search_and_keeps_its_results(tmp_path: Path) -> None:

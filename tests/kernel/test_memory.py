@@ -88,6 +88,7 @@ def bytes_a_world(world: World, history: bool, **plan: Any) -> float:
     return float(found.path.__self__.bytes / found.worlds)
 
 
+@pytest.mark.slow
 @needs_native
 def test_a_state_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -> None:
     # These searches have 8,832 to 296,448 states.

@@ -157,6 +157,7 @@ print(explore(world, max_worlds=100_000_000).stopped)
 """
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="limits its memory on Linux only")
 def test_a_search_that_gets_no_more_memory_stops_and_says_so() -> None:

@@ -157,6 +157,7 @@ def test_any_number_of_threads_matches_the_reference_kernel(search):
         assert found_by(kernel_named("native"), replace(plan, threads=threads), **judged) == wanted
 
 
+@pytest.mark.slow
 def test_a_step_out_of_the_bounds_is_checked_on_any_number_of_threads():
     @step_always(adders)
     def rarely_broken(before, after):

@@ -25,6 +25,7 @@ def properties() -> list[Property]:
     return [prop for _, prop in collect_properties(targets, ROOT)]
 
 
+@pytest.mark.slow
 def test_the_catalogue_is_complete_and_every_trace_replays_as_recorded() -> None:
     listed = hazards_in([hazards])
     assert [each.number for each in listed] == list(range(1, 46))

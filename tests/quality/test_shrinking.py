@@ -189,6 +189,7 @@ def test_six_choices_are_found_among_hundreds(
     assert sum(map(len, followed)) < 12 * length(broken)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", sized([0], [0, 4]))
 def test_a_long_counterexample_takes_no_more_than_a_second_or_so(
     seed: int, followed: list[tuple[Choice, ...]]

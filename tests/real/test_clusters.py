@@ -89,6 +89,7 @@ def test_a_later_client_does_not_inherit_a_lock(tmp_path: Any) -> None:
     assert asyncio.run(asyncio.wait_for(main(), 60)) == [True, False]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kills", [2, pytest.param(100, marks=pytest.mark.slow)])
 def test_the_history_is_linearizable_after_kills_under_load(kills: int, tmp_path: Any) -> None:
     done, found = asyncio.run(benchmark.killed_under_load(tmp_path, kills))
@@ -96,6 +97,7 @@ def test_the_history_is_linearizable_after_kills_under_load(kills: int, tmp_path
     assert found.holds, found.explanation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trials", [30, pytest.param(200, marks=pytest.mark.slow)])
 def test_random_damage_is_harmless_or_reported(trials: int, tmp_path: Any) -> None:
     outcomes = asyncio.run(benchmark.damaged(tmp_path, trials, writes=trials))

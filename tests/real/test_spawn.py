@@ -68,6 +68,7 @@ class Store(Node):
         host.respond(self.name, to=relay.operation)
 
 
+@pytest.mark.slow
 @really
 async def test_raft_continues_after_its_leader_crashes(tmp_path):
     names = ("n1", "n2", "n3")

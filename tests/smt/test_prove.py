@@ -118,6 +118,7 @@ def single_leader_per_term(size: int, **options: Any) -> Property:
     return raft.single_leader_per_term.over(cluster, size=size, **options)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("size", "terms", "faults"),
     [
@@ -134,6 +135,7 @@ def test_election_safety_of_raft_is_proved(size: int, terms: int, faults: Faults
     assert str(verdict) == "Holds (proved within the bound `within`)"
 
 
+@pytest.mark.slow
 def test_a_volatile_vote_gives_a_counterexample_as_short_as_by_search() -> None:
     prop = single_leader_per_term(3, kind=VotesInMemory, faults=Faults(crashes=1))
     solved = check(prop, by=smt(), within=raft.max_term(1))
@@ -754,6 +756,7 @@ def test_no_more_nodes_are_down_at_once_than_allowed(down_max: int) -> None:
 # -- determinism ---------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_earlier_checks_change_no_result() -> None:
     """Earlier checks have no effect, whether by solver or search, and of whichever scenario."""
 

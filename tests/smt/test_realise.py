@@ -110,6 +110,7 @@ def test_a_realised_counterexample_replays_in_a_simulation(timing: Timing) -> No
     assert [choice.at for choice in simulation.schedule] == [c.at for c in run.schedule]
 
 
+@pytest.mark.slow
 def test_any_run_of_a_random_protocol_is_realisable_under_loose_bounds() -> None:
     kinds = set()
     for seed in range(sized(16, 40)):
@@ -379,6 +380,7 @@ def test_a_client_timeout_constrains_the_times(most: str, kind: type) -> None:
         assert run.steps[2][1] - run.steps[1][1] == NS
 
 
+@pytest.mark.slow
 def test_the_links_of_a_network_bound_its_messages() -> None:
     network = Network("n", default=Link(uniform_latency(0.001, 0.002), jitter=constant(0.001)))
     network.add_link("sender", "ear", Link(constant(2.0), reorder=0.1))

@@ -224,6 +224,7 @@ def test_the_lease_of_raft_is_safe_within_its_configured_drift(drift: str, kind:
         assert run.broken == (verdict.of, verdict.reason)
 
 
+@pytest.mark.slow
 def test_a_property_that_reads_successor_states_is_undecided() -> None:
     """`world.choices()` needs a search, because a simulation cannot try other successors."""
     made = realise_trace(saved("swim/a_cut_link_condemns_two"), ROOT, NEAR)

@@ -173,6 +173,7 @@ def test_a_cancelled_query_is_an_interrupt(monkeypatch: pytest.MonkeyPatch) -> N
     assert verdict == Unknown(verdict.of, reason="interrupted", notes=verdict.notes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prop", [FENCED.over(lock.two_workers, store=TrustsStaleWriters)])
 @without_interrupt
 def test_too_little_effort_gives_unknown_and_enough_gives_a_verdict(prop: Property) -> None:
@@ -183,6 +184,7 @@ def test_too_little_effort_gives_unknown_and_enough_gives_a_verdict(prop: Proper
     assert str(enough) == str(check(prop, by=smt(), within=two_tokens))
 
 
+@pytest.mark.slow
 @without_interrupt
 def test_a_proof_without_a_solver_query_takes_no_effort() -> None:
     assert isinstance(check(FENCED, by=smt(effort=1)), Holds)

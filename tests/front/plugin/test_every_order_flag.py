@@ -58,6 +58,7 @@ COUNTS = "every order: 1 exhaustive, 2 sampled, 2 unsupported, 1 not checked"
 SMALL = ("--every-order-option", "max_worlds=30", "--every-order-option", "samples=2")
 
 
+@pytest.mark.slow
 def test_tests_are_exhaustive_sampled_unsupported_or_fail(pytester) -> None:
     pytester.makepyfile(KINDS)
     found, shown = outcomes(pytester, *SMALL)
@@ -159,6 +160,7 @@ class Case(unittest.IsolatedAsyncioTestCase):
 """
 
 
+@pytest.mark.slow
 def test_a_class_of_unittest_has_its_whole_life_cycle_in_each_run(pytester) -> None:
     pytester.makepyfile(CASES)
     assert_as_named(outcomes(pytester)[0], 5)
@@ -231,6 +233,7 @@ async def test_examples(ticks, end, number):
 """
 
 
+@pytest.mark.slow
 def test_fixtures_that_belong_to_a_loop_are_set_up_in_each_run(pytester) -> None:
     pytester.makepyfile(FIXTURES)
     assert_as_named(outcomes(pytester)[0], 8)

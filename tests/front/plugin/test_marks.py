@@ -213,6 +213,7 @@ def test_tests_in_a_folder_of_that_name_stay_tests(project: Project, run: Runner
     run().assert_outcomes(passed=1, failed=3)
 
 
+@pytest.mark.slow
 def test_a_file_that_is_named_shows_its_properties(project: Project, run: Runner) -> None:
     project.write("lock.py", marked(""))
     project.write("test_lock.py", f"{marked('')}\ndef test(): pass\n")

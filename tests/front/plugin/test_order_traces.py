@@ -55,6 +55,7 @@ def traces(pytester) -> list[Path]:
     return sorted(pytester.path.rglob("*.trace"))
 
 
+@pytest.mark.slow
 def test_a_failure_is_the_tests_own_and_replays_until_it_is_fixed(pytester, run) -> None:
     pytester.makepyfile(**{"tests/test_race": RACE})
     result = pytester.runpytest(*QUIET)

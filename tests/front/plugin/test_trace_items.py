@@ -16,6 +16,7 @@ from tests.support.saved_failures import FAILURES
 CHECK = "properties", "--happysim-save", "traces"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "refactoring"),
     [

@@ -69,6 +69,7 @@ async def by_aiohttp_websocket():
         assert await talker.receive_str() == "a"
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:System time is way off")
 @pytest.mark.parametrize(
     "client", [by_requests, by_httpx, in_a_job, by_aiohttp_websocket, on_a_second_loop]

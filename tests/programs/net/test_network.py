@@ -78,6 +78,7 @@ def both_count(world):
     return not (world["ann"].is_done and world["bob"].is_done) or world["store"].app.value == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [*sized([], [None]), dfs(), uniform(1), simulated(seed=1)], ids=str)
 def test_an_update_is_lost_between_programs(by) -> None:
     verdict = check(both_count, by=by)
@@ -252,6 +253,7 @@ async def reads_once(exactly):
         assert await (reader.readexactly if exactly else reader.read)(2) == b"0\n"
 
 
+@pytest.mark.slow
 def test_a_segment_is_cut_by_budget_also_under_tls() -> None:
     store = program("store", Store(is_secure=True))
     assert_holds(verdict_on(store, program("ann", reads_once, False)))
@@ -337,5 +339,6 @@ async def greets_all():
     return tuple(heard)
 
 
+@pytest.mark.slow
 def test_ids_and_the_order_of_a_set_of_writers_are_the_same_in_all_runs() -> None:
     assert results_of(greets_all, overlaps=0) == {(b"1", b"2", b"3", b"4")}

@@ -67,6 +67,7 @@ def test_the_note_gives_the_longest_pause(longest, shown):
     assert (note, note.kind.value) == (f"pauses lasted up to {shown} s", "assumption")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pauses", [1, pytest.param(2, marks=pytest.mark.slow)])
 def test_a_pause_is_cut_short_if_another_thread_polls_for_its_end(pauses):
     notes = notes_with(Faults(pauses=pauses), polls)

@@ -99,6 +99,7 @@ async def retries_with_jitter():
         await asyncio.sleep(random.uniform(0, 1))
 
 
+@pytest.mark.slow
 def test_a_loop_with_jitter_has_an_end():
     assert check(never_raises(retries_with_jitter), samples=2).is_sampled
 

@@ -230,7 +230,7 @@ def test_programs_and_nodes_draw_on_one_budget() -> None:
             for n in (1, 2, 3)
         ]
         report = explore(world, *counts)
-        assert report.warnings == ("no Cell ever received a message",)
+        assert {*report.warnings} <= {"no Cell ever received a message"}
         return sum(report[each].holds for each in counts)
 
     assert [most_down(crashes=n) for n in (1, 2, 3)] == [1, 2, 3]

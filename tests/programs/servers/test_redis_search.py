@@ -141,6 +141,7 @@ async def logs_in_order():
     assert seen == [1, 2]
 
 
+@pytest.mark.slow
 def test_replies_on_two_connections_arrive_in_any_order() -> None:
     assert verdict_on(program("ann", logs_in_order)).broken
 

@@ -131,6 +131,7 @@ async def asks_twice_at_once():
         assert await asyncio.gather(ask(1), ask(2)) == [2, 4]
 
 
+@pytest.mark.slow
 def test_a_session_of_aiohttp_has_two_connections() -> None:
     server = program("doubler", aiohttp_server, **QUICK)
     assert_holds(verdict_on(server, program("ann", asks_twice_at_once, **QUICK)))
@@ -151,6 +152,7 @@ async def adds_in_sqlite(begin):
     assert sorted(await asyncio.gather(add(), add())) == [0, 1], "lost"
 
 
+@pytest.mark.slow
 def test_aiosqlite_loses_an_update_outside_of_a_transaction() -> None:
     def adding(begin):
         return program("main", adds_in_sqlite, begin, folder="counts.db", **QUICK)

@@ -109,6 +109,7 @@ async def holds_it_forever():
         await asyncio.sleep(1)
 
 
+@pytest.mark.slow
 def test_an_unknown_names_what_kept_states_apart():
     verdict = check(fine(program("p", holds_it_forever)), max_worlds=20)
     assert "Sealed" in str(verdict)

@@ -51,6 +51,7 @@ def by_computed_name(package="late_shop"):
     return importlib.import_module(f"{package}.late").take()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("is_loaded", "is_computed"),
     [(False, False), (True, True), *sized([], [(False, True), (True, False)])],

@@ -80,6 +80,7 @@ def sum_of_two_reads():
     return found[0]
 
 
+@pytest.mark.slow
 def test_values_on_the_evaluation_stack_are_part_of_the_state() -> None:
     assert outcomes_of(sum_of_two_reads) == {0, 1, 2}
     assert_holds(verdict_on(program("main", sum_of_two_reads)))
@@ -100,6 +101,7 @@ def sum_in_a_builtin():
     return sum(map(get, "ab"))
 
 
+@pytest.mark.slow
 def test_a_thread_paused_inside_a_builtin_is_compared_by_its_history() -> None:
     assert outcomes_of(sum_in_a_builtin) == {0, 1, 2}
     notes = verdict_on(program("main", sum_in_a_builtin)).notes
@@ -146,6 +148,7 @@ def count_without_lock():
     return box[0]
 
 
+@pytest.mark.slow
 def test_preemptions_find_a_race_between_lines() -> None:
     assert outcomes_of(count_without_lock) == {2}
     assert outcomes_of(count_without_lock, preemptions=1) == {1, 2}
@@ -233,6 +236,7 @@ def remember_in_a_local():
     return found[0]
 
 
+@pytest.mark.slow
 def test_locks_queues_and_locals_from_import_time_are_private_to_each_run() -> None:
     assert outcomes_of(remember_in_a_local) == {("go", 0), ("go", 1)}
     assert_holds(verdict_on(program("main", remember_in_a_local)))
@@ -264,6 +268,7 @@ def cross(is_ordered):
     together(lambda: transfer(one, other), lambda: transfer(*second))
 
 
+@pytest.mark.slow
 def test_a_deadlock_names_each_thread_and_its_line() -> None:
     verdict = verdict_on(program("main", cross, False))
     assert verdict.broken

@@ -308,6 +308,7 @@ def test_known_limit_a_view_is_validated_on_some_states_only() -> None:
     assert "assuming the view is a sound abstraction" in str(verdict)
 
 
+@pytest.mark.slow
 def test_under_a_view_newer_messages_do_not_pay_for_an_old_one() -> None:
     class Juggler(Node):
         is_done: bool = False

@@ -76,6 +76,7 @@ def test_a_bug_at_a_high_count_is_reached_and_shrinks():
     assert len(shrink(check(below(60), by=guided()), prove_worlds=0).schedule) == 60
 
 
+@pytest.mark.slow
 def test_a_partition_is_placed_where_a_property_needs_it():
     @reachable(gossip, partitions=1)
     def cut_off_with_news(world):

@@ -165,7 +165,7 @@ def test_an_exception_in_a_future_that_is_never_read_is_a_warning():
 
 
 def dies():
-    thread = threading.Thread(target=lambda: [][0])
+    thread = threading.Thread(target=lambda: "text"[len("text")])
     thread.start()
     thread.join()
 

@@ -106,6 +106,7 @@ def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: 
         assert timed(one) == timed(other)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("disk", "network"),
     thinned(product([Disk(loses_unsynced=True, tears=True), Disk()], NETWORKS), 2),

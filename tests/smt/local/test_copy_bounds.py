@@ -65,6 +65,7 @@ def test_every_local_state_of_an_exhaustive_search_is_in_the_closure(network: st
                         assert world.state_number(slot) in states, seed
 
 
+@pytest.mark.slow
 def test_a_lock_without_a_bound_on_its_tokens_is_decided() -> None:
     assert str(check(FENCED.over(lock.two_workers), by=smt())) == "Holds (proved)"
     broken = FENCED.over(lock.two_workers, store=TrustsStaleWriters)

@@ -129,6 +129,7 @@ def test_copies_are_not_counted_if_that_is_unaffordable(
     assert finder.formulas.counted == ({} if why else {0: None})
 
 
+@pytest.mark.slow
 def test_a_query_resumes_after_its_effort_ran_out() -> None:
     """It would never finish if it restarted. A different query in between is independent."""
     finder = finder_of(agreement.over(synod, faults=Faults(crashes=1)))

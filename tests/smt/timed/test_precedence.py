@@ -50,6 +50,7 @@ def an_order(random: Random, pairs: list[tuple[int, int]], count: int) -> list[i
     return order[1:]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", NETWORKS)
 def test_steps_in_another_order_that_keeps_the_pairs_end_in_the_same_world(network: str) -> None:
     moved = 0
@@ -107,6 +108,7 @@ def orders(start: World, taken: list[Choice], end: World) -> Iterator[list[Choic
             yield schedule
 
 
+@pytest.mark.slow
 def test_reordering_finds_times_exactly_if_some_order_has_them() -> None:
     start, timing = hearts(), Timing(latency=("0.1", "0.3"))
     seen: Counter[tuple[bool, bool]] = Counter()

@@ -62,6 +62,7 @@ BREAKS = {
 STORE_BUFFER = "a x=1, b y=1, a y?0, b x?0"
 
 
+@pytest.mark.slow
 def test_brute_force_agrees() -> None:
     found = compare(seed=1, count=sized(800, 2_000))
     assert len(found) == 2 * 16
@@ -108,6 +109,7 @@ def test_a_write_that_comes_too_early_is_taken_back_at_once() -> None:
     assert consistency(history, KeyValue(0), budget=60_000).holds
 
 
+@pytest.mark.slow
 def test_known_limit_a_long_history_of_few_values_may_stay_unknown() -> None:
     recorded = [
         (client, Put(asked.key, asked.value % 5) if got is None else asked, *times, got and got % 5)

@@ -83,6 +83,7 @@ def test_a_frontier_that_is_too_wide_is_left_to_the_checker() -> None:
     assert is_linearizable(history, Register(0))
 
 
+@pytest.mark.slow
 def test_histories_that_share_lanes_and_frontiers_stay_distinct_and_get_the_right_verdict() -> None:
     draw, batches, register = random.Random(1), Numbering(), Register(0)
     table, frontiers = HistoryTable(batches), Frontiers(register)

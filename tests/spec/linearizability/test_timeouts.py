@@ -129,6 +129,7 @@ def _fits(order: tuple[int, ...], spans: Any, later: list[set[int]]) -> bool:
     return True
 
 
+@pytest.mark.slow
 def test_the_search_finds_an_order_if_one_exists() -> None:
     random = Random(7, "histories")
     found = {True: 0, False: 0}

@@ -86,6 +86,7 @@ def test_no_changed_byte_looks_like_a_fix(saved: Saved, place: int, byte: int) -
     assert not saved.looks_fixed(bytes(content))
 
 
+@pytest.mark.slow
 def test_no_deleted_repeated_or_moved_choice_looks_like_a_fix(saved: Saved) -> None:
     head, *choices = re.split(r"(?m)^(?=deliver|fire|end)", saved.text)
     for at, choice in enumerate(choices[:-1]):

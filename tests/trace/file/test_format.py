@@ -347,6 +347,7 @@ print(dumps(record(run, prop="p:q", scenario="p:s", arguments=[("names", names)]
 """
 
 
+@pytest.mark.slow
 def test_a_trace_does_not_depend_on_the_hash_seed() -> None:
     texts = [
         subprocess.run(

@@ -273,6 +273,7 @@ def test_the_pause_of_a_program_moves_earlier_and_gets_shorter() -> None:
     assert steps(shrunk(broken)) <= 6 < steps(broken)
 
 
+@pytest.mark.slow
 def test_a_liveness_failure_is_shortened_and_keeps_its_deadline(tmp_path: Path) -> None:
     crashes = randomly(f.Crash("sender"), every=60, lasting=2)
     broken = found(is_heard.over(pair, forgets_timer=True), crashes, calm=5)
@@ -289,6 +290,7 @@ def has_sent_forty(world: World) -> bool:
     return world["sender"].sent >= 40
 
 
+@pytest.mark.slow
 def test_a_liveness_failure_is_not_made_by_taking_time_away() -> None:
     """Forty beats take forty seconds, so a run of ten would fail without any fault."""
     pauses = randomly(f.Pause("sender"), every=20, lasting=50)
@@ -303,6 +305,7 @@ def test_a_shorter_drift_leaves_the_clock_less_ahead() -> None:
     assert [each.what for each in retimed(clock, times)] == [texts[0], "by 1 s", "by 3 s"]
 
 
+@pytest.mark.slow
 def test_a_time_limit_leaves_the_best_run_so_far_and_says_so() -> None:
     broken = found(never_silent, randomly(f.Pause("sender"), every=60, lasting=9))
     stopped = shrink_in_time(broken, seconds=0)

@@ -63,6 +63,7 @@ def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed:
     assert shrink_in_time(small).schedule == small.schedule
 
 
+@pytest.mark.slow
 def test_a_link_fault_is_kept_if_its_effects_are_needed() -> None:
     """A late message needs its clog, and a copy the link that made it."""
     clogged = shrink_in_time(found(a_write_comes_late))
@@ -74,6 +75,7 @@ def test_a_link_fault_is_kept_if_its_effects_are_needed() -> None:
     assert {f"{each.source} -> {each.node}" for each in copies} <= links
 
 
+@pytest.mark.slow
 def test_random_losses_are_kept_only_if_they_matter() -> None:
     broken = found(same_term_double_vote, by=swarm(seed=1, runs=30, until=8.0))
     small = shrink_in_time(broken)

@@ -54,6 +54,7 @@ def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
         assert now.split() == saved.split()
 
 
+@pytest.mark.slow
 def test_both_sorts_of_saved_traces_are_there() -> None:
     sorts = {replay_trace(read(path), ROOT).prop.sort for path in timed() if "elect" in str(path)}
     assert Sort.EVENTUALLY in sorts
@@ -88,6 +89,7 @@ def test_a_trace_without_times_says_so_by_line() -> None:
         replay_trace(read(path), ROOT)
 
 
+@pytest.mark.slow
 def test_a_choice_that_is_impossible_at_its_time_is_reported_with_its_trace() -> None:
     trace = next(read(path) for path in timed() if "nothing_arrives" in path.name)
     steps = list(trace.steps)

@@ -394,6 +394,7 @@ def test_a_polling_loop_has_finitely_many_states(worker):
     assert outcomes(worker, log_once) == {(None, None)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [None, Faults(crashes=1)])
 def test_sqlalchemys_first_queries_are_no_steps(faults):
     def asks():
