@@ -8,7 +8,7 @@ from itertools import combinations, product
 
 from two_phase_commit import Transaction, transaction
 
-from happysim import Node, World, action
+from happysim import Host, Node, World, action
 from happysim.specifications import refines
 
 MANAGERS, ACCEPTORS, BALLOTS = range(2), range(3), range(2)
@@ -29,23 +29,23 @@ class PaxosCommit(Node):
     outcomes: set[str] = set()
 
     @action(over=MANAGERS, when=lambda self, rm: self.states[rm] == "working")
-    def vote(self, host, rm):
+    def vote(self, host: Host, rm: int) -> None:
         self.states[rm] = host.choose(["prepared", "aborted"])
         self.proposals.add((rm, 0, self.states[rm]))
 
     @action(over=lambda self: product(MANAGERS, self.outcomes))
-    def learn(self, host, rm, outcome):
+    def learn(self, host: Host, rm: int, outcome: str) -> None:
         self.states[rm] = outcome
 
     @action(over=product(MANAGERS, BALLOTS[1:]))
-    def prepare(self, host, rm, ballot):
+    def prepare(self, host: Host, rm: int, ballot: int) -> None:
         self.prepares.add((rm, ballot))
 
     @action(
         over=lambda self: [(*each, acceptor) for each in self.prepares for acceptor in ACCEPTORS],
         when=lambda self, rm, ballot, acceptor: ballot > self.joined[rm, acceptor],
     )
-    def promise(self, host, rm, ballot, acceptor):
+    def promise(self, host: Host, rm: int, ballot: int, acceptor: int) -> None:
         self.joined[rm, acceptor] = ballot
         self.promises.add((rm, ballot, acceptor, self.voted[rm, acceptor]))
 
@@ -53,7 +53,7 @@ class PaxosCommit(Node):
         over=product(MANAGERS, BALLOTS[1:]),
         when=lambda self, rm, ballot: all(each[:2] != (rm, ballot) for each in self.proposals),
     )
-    def propose(self, host, rm, ballot):
+    def propose(self, host: Host, rm: int, ballot: int) -> None:
         votes = {each[2]: each[3] for each in self.promises if each[:2] == (rm, ballot)}
         _, value = host.choose(max(pair) for pair in combinations(votes.values(), 2))
         self.proposals.add((rm, ballot, value))
@@ -62,29 +62,29 @@ class PaxosCommit(Node):
         over=lambda self: [(*each, acceptor) for each in self.proposals for acceptor in ACCEPTORS],
         when=lambda self, rm, ballot, value, acceptor: ballot >= self.joined[rm, acceptor],
     )
-    def accept(self, host, rm, ballot, value, acceptor):
+    def accept(self, host: Host, rm: int, ballot: int, value: str, acceptor: int) -> None:
         self.joined[rm, acceptor], self.voted[rm, acceptor] = ballot, (ballot, value)
         self.accepted.add((rm, ballot, value, acceptor))
 
-    def is_chosen(self, rm, value):
+    def is_chosen(self, rm: int, value: str) -> bool:
         return any(
             all((rm, ballot, value, acceptor) in self.accepted for acceptor in quorum)
             for ballot, quorum in product(BALLOTS, QUORUMS)
         )
 
     @action(when=lambda self: all(self.is_chosen(rm, "prepared") for rm in MANAGERS))
-    def commit(self, host):
+    def commit(self, host: Host) -> None:
         self.outcomes.add("committed")
 
     @action(when=lambda self: any(self.is_chosen(rm, "aborted") for rm in MANAGERS))
-    def abort(self, host):
+    def abort(self, host: Host) -> None:
         self.outcomes.add("aborted")
 
 
-def paxos_commit():
+def paxos_commit() -> World:
     return World.of(PaxosCommit("pc"))
 
 
 @refines(paxos_commit, lambda: transaction(len(MANAGERS)))
-def commits_a_transaction(world):
+def commits_a_transaction(world: World) -> Transaction:
     return Transaction("t", world["pc"].states)

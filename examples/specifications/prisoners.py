@@ -7,7 +7,7 @@ switch may be up from the start.
 
 from itertools import product
 
-from happysim import Node, World, action, always, eventually
+from happysim import Host, Node, World, action, always, eventually
 
 OTHERS = range(3)
 
@@ -19,7 +19,7 @@ class Room(Node):
     count: int = 0
 
     @action(over=OTHERS)
-    def visit(self, host, prisoner):
+    def visit(self, host: Host, prisoner: int) -> None:
         if self.signal or self.signalled[prisoner] == 2:
             self.spare = not self.spare
         else:
@@ -27,7 +27,7 @@ class Room(Node):
             self.signalled[prisoner] += 1
 
     @action
-    def counter_visits(self, host):
+    def counter_visits(self, host: Host) -> None:
         if self.signal:
             self.signal = False
             self.count += 1
@@ -35,16 +35,16 @@ class Room(Node):
             self.spare = not self.spare
 
 
-def room():
+def room() -> dict[str, World]:
     starts = product([False, True], repeat=2)
     return {f"{signal} {spare}": World.of(Room("room", signal, spare)) for signal, spare in starts}
 
 
 @eventually(room)
-def the_counter_announces(world):
+def the_counter_announces(world: World) -> bool:
     return world["room"].count == 2 * len(OTHERS)
 
 
 @always(room)
-def the_announcement_is_right(world):
+def the_announcement_is_right(world: World) -> bool:
     return not the_counter_announces(world) or all(world["room"].signalled)

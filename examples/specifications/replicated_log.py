@@ -5,7 +5,7 @@ and Markus Kuppe. With one value a log is just its length. A view hides the comm
 makes the state space finite.
 """
 
-from happysim import Node, World, action, leads_to, must_break
+from happysim import Host, Node, World, action, leads_to, must_break
 
 SERVERS, LAG = range(3), 3
 
@@ -14,27 +14,27 @@ class Logs(Node):
     lengths: list[int] = [0] * len(SERVERS)
 
     @action(over=SERVERS, when=lambda self, server: self.lengths[server] == max(self.lengths))
-    def extend(self, host, server):
+    def extend(self, host: Host, server: int) -> None:
         self.lengths[server] = host.choose(range(max(self.lengths), min(self.lengths) + LAG + 1))
 
     @action(over=SERVERS)
-    def copy(self, host, server):
+    def copy(self, host: Host, server: int) -> None:
         """Copy a longer log, perhaps without its last entry."""
         longer = host.choose(each for each in self.lengths if each > self.lengths[server])
         self.lengths[server] = longer - host.choose([0, 1])
 
 
-def logs():
+def logs() -> World:
     return World.of(Logs("logs"))
 
 
-def lags(world):
+def lags(world: World) -> tuple[int, ...]:
     lengths = world["logs"].lengths
     return tuple(each - min(lengths) for each in lengths)
 
 
 @must_break
 @leads_to(logs, when=lambda world: True, view=lags)
-def in_sync_again_and_again(world):
+def in_sync_again_and_again(world: World) -> bool:
     first, second, _ = world["logs"].lengths
     return first == second
