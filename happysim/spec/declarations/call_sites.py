@@ -12,7 +12,7 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 
 _MAY_DROP = frozenset(dis.opmap[name] for name in ("POP_TOP", "STORE_FAST", "LOAD_ATTR"))
 
-_ENDS_EXPRESSION = ("POP_TOP", "STORE_", "RETURN_", "LIST_APPEND", "EXTENDED_ARG")
+_ENDS_EXPRESSION = ("POP_TOP", "STORE_", "RETURN_", "LIST_APPEND")
 
 
 def caller_of(frame: FrameType) -> FrameType | None:
@@ -92,18 +92,16 @@ def _wants_answer(code: CodeType, line: int) -> bool:
     return False
 
 
-@lru_cache(maxsize=1024)
 def is_operand(code: CodeType, offset: int) -> bool:
     """Return whether an expression goes on to use the result of the call at `offset`.
 
     It does not if the result is dropped, assigned, returned, collected, or given to a decorator.
     """
-    steps = [each for each in dis.get_instructions(code) if each.opname != "PRECALL"]
-    calls = [each for each in dis.get_instructions(code) if each.offset <= offset][-1:]
-    later = [each for each in steps if each.offset > offset]
-    # In Python 3.11 a call may be made by the `PRECALL` in front of it.
-    after = later[calls[0].opname == "PRECALL" if calls else 0 :][:1]
-    for step in after:
-        is_decorated = step.opname == "CALL" and step.arg == 0
-        return not (is_decorated or step.opname.startswith(_ENDS_EXPRESSION))
-    return False
+    # Not `dis.get_instructions`, which would decode a whole module for each of its properties.
+    raw = code.co_code
+    steps = ((dis.opname[raw[at]], raw[at + 1]) for at in range(offset + 2, len(raw), 2))
+    later = (each for each in steps if each[0] not in ("CACHE", "PRECALL", "EXTENDED_ARG"))
+    if dis.opname[raw[offset]] == "PRECALL":  # In Python 3.11 it may make the call itself.
+        next(later)
+    name, argument = next(later, ("RETURN_VALUE", 0))
+    return not ((name, argument) == ("CALL", 0) or name.startswith(_ENDS_EXPRESSION))
