@@ -29,6 +29,7 @@ if "PYTEST_XDIST_WORKER" in os.environ:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     # Marks must be set before `-m` selects by them, and searches are shared among what is left.
     long_searches.mark(items)
+    long_searches.thin(items)
     yield
     bugs.share_searches(items)
 

@@ -50,6 +50,7 @@ def test_a_first_file_imports_no_simulation_solver_or_protocol() -> None:
     assert not loaded & {"happysim.spec.linearizability", "happysim.spec.objects"}
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     "code",
     thinned(

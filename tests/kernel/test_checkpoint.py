@@ -387,6 +387,7 @@ def test_a_missing_file_is_rejected(tmp_path: Path) -> None:
         explore(two_phase.messages, by=bfs(resume=tmp_path / "none"))
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("options", "said"),
     [

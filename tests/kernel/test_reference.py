@@ -153,6 +153,7 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     return naive(start(network, declared), histories, depth, uses_up=True)
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("histories", "network", "faults"),
     thinned([(histories, *shape) for histories in (False, True) for shape in SHAPES], 3),

@@ -146,6 +146,7 @@ QUICK = [each for each in SEARCHES if each != "symmetric"]
 SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("search", [*QUICK, SYMMETRIC])
 def test_any_number_of_threads_matches_the_reference_kernel(search):
     planned, judged = SEARCHES[search]
@@ -189,6 +190,7 @@ class Pausing:
             self.pauses.append(explored.expanded)
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("search", [*thinned(QUICK, 3), "depth first", SYMMETRIC])
 def test_pauses_change_nothing(search):
     planned, judged = SEARCHES.get(search, ({"depth_first": True}, {}))

@@ -88,6 +88,7 @@ def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
     assert [fault for fault in ("", *MENU) if said(scenario, fault, seed=1)] == []
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("bug", BUGS)
 def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
     scenario, argument, theorem, faults = BUGS[bug]

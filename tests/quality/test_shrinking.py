@@ -48,6 +48,7 @@ BUGS = [
 ]
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("prop", thinned(BUGS, 2), ids=lambda prop: prop.name)
 def test_a_bug_found_at_random_shrinks_to_what_a_full_search_finds(prop: Property) -> None:
     best = check(prop, by=bfs())

@@ -58,6 +58,7 @@ class Listener:
         self.heard[prop], self.worlds_then = verdict(), self.worlds
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("symmetry", "by"),
     thinned(

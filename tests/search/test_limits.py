@@ -102,6 +102,7 @@ POLICIES: list[Policy | None] = [
 ]
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(("habit", "by"), thinned(product(["spin", "sleep"], POLICIES), 2))
 def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy | None) -> None:
     said = ended_in("Stubborn", fine(habit), by=by)

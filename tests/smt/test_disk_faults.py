@@ -24,6 +24,7 @@ PROPERTIES = [
 ]
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("prop", thinned(PROPERTIES, 2), ids=lambda prop: prop.name)
 def test_solver_and_search_agree_on_disk_faults(prop: Property) -> None:
     proved, searched = check(prop, by=smt()), check(prop, by=bfs())
@@ -64,6 +65,7 @@ class Careful(Node):
         host.sync()
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("faults", "holds"),
     [

@@ -29,6 +29,7 @@ def violations(suite):
     return found
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("kind", "arguments"),
     [

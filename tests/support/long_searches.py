@@ -1,7 +1,10 @@
-"""The searches in properties/ that `make test` leaves to `make soak`.
+"""The searches in properties/, and the cases of tests, that `make test` leaves to `make soak`.
 
-They are marked here because the files in properties/ must load without pytest.
+The searches are marked here because the files in properties/ must load without pytest.
 """
+
+from collections import defaultdict
+from zlib import crc32
 
 import pytest
 
@@ -28,4 +31,17 @@ def mark(items: list[pytest.Item]) -> None:
     for item in items:
         is_correct = isinstance(item, PropertyItem) and not item.prop.must_break
         if is_correct and item.prop.scenario in scenarios:
+            item.add_marker(pytest.mark.slow)
+
+
+def thin(items: list[pytest.Item]) -> None:
+    """Mark as slow all but a third of the cases of each test with the mark `thinned`."""
+    by_test: dict[str, list[pytest.Item]] = defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("thinned") and not item.get_closest_marker("slow"):
+            by_test[item.nodeid.partition("[")[0]].append(item)
+    for cases in by_test.values():
+        # By a checksum, because every third case would have the same value of some parameter.
+        cases.sort(key=lambda item: crc32(item.nodeid.encode()))
+        for item in cases[-(-len(cases) // 3) :]:
             item.add_marker(pytest.mark.slow)

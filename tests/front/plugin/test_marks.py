@@ -33,6 +33,7 @@ def marked(mark: str) -> str:
     return MARKED % (mark, mark)
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("mark", "outcomes"),
     thinned(

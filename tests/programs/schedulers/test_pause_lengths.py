@@ -21,6 +21,7 @@ def overtakes(naps):
     return order == ["main", "slow"]
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("naps", "faults", "is_found"),
     [

@@ -31,6 +31,7 @@ def schedules(made, count):
         yield made.model.schedule(made.runs.steps())
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("network", NETWORKS)
 @pytest.mark.parametrize("faults", FAULTS)
 @one_kernel
@@ -93,6 +94,7 @@ CASES = {
 }
 
 
+@pytest.mark.thinned
 @needs_native
 @pytest.mark.parametrize("case", CASES)
 @one_kernel

@@ -219,6 +219,7 @@ def assert_is_minimal(broken: Broken) -> None:
 # -- what comes out ------------------------------------------------------------------------------
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("prop", thinned(EVERY, 2))
 @one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
@@ -230,6 +231,7 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
         assert schedule_of(shrink(small, prove_worlds=0)) == schedule_of(small)
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize("kind", NEEDS, ids=lambda kind: kind.value)
 def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))
