@@ -28,6 +28,7 @@ from typing import Any
 import pytest
 
 from happysim.front.discovery.source_files import (
+    DECORATORS,
     FOLDER,
     files_of,
     has_name_for_properties,
@@ -201,7 +202,7 @@ def _may_hold(value: Any, defining: ModuleType) -> bool:
     """Return whether `value` is or contains a property, or is what a bare `@always` leaves."""
     kind = type(value)
     if kind is FunctionType:
-        return bool(value.__module__ == defining.__name__)
+        return str(value.__module__).startswith(DECORATORS)
     if kind is staticmethod:
         return _may_hold(value.__func__, defining)
     if issubclass(kind, type):

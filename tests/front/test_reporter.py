@@ -129,3 +129,11 @@ def test_a_property_that_is_only_part_of_an_expression_is_not_checked(project):
     parts += "text = repr(always(counting)(lambda world: False))\n"
     project.count("p.py", HOLDS + parts)
     assert project.run("check", "p.py").flat.endswith("1 passed, 0 failed, 0 inconclusive")
+
+
+@pytest.mark.parametrize("decorator", ["eventually", "eventually_always", "recovers"])
+def test_a_decorator_without_a_scenario_is_an_error_beside_other_properties(project, decorator):
+    bare = f"from happysim import {decorator}\n@{decorator}\ndef lost(world):\n    return False\n"
+    project.count("p.py", HOLDS + bare)
+    said = project.run("check", "p.py")
+    assert (said.code, "p.lost: a property needs a scenario" in said.err) == (2, True)

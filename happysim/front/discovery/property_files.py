@@ -15,11 +15,11 @@ from types import FunctionType, ModuleType
 from happysim.errors import HappysimError, ScenarioError
 from happysim.front.discovery.marks import Expectation, expectation_of
 from happysim.front.discovery.property_cases import cases_of
-from happysim.front.discovery.source_files import FOLDER, files_of
+from happysim.front.discovery.source_files import DECORATORS, FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.sandbox.intercept import watch
 from happysim.spec.declarations.discovery import Unnamed, unnamed_in
-from happysim.spec.property import Property, always
+from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in
 
@@ -169,14 +169,23 @@ def cases_in(module: ModuleType) -> list[Property]:
 
 def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
     """Raise `CollectError` for a bare `@always`, which takes the property for a scenario."""
-    if not isinstance(value, FunctionType) or value.__module__ != always.__module__:
-        return
-    held = inspect.getclosurevars(value).nonlocals.values()
-    if any(isinstance(each, Scenario) and each.function.__name__ == name for each in held):
+    if _holds_scenario(value, name):
         raise CollectError(
             f"{module.__name__}.{name}: a property needs a scenario; "
             "write @always(scenario) with the function that returns the World"
         )
+
+
+def _holds_scenario(value: object, name: str) -> bool:
+    """Return whether `value` is a decorator of ours that was given the scenario `name`."""
+    if not isinstance(value, FunctionType) or not str(value.__module__).startswith(DECORATORS):
+        return False
+    return any(
+        getattr(each.function, "__name__", "") == name
+        if isinstance(each, Scenario)
+        else each is not value and _holds_scenario(each, name)
+        for each in inspect.getclosurevars(value).nonlocals.values()
+    )
 
 
 def is_imported(prop: Property, module: ModuleType) -> bool:

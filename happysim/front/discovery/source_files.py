@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 FOLDER = "properties"
+# The modules whose functions return the decorators of properties.
+DECORATORS = ("happysim.spec.property", "happysim.spec.liveness")
 # The names of the functions that define a property.
 _STATES = re.compile(
     rb"\b(always|step_always|reachable|quiescent|eventually|monitor|linearizable|together"
