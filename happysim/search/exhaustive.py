@@ -245,8 +245,6 @@ class Exhaustive(JudgedSearch):
             nonlocal spent
             asked = time.perf_counter()
             visited = self.visit_again(again, finding.at)
-            if visited.stopped == "interrupt":
-                raise KeyboardInterrupt  # It was meant for the search that waits for this one.
             made = self.verdict_found(prop, finding, visited, nearest=not plan.depth_first)
             spent += time.perf_counter() - asked
             return made
@@ -313,7 +311,10 @@ class Exhaustive(JudgedSearch):
         with self._searching(again, patience=math.inf):
             search = self._start_kernel(self.judge_of([]), None, again)
             search.advance()
-            return search.finish()
+            visited = search.finish()
+        if visited.stopped == "interrupt":
+            raise KeyboardInterrupt  # It has no path yet, and Ctrl-C was meant for the caller too.
+        return visited
 
     def verdict_found(
         self, prop: Property, finding: Finding, exploration: Exploration, nearest: bool
