@@ -108,15 +108,17 @@ class Graph:
         found = self._nearest(starts, False, lambda here, _: here == world)
         return None if found is None else found[:2]
 
-    def lasso(self, starts: int, anew: bool) -> tuple[int, Path, Path] | None:
+    def lasso(self, starts: int, asks_at_start: bool) -> tuple[int, Path, Path] | None:
         """Return a counterexample with a shortest stem, as (initial state, stem, cycle), or None.
 
-        The cycle is empty if the run can stop. With `anew`, a run is also asked to reach the goal
-        in its initial state and after each fault.
+        The cycle is empty if the run can stop. With `asks_at_start`, a run is also asked to reach
+        the goal in its initial state and after each fault.
         """
         fair = self._fair_components()
         found = self._nearest(
-            starts, anew, lambda world, waits: waits and (world in fair or self._is_end(world))
+            starts,
+            asks_at_start,
+            lambda world, waits: waits and (world in fair or self._is_end(world)),
         )
         if found is None:
             return None
@@ -169,7 +171,7 @@ class Graph:
         return found.values()
 
     def _nearest(
-        self, starts: int, anew: bool, is_goal: Callable[[int, bool], bool]
+        self, starts: int, asks_at_start: bool, is_goal: Callable[[int, bool], bool]
     ) -> tuple[int, Path, int] | None:
         """Search (state, is waiting) pairs breadth first. Return the start, path and goal."""
 
@@ -177,7 +179,7 @@ class Graph:
             marks = self._marks[world]
             return world, bool(marks & HOT and (asked or marks & ASKED))
 
-        queue = deque(state(world, anew) for world in range(starts))
+        queue = deque(state(world, asks_at_start) for world in range(starts))
         before: dict[tuple[int, bool], tuple[tuple[int, bool], int] | None] = dict.fromkeys(queue)
         while queue:
             world, waits = here = queue.popleft()
@@ -189,7 +191,7 @@ class Graph:
                 return here[0], path[::-1], world
             for place, (to, label) in enumerate(self._of(world)):
                 if to < HELD:
-                    after = state(to, waits or (anew and self._flags[label] & FAULT))
+                    after = state(to, waits or (asks_at_start and self._flags[label] & FAULT))
                     if after not in before:
                         before[after] = here, place
                         queue.append(after)

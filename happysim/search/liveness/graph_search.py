@@ -129,7 +129,7 @@ class GraphSearch:
             self.search.note_raise(*found, offer)
 
     def _judge(self) -> None:
-        found = self.graph.lasso(len(self.starts), self.space.anew)
+        found = self.graph.lasso(len(self.starts), self.space.asks_at_start)
         if found is None:
             return
         start, stem, cycle = found
@@ -194,7 +194,9 @@ class GraphSearch:
                 runs += f" and {self.sampler.summary}; {self.sampler.outlook}"
             advice = "" if bounds or stopped == "worlds" else f"{NEEDS_END}, or view="
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
-        is_never_met = graph.count(HOT) == graph.worlds and (self.space.anew or graph.count(ASKED))
+        is_never_met = graph.count(HOT) == graph.worlds and (
+            self.space.asks_at_start or graph.count(ASKED)
+        )
         if self.space.stays:
             is_never_met = not graph.count(ASKED)
         return f"every run leaves {bounds} before it reaches the goal" if is_never_met else ""

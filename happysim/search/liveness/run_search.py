@@ -103,7 +103,11 @@ class RunSearch(JudgedSearch):
         return len(walk.taken)
 
     def _note_marks(self, walk: Walk) -> None:
-        if self.prop.is_of_liveness and not self.space.anew and self.marks_in_runs != ASKED | HOT:
+        if (
+            self.prop.is_of_liveness
+            and not self.space.asks_at_start
+            and self.marks_in_runs != ASKED | HOT
+        ):
             for state in walk.states:
                 self.marks_in_runs |= self.space.marks(state)
 
@@ -115,7 +119,7 @@ class RunSearch(JudgedSearch):
         prop, space = self.prop, self.space
         if self.found or not prop.is_of_liveness or self.exploration.stopped == "interrupt":
             return []
-        if space.anew:
+        if space.asks_at_start:
             if space.stays or any(space.lacks(state) is not None for _, state in self.firsts):
                 return []
             lack = "true from the start; use leads_to to check that it recurs"

@@ -85,9 +85,9 @@ class Space:
         self.looks_into_queues = tables.network.kind == "ordered" and awaits
         self.has_piles = can_pile_up(tables) and self.view is None
         # Whether the goal must be reached from the initial state, and again after each fault.
-        self.anew = not self.is_monitor and prop.liveness.when is None
+        self.asks_at_start = not self.is_monitor and prop.liveness.when is None
         self.stays = prop.liveness.stays
-        self.ends_when_good = self.anew and not self.stays and not any(tables.budgets)
+        self.ends_when_good = self.asks_at_start and not self.stays and not any(tables.budgets)
         # Each of these predicates returns None for true.
         self.inside = MemoizedProperty("within", bound(within or (lambda world: True)))
         self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))

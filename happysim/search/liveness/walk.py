@@ -53,7 +53,7 @@ class Walk:
         self._keys: list[Hashable] = []
         # The last state in which the property was false, or -1.
         self._last_bad = -1
-        self._arrive(first, space.anew)
+        self._arrive(first, space.asks_at_start)
 
     @property
     def schedule(self) -> tuple[Choice, ...]:
@@ -66,7 +66,7 @@ class Walk:
         after = self.space.take(self.states[-1], offer)
         if after is not None:
             self.taken.append(offer)
-            self._arrive(after, self.space.anew and offer.choice.is_fault)
+            self._arrive(after, self.space.asks_at_start and offer.choice.is_fault)
         return after is not None
 
     def raising(self) -> Offer | None:

@@ -22,7 +22,7 @@ class Case(NamedTuple):
     flags: list[int]
     steps: list[list[tuple[int, int]]]
     starts: int
-    anew: bool
+    asks_at_start: bool
     # For each label and then each variant: its base label, and the labels that it resets.
     paid: list[list[int]]
 
@@ -50,7 +50,7 @@ class Case(NamedTuple):
         return True
 
     def waits(self, world: int, waited: object, label: int | None = None) -> bool:
-        is_asked = self.anew and (label is None or self.flags[self.paid[label][0]] & FAULT)
+        is_asked = self.asks_at_start and (label is None or self.flags[self.paid[label][0]] & FAULT)
         return bool(self.marks[world] & HOT and (waited or is_asked or self.marks[world] & ASKED))
 
 
@@ -108,7 +108,7 @@ def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one(cases: int) -> 
     seen: Counter[str] = Counter()
     for seed in range(cases):
         case = drawn(seed, 5)
-        found = case.put_into(new_graph()).lasso(case.starts, case.anew)
+        found = case.put_into(new_graph()).lasso(case.starts, case.asks_at_start)
         assert (found and len(found[1])) == shortest_stem(case), seed
         seen["none" if found is None else "cycle" if found[2] else "end"] += 1
         if found is not None:
@@ -130,6 +130,8 @@ def test_both_implementations_find_the_same_paths_in_larger_graphs(kernel: str) 
     for seed in range(1000 if kernel == "native" else 1):
         case = drawn(seed, 40)
         one, other = case.put_into(Graph()), case.put_into(new_graph())
-        assert one.lasso(case.starts, case.anew) == other.lasso(case.starts, case.anew), seed
+        assert one.lasso(case.starts, case.asks_at_start) == other.lasso(
+            case.starts, case.asks_at_start
+        ), seed
         assert one.path(1, one.worlds - 1) == other.path(1, one.worlds - 1), seed
         assert (one.steps, one.count(HOT)) == (other.steps, other.count(HOT))
