@@ -1,4 +1,4 @@
-"""Phi accrual failure detection: a short pause raises suspicion, but only a crash convicts."""
+"""Phi accrual failure detection: a pause raises phi, but only a crash exceeds the threshold."""
 
 import sys
 from dataclasses import field

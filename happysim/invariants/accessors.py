@@ -23,7 +23,11 @@ _VALUE_MAX = 60
 
 
 class Accessors:
-    """The accessors of one invariant, by the names of its parameters. None asks for the default."""
+    """Reads a node's values for one standard invariant, through the accessors that the user gave.
+
+    An accessor is an attribute name or a function of the node. `given` has one for each *role*,
+    which is a parameter of the invariant such as `term` or `leads`. None selects the default.
+    """
 
     def __init__(self, invariant: str, of: type[Node] | None, **given: Accessor | None) -> None:
         self.invariant, self._of, self._given = invariant, of, given
@@ -33,7 +37,7 @@ class Accessors:
             check_accessor(invariant, role, accessor)
 
     def covers(self, kind: type[Node]) -> bool:
-        """Return whether the invariant is about the nodes of this class."""
+        """Return whether the invariant applies to nodes of the class `kind`."""
         if self._of is not None:
             return issubclass(kind, self._of)
         return all(self._has(kind, role) for role in self._given)
@@ -48,7 +52,7 @@ class Accessors:
         return found
 
     def read(self, role: str, node: Any) -> Any:
-        """Return what the accessor for `role` says of `node`."""
+        """Return the value of `role`, such as "term", on `node`, or raise `ScenarioError`."""
         kind = node.__class__
         accessor = self._accessor(kind, role)
         if accessor is None or not self._has(kind, role):
@@ -103,7 +107,10 @@ class Accessors:
 
 
 def _slip(role: str, value: Any) -> str:
-    """Return advice if `value` cannot be meant for `role`, and would give a wrong verdict."""
+    """Return advice if `value` has the wrong type for `role`, or else "".
+
+    An uncalled method, for example, is always truthy and would give a wrong verdict.
+    """
     if ismethod(value):
         return "call it"
     if role in ("leads", "holds") and isinstance(value, str | Enum):
@@ -166,7 +173,11 @@ def stated(
     past: Past[Any] | None = None,
     sort: Sort = Sort.ALWAYS,
 ) -> Property:
-    """Return the property of `function`, which reads `past` and is vacuous without `witness`."""
+    """Build the `Property` of a standard invariant that checks `function` over `scenario`.
+
+    `arguments` go to the scenario. `past` is the history variable that `function` reads, if any.
+    The search warns of a vacuous pass if no state satisfies `witness`.
+    """
     function.happysim_witnesses = (witness,)  # type: ignore[attr-defined]
     if past is not None:
         past.reader(function)
@@ -175,7 +186,7 @@ def stated(
     except ScenarioError as error:
         if not arguments:
             raise
-        # The public function has the name of the property's.
+        # `function` has the same name as the public function that created it.
         _, *own, _ = signature(function.__globals__[function.__name__]).parameters
         raise ScenarioError(
             f"{function.__name__} takes {', '.join(own)}, and passes {', '.join(arguments)} on to "

@@ -28,13 +28,13 @@ def agreement(
 ) -> Property:
     """State uniform agreement: no two decisions ever differ, whichever nodes made them.
 
-    It remembers each node's decisions, so it also catches a node that changes its decision, or that
+    It records each node's decisions, so it also catches a node that changes its decision, or that
     decides and crashes before another decides otherwise. It is vacuous if no node decides.
 
     Args:
         scenario: The scenario, as for `always`.
         decided: The accessor for the value that the node has decided.
-        undecided: What `decided` gives before a decision.
+        undecided: The value of `decided` before a decision.
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
@@ -71,7 +71,7 @@ def logs_agree(
 ) -> Property:
     """State that no two entries are ever committed at one index: Raft's State Machine Safety.
 
-    It remembers what each node has committed, so neither a crash, a truncation nor a snapshot hides
+    It records each node's committed entries, so neither a crash, a truncation nor a snapshot hides
     a violation. It is vacuous if nothing is committed.
 
     Args:
@@ -95,7 +95,7 @@ def logs_agree(
             by_index.setdefault(index, []).append(entry)
         pairs = log.items() if isinstance(log, Mapping) else enumerate(log)
         new = [(at, e) for at, e in pairs if not any(same(e, old) for old in by_index.get(at, ()))]
-        # Sorted, so that the order in which holes were filled makes no other state.
+        # Sorted, so that the order in which holes were filled is not part of the state.
         return tuple(sorted((*known, *new), key=_index_key)) if new else known
 
     past: Past[_Entries] = Past((), with_entries, of=read.covers, name=read.invariant)

@@ -23,7 +23,7 @@ def single_leader_per_term(
 ) -> Property:
     """State that at most one leader is ever elected in a term: Raft's Election Safety.
 
-    It remembers the terms that each node has led, so the two leaders need not lead at the same
+    It records the terms that each node has led, so the two leaders need not lead at the same
     moment, and a crash of the first does not hide the violation. It is vacuous if no node leads.
 
     Args:

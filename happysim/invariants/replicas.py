@@ -1,4 +1,4 @@
-"""Invariants of a value that each node keeps: that it only grows, and that all end up equal."""
+"""Invariants of a replicated value: convergence and monotonicity."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from happysim.spec.witness import Witness
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
-# Whether the value has ever changed; then its highest, if it has one; then a lower one after that.
+# The history of one value: (has ever changed, highest so far, first lower value after that). The
+# last two items are absent until there is such a value.
 _Course = tuple[Any, ...]
 
 
@@ -25,9 +26,9 @@ def converges(
     of: type[Node] | None = None,
     **arguments: Any,
 ) -> Property:
-    """State convergence: once nothing is left to happen, all nodes that are up have equal values.
+    """State convergence: in a quiescent state, all nodes that are up have equal values.
 
-    This is a `quiescent` property, so gossip has to stop when there is nothing new to tell. It is
+    This is a `quiescent` property, so gossip has to stop once there are no new updates. It is
     vacuous if the values never differ. `suites.state_crdt` also checks that replicas with the same
     updates are equal at every moment.
 

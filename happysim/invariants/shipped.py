@@ -1,6 +1,6 @@
 """The default accessors of the shipped protocols.
 
-Classes are known by name, so that an invariant of a user's protocol imports none of them.
+Classes are matched by name, so that checking a user's protocol imports none of the shipped ones.
 """
 
 from __future__ import annotations

@@ -77,7 +77,7 @@ def fencing_monotonic(
 
 
 def _violation(first: _Grant, second: _Grant) -> str:
-    """Explain what is wrong with two grants, of which `first` was requested first, or return ""."""
+    """Return why the token of `second` may not follow that of the earlier `first`, or ""."""
     if first.token == second.token:
         if first.client != second.client:
             return f"{first.client} and {second.client} both got token {shown(first.token)}"
@@ -98,7 +98,7 @@ def _violation(first: _Grant, second: _Grant) -> str:
 
 
 def _read(role: str, accessor: str | Callable[[Any], Any], result: Any) -> Any:
-    """Return what `accessor` finds in `result`; None if it names a field of another message."""
+    """Return the value of `accessor` in a call's `result`, or None if it has no such field."""
     if isinstance(accessor, str):
         name = accessor.partition(".")[0]
         if not (name in result if isinstance(result, Mapping) else hasattr(result, name)):

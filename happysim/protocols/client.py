@@ -6,7 +6,7 @@ to the leader) and 6.3 (numbered commands, applied once).
 **Assumes**: a script sends all its commands through one `ClusterClient`, and a node through its
 `ask`. Both retry for as long as the cluster is unavailable.
 
-**Deviates**: a client pauses after a refusal, so that it does not flood a leaderless cluster. A
+**Deviates**: a client pauses after a `Refusal`, so that it does not flood a leaderless cluster. A
 partitioned server may name a deposed leader forever, so after three unsuccessful rounds a client
 ignores redirects and tries each server in turn.
 """
@@ -43,7 +43,7 @@ class ClusterClient:
             Name only one `CRDTStore`, because a retry at another store counts as a new update.
         timeout: Seconds to wait for a response before trying the next server. If no response has
             ever arrived after three rounds, it doubles with each round, up to 16 times this value.
-        pause: Seconds to wait after a refusal.
+        pause: Seconds to wait after a `Refusal`, such as `NotLeader`.
 
     Raises:
         ProtocolError: If `servers` is empty.
@@ -125,7 +125,7 @@ class ClientNode(Node):
         answer_seconds: How long to wait for a response before trying the next server. None waits
             forever. Use that in an exhaustive search, because retries make the state space
             infinite.
-        pause_seconds: How long to wait after a refusal.
+        pause_seconds: How long to wait after a `Refusal`, such as `NotLeader`.
 
     Raises:
         ProtocolError: If `servers` is empty.
@@ -179,7 +179,7 @@ class ClientNode(Node):
 
     @on(Answered)
     def take_answer(self, host: Host, server: str, answer: Answered) -> None:
-        """Handle a result or a refusal. Late responses to completed commands are ignored."""
+        """Handle a result or a `Refusal`. Late responses to completed commands are ignored."""
         if answer.serial != self.serial or not self.commands:
             return
         host.cancel_timer("no answer")
@@ -225,7 +225,7 @@ def result_in(answer: Any, command: Any) -> Any:
 
 
 def names_of(asking: str, servers: Iterable[str]) -> tuple[str, ...]:
-    """Return `servers` as a tuple of names, or raise `ProtocolError` on behalf of `asking`."""
+    """Return `servers` as a tuple. Raise `ProtocolError`, naming `asking`, if there are none."""
     names = () if isinstance(servers, str) else tuple(servers)
     if not names:
         raise ProtocolError(f"{asking}({servers!r}): give a list of names of the servers")
@@ -239,12 +239,15 @@ def with_named(servers: tuple[str, ...], answer: Any) -> tuple[str, ...]:
 
 
 def is_trusting(servers: tuple[str, ...], in_vain: int) -> bool:
-    """Return whether a client still follows redirects after `in_vain` failed attempts."""
+    """Return whether a client still follows redirects after this many `failed_attempts`."""
     return in_vain <= _REDIRECT_ROUNDS * len(servers)
 
 
 def next_server(servers: tuple[str, ...], asked: str, answer: Any, in_vain: int = 0) -> str:
-    """Return the server that `answer` redirects to, or else the one after `asked`."""
+    """Return the server that `answer` redirects to, or else the one after `asked` in `servers`.
+
+    Redirects are ignored once there have been too many `failed_attempts`.
+    """
     named = answer.better if isinstance(answer, Refusal) else None
     if named in servers and named != asked and is_trusting(servers, in_vain):
         return str(named)

@@ -105,7 +105,7 @@ def option(name: str, setting: str, kind: type[_Option], value: str) -> _Option:
 
 
 def by_key(keys: Iterable[_K]) -> list[_K]:
-    """Sort `keys`, which clients choose and which therefore need not be comparable."""
+    """Sort `keys`. Clients choose them, so if they are not comparable, sort their text."""
     listed: list[Any] = list(keys)
     try:
         return sorted(listed)

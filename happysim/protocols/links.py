@@ -53,9 +53,10 @@ def clock_of(host: Host) -> int | None:
 
 
 def server_to_remove(apart: list[tuple[str, str]], sender: str, server: str) -> str:
-    """Return the server to remove: `sender` if it also cannot reach another, or else `server`.
+    """Return which end of a cut link to remove, after `sender` reports `server` as unreachable.
 
-    `apart` has the (reporter, unreachable server) pairs so far.
+    That is `server`, unless `sender` has also reported another one. `apart` has the earlier
+    reports, as (reporter, unreachable server) pairs.
     """
     others = [each for by, each in apart if by == sender and each != server]
     return sender if others else server

@@ -12,7 +12,10 @@ from happysim.protocols.status import ServerStatus
 
 
 class LogServer(CallsTheRoll):
-    """A mixin for nodes with these fields. Each declares them itself, to fix its argument order."""
+    """A mixin that checks the common settings of Raft and Multi-Paxos, and reports their status.
+
+    Each server class declares these fields itself, because their order is that of its arguments.
+    """
 
     machine: Machine
     peers: tuple[str, ...] | None

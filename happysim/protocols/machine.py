@@ -65,7 +65,7 @@ def apply_command(machine: Machine, state: Any, command: Any) -> tuple[Any, Any]
     """Return the next state and the result; `state` and `Rejected` if `machine` raises.
 
     Replicas apply a command after they have stored it, and again after each restart. An exception
-    that escaped from here would therefore stop all of them for good.
+    that escaped from here would therefore stop all of them permanently.
     """
     is_mutable = type(state).__hash__ is None
     made = attempt(_applied, machine, thaw(freeze(state)) if is_mutable else state, command)
@@ -181,7 +181,7 @@ class Service(Machine, Protocol):
         round_seconds: float
 
     def apply(self, state: Any, command: Any) -> tuple[Any, Any]:
-        """Return the next state and the answers that are due now."""
+        """Return the state after `command`, and the (operation, result) responses now due."""
 
     def round_over(self, state: Any) -> Any:
         """Return the command that ends a round, or None if nothing in `state` depends on time.
@@ -217,11 +217,13 @@ def is_service(machine: Machine) -> TypeGuard[Service]:
 def recall(
     sessions: Mapping[str, tuple[int, Any]], operation: Operation, serial: int
 ) -> tuple[bool, Answers]:
-    """Return whether a command must be applied, and any responses from the client's session.
+    """Deduplicate a command: return whether to apply it, and any responses from the cache.
 
-    A retry of the client's last command gets the cached response. If there is none yet, the retry
-    must be applied, so that the response goes to it. An older command needs no response, except
-    that a node gets `OldSerial`, because it may have lost count in a crash (Ongaro, section 6.3).
+    `serial` is the client's number for the command of `operation`. `sessions` has the serial and
+    result of each client's last command. A retry of that command gets the cached response. If there
+    is none yet, the retry must be applied, so that the response goes to it. An older command needs
+    no response, except that a node gets `OldSerial`, because it may have lost count in a crash
+    (Ongaro, section 6.3).
     """
     if is_expired(sessions, operation.client):
         return False, ((operation, SessionExpired()),)

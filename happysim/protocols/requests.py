@@ -5,7 +5,7 @@ to the leader) and 6.3 (numbered commands, applied once).
 
 **Assumes**: a client has one outstanding command at a time, and numbers all its commands or none.
 
-**Deviates**: a client is told when a newer leader overwrites its log entry (`Overwritten`). A
+**Deviates**: a client is notified when a newer leader overwrites its log entry (`Overwritten`). A
 server with `patient=True` holds a request that it cannot serve until it has applied it.
 """
 

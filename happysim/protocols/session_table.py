@@ -30,7 +30,7 @@ _EVICTED = "0" * 16
 
 
 def is_expired(table: Mapping[str, Any], client: str) -> bool:
-    """Return whether `table` may have forgotten commands of `client`."""
+    """Return whether the session of `client` may have been evicted from `table`."""
     name = None if client in table else generated_name(client)
     return name is not None and any(
         other.slot in (name.slot, _EVICTED) and other.started >= name.started
@@ -39,7 +39,7 @@ def is_expired(table: Mapping[str, Any], client: str) -> bool:
 
 
 def remember(table: dict[str, _V], client: str, session: _V) -> None:
-    """Store the `session` of `client`, which is not expired, and remove those that expire."""
+    """Store the `session` of the unexpired `client` in `table`, evicting another if necessary."""
     name = generated_name(client)
     if name is not None:
         # The order of generated names in the table is that of their last use.
@@ -59,7 +59,7 @@ def in_order(table: Mapping[str, _V]) -> dict[str, _V]:
 
 
 def with_session(table: Mapping[str, _V], client: str, session: _V) -> dict[str, _V]:
-    """Return a sorted copy of `table` after `remember`."""
+    """Return a sorted copy of `table` that has `session` for `client`, as `remember` stores it."""
     made = dict(table)
     remember(made, client, session)
     return in_order(made)

@@ -66,7 +66,7 @@ def numbered_operation(host: Host, client: str, request: ClientRequest) -> Opera
 
 
 def serial_of(operation: Operation) -> int:
-    """Return the serial of the command of `operation`, which is the same for a retry."""
+    """Return the client's number for the command of `operation`. A retry has the same one."""
     return operation.serial if isinstance(operation, NumberedOperation) else operation.number
 
 

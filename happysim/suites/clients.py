@@ -26,7 +26,7 @@ _INDETERMINATE = Overwritten | NotPrimary | Redirect
 
 
 def send_requests(*plan: tuple[str, Any]) -> Iterator[Any]:
-    """Make one call after another. Each item of `plan` is `(server, request)`."""
+    """Send each `(server, request)` of `plan` in turn, and wait for its response."""
     for server, request in plan:
         yield call(server, request)
 
@@ -40,10 +40,10 @@ def try_servers(request: Any, *servers: str) -> Generator[Any, Any, None]:
 
 
 def command_history(history: History) -> History:
-    """Return the history of the state machine's commands, without the protocol's envelopes.
+    """Return `history` with each request replaced by the state machine command inside it.
 
     A command that was rejected with `NotLeader` had no effect, and is left out. An indeterminate
-    one stays open in a lane of its own, because its client goes on.
+    one stays open, as a call of an extra client, because its own client continues.
     """
     events: list[tuple[int, str, Any]] = []
     for span in history.spans():
@@ -90,7 +90,7 @@ def responses_to(world: World, name: str, number: int) -> list[Any]:
 def no_request_is_dropped(
     world: World, is_pending: Callable[[World, Operation], bool]
 ) -> bool | str:
-    """Check that each open call is in flight, pending at a server, or has a response in flight.
+    """Check that each open call is in flight, `is_pending`, or has a response in flight.
 
     This holds on a lossless network, where clients need no timeout. It is strongest on an ordered
     one, because on the others an ignored message stays in flight forever.

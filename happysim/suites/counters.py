@@ -26,7 +26,7 @@ Wrap = Callable[[Any], Any]
 
 
 def faults_and_clocks() -> Menu:
-    """Return a swarm's usual faults plus clock skew and drift, for protocols without leases."""
+    """Return the default faults of swarm testing, plus clock skew and drift. Not for leases."""
     return (*usual_faults(), ("skews", Skew()), ("drifts", Drift(rate=(-0.3, 0.3))))
 
 
@@ -113,7 +113,7 @@ def counter_clients(
     seconds: float,
     rounds_late: int = 3,
 ) -> list[Script]:
-    """Return clients `c1`, `c2`, ... that run for about `seconds`, and `late`, which starts then.
+    """Return `counter_client`s: `c1`, `c2`, ... run for about `seconds`, and then `late` starts.
 
     `requests` is as for `counter_client`.
     """
@@ -140,7 +140,7 @@ def redirect_target(response: Any) -> str | None:
 def all_clients_finished(
     world: World, is_client: Callable[[str], bool] = lambda name: True
 ) -> bool | str:
-    """Check that each of `counter_clients` has its last result. `is_client` selects the scripts."""
+    """Check that every counter client whose name satisfies `is_client` has its last result."""
     lanes = world.history.lanes
     calls = {name: calls for name, calls in lanes if "~" not in name and is_client(name)}
     waiting = [] if "late" in calls else ["late"]

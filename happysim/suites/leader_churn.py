@@ -67,7 +67,7 @@ class Text:
         return after, after
 
     def key(self, command: str) -> None:
-        """Put all commands into one partition."""
+        """Return None, so that CRAQ treats the whole text as one object."""
 
 
 def writer_script(name: str, servers: tuple[str, ...]) -> Iterator[Any]:
@@ -86,7 +86,7 @@ def reader_script(request: Any, server: str) -> Generator[Any, Any, None]:
 
 
 class Writer(ClientNode):
-    """A writing client that can crash. Its words contain its incarnation, `life`."""
+    """A client node that appends unique words, and can crash. `life` counts its starts."""
 
     life: int = durable(0)
     asked: int = durable(0)

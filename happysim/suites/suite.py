@@ -76,7 +76,8 @@ class Case:
         def scenario(**arguments: object) -> World | Mapping[str, World]:
             return make(**arguments)
 
-        # A trace finds it through the variable that holds the suite, so this name only has to last.
+        # A trace finds the scenario through the variable that holds the suite, so any stable name
+        # will do.
         scenario.__module__ = "happysim.suites"
         scenario.__name__ = scenario.__qualname__ = self.name
         scenario.__wrapped__ = make  # type: ignore[attr-defined]

@@ -115,7 +115,7 @@ def a_node_counts_up(
 
 
 def results(world: World, client: str = "c") -> list[int]:
-    """Return the results that `client` has received, without refusals."""
+    """Return the results that `client` has received, without `Refusal`s."""
     if tellers := world.nodes(Teller):
         return list(tellers[0].told)
     calls = world.history.of(client)

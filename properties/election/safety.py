@@ -95,6 +95,7 @@ def deliver_all(world: World) -> World:
 
 
 def fire(world: World, timer: str, members: list[NodeView]) -> World:
+    """Return the state after `timer` has fired on each of `members` that has it set."""
     for member in members:
         if timer in member.timers:
             world = world.step(Choice(Kind.FIRE, member.name, "", timer))

@@ -83,7 +83,7 @@ also_by_a_cluster = the_last_renewal_is_answered.over(a_replicated_lock_is_kept)
 
 @lasting(3.0)
 def two_locks_have_queues(is_replicated: bool = False) -> World:
-    """Client a holds L and e holds M. b waits for M, c and d wait for L, and c retries."""
+    """Client a holds lock L and e holds M. b waits for M, c and d wait for L, and c retries."""
 
     def asks(pause: float, lock: str, attempts: int = 1) -> Iterator[Any]:
         yield sleep(pause)

@@ -268,7 +268,7 @@ quorum_suffices = always(cluster_of_one)(rules.quorum_suffices)
 
 @always(rivals)
 def replicas_agree(world: World) -> bool | str:
-    """Servers have the same commands and states now. Unlike `logs_agree`, it has no memory."""
+    """Servers agree on applied commands and states. Unlike `logs_agree`, it ignores the past."""
     for one, other in combinations(servers_of(world), 2):
         slot = min(one.chosen, other.chosen)
         if [*map(rules.value_of, one.log[:slot])] != [*map(rules.value_of, other.log[:slot])]:
@@ -309,8 +309,8 @@ def open_slots_are_replicated(world: World) -> bool | str:
 def linearizable(world: World) -> bool | str:
     """Linearizability: each command takes effect once, between its request and its response.
 
-    A refusal describes only one copy of a request. So this applies only if the network does not
-    duplicate, or if a server that has refused never leads again.
+    `NotLeader` describes only one copy of a request. So this applies only if the network does not
+    duplicate, or if a server that has sent it never leads again.
     """
     return is_linearizable(world, servers_of(world)[0].machine)
 

@@ -131,7 +131,8 @@ def two_changes(kind: type[RaftNode] = RaftNode) -> World:
 def two_leaders_change_it(kind: type[RaftNode] = RaftNode, no_op: bool = True) -> World:
     """n1 has replicated the addition of n5 only to n5. n2 leads term 2, and is to remove n1.
 
-    This is the case of the correction to section 4.1. Without `no_op`, n1 has committed nothing.
+    This is the scenario of Ongaro's 2015 bug in single-server changes. Without `no_op`, n1 has
+    committed nothing in its term.
     """
     clients = [admin("a1", "n1", "n1 n2 n3 n4 n5"), admin("a2", "n2", "n2 n3 n4")]
     world = elect(changing(4, 1, *clients, kind=kind, no_op=no_op), "n1", "n2", "n3")

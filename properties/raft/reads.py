@@ -63,7 +63,7 @@ single_leader_per_term_with_reads = single_leader_per_term.over(a_deposed_leader
 
 @always(a_deposed_leader_is_asked)
 def only_leaders_have_reads_to_answer(world: World) -> bool | str:
-    """A leader that steps down refuses its pending reads, so that no client waits forever."""
+    """A leader that steps down rejects its pending reads, so that no client waits forever."""
     for server in servers_of(world):
         if server.reads and server.role is not Role.LEADER:
             return f"{server.name} does not lead, and clients wait for it"

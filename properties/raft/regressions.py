@@ -98,6 +98,7 @@ def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Script
 
 
 def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str]:
+    """Yield violations in a step's bookkeeping: commits, reads, match indices and members."""
     old, new = before[choice.node], after[choice.node]
     if not (old.is_up and new.is_up):
         return

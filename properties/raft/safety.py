@@ -174,7 +174,7 @@ def in_order(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(4, "n2"), max_worlds=60_000, unknown_passes=True)
 def figure_8(kind: type[RaftNode] = RaftNode) -> World:
-    """Figure 8 (c): after `rivals`, n1 leads term 3 and has sent n3 its entry from term 1."""
+    """Figure 8 (c) of the paper: n1 leads term 3, and has sent n3 its entry from term 1."""
     world = ask(elect(first_leader(kind), "n2", "n3"), "c2")
     world = elect(world.follow("deliver n2 -> n1 RequestVote(term=2,"), "n1", "n3")
     return world.follow(
@@ -339,8 +339,8 @@ def heartbeat_timer_is_set(world: World) -> bool | str:
 def linearizable(world: World) -> bool | str:
     """Section 8: linearizability. Each command takes effect once, between request and response.
 
-    A refusal describes only one copy of a request. So this applies only if the network does not
-    duplicate, or if a server that has refused never leads again.
+    `NotLeader` describes only one copy of a request. So this applies only if the network does not
+    duplicate, or if a server that has sent it never leads again.
     """
     return is_linearizable(world, servers_of(world)[0].machine)
 

@@ -1,9 +1,9 @@
 """Raft under load, in virtual time: safety at every step, and liveness.
 
-Clients send requests, are refused, time out and try other servers, while servers crash and messages
-are lost, duplicated and delayed. The properties are those of `properties/raft/safety.py`, written
-as monitors of one run. A monitor examines only the changes, so it is cheap on long logs. It also
-keeps history, so it detects two leaders of one term even if the first has crashed.
+Clients send requests, are rejected, time out and try other servers, while servers crash and
+messages are lost, duplicated and delayed. The properties are those of `properties/raft/safety.py`,
+written as monitors of one run. A monitor examines only the changes, so it is cheap on long logs. It
+also keeps history, so it detects two leaders of one term even if the first has crashed.
 
 Once the faults have stopped, a majority of servers must serve every client.
 """
@@ -356,7 +356,7 @@ def every_client_is_served(world: World) -> bool | str:
         return True
     waiting = []
     for name, calls in world.history.lanes:
-        # Timed-out calls have lanes of their own, with "~". The census starts when faults stop.
+        # Timed-out calls are listed under names with "~". The census starts when faults stop.
         if is_client(name) and "~" not in name:
             served = (each for each in reversed(calls) if isinstance(each.result, int))
             last = next(served, None)
@@ -367,7 +367,7 @@ def every_client_is_served(world: World) -> bool | str:
 
 @eventually(cluster_under_load)
 def a_majority_responds_to_requests(world: World) -> bool | str:
-    """Section 8: a server that is not the leader refuses a request instead of ignoring it."""
+    """Section 8: a server that is not the leader rejects a request instead of ignoring it."""
     answered = {call.operation.command[2] for call in world.history.of("census") if call.done}
     servers = [server.name for server in world.nodes(RaftNode)]
     silent = [name for name in servers if name not in answered]

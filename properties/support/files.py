@@ -1,4 +1,4 @@
-"""Lists the repository's files of properties, for benchmarks and tests that go through them all."""
+"""Lists the repository's files of properties, for benchmarks and tests that use them all."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def all_files() -> list[Path]:
 
 
 def bug_files() -> list[Path]:
-    """Return the files with broken variants."""
+    """Return the files with buggy variants."""
     return [path for path in all_files() if {"bugs", "bugs.py", "broken"} & {*path.parts}]
 
 

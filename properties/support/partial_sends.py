@@ -19,7 +19,7 @@ from properties.support.sizes import sized
 def with_partial_sends(
     scenario: Callable[..., World], module: str, name: str, runs: int | None = None
 ) -> Callable[..., World]:
-    """Return `scenario` with the added budget. Traces find it as `name` in `module`.
+    """Return `scenario` with `partial_sends=1`. Traces find it as `name` in `module`.
 
     `runs` is the number of random runs in the small sample.
     """

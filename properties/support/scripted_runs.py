@@ -160,6 +160,7 @@ def is_of_an_older_term(node: Any, message: Any) -> bool:
 
 
 def votes_once(choice: Choice, before: World, after: World) -> Iterator[str]:
+    """Yield a violation if a node changes its vote within a term."""
     old, new = before[choice.node], after[choice.node]
     if old.current_term == new.current_term and old.voted_for not in (None, new.voted_for):
         yield "a vote is taken back"
@@ -169,6 +170,7 @@ BOTH = ("n1", "n2")
 
 
 def never_goes_back(choice: Choice, before: World, after: World) -> Iterator[str]:
+    """Yield a violation if the log of n1 or n2 shrinks without its joining a later epoch."""
     old, new = before[choice.node], after[choice.node]
     if choice.node in BOTH and (new.joined, new.last) < (old.joined, old.last):
         yield f"{choice.node} goes back from {old.last} to {new.last}"

@@ -1,4 +1,4 @@
-"""States that a property catches a broken variant."""
+"""A shorthand for stating that a property catches a buggy variant."""
 
 from __future__ import annotations
 

@@ -49,6 +49,7 @@ def members_join_and_restart(kind: type[MembershipProtocol] = MembershipProtocol
 
 
 def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator[str]:
+    """Yield violations if a step acts on a stale message, or mishandles suspicions or gossip."""
     old, new = before[choice.node], after[choice.node]
     if not hasattr(new, "claims") or not (old.is_up and new.is_up):
         return

@@ -294,7 +294,7 @@ def text_of(update: Update) -> str:
 
 @always(back_from_the_dead)
 def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
-    """A current member overrides any claim against it once it hears of it."""
+    """An active member overrides any claim against it once it hears of it."""
     for member in active(world):
         said = [
             update
@@ -402,7 +402,7 @@ def a_departed_member_can_rejoin(world: World) -> bool | str:
     return set(known.values()) == {("m1", "m2", "m3")} or str(known)
 
 
-# -- witnesses: a group that suspects nobody would satisfy most of the above ----------------------
+# -- witnesses: a group without suspicions would satisfy most of the above ----------------------
 
 
 @reachable(one_prober)

@@ -142,7 +142,7 @@ class Member(Node):
         return sorted(name for name, when in self.heard.items() if self.time - when < SECOND)
 
     def mutual(self) -> list[str]:
-        """Return the peers that it hears and that hear it."""
+        """Return the peers with which this member has a two-way link."""
         return [name for name in self.hears() if self.name in dict(self.beats[name].hears)]
 
     def choose(self) -> str:

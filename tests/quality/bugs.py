@@ -29,7 +29,7 @@ _ITEMS: dict[Property, PropertyItem] = {}
 
 
 def share_searches(items: list[pytest.Item]) -> None:
-    """Move each test of a `bug` after that property's file, so that they share one search."""
+    """Reorder pytest's `items`, so that a test of a `bug` reuses the search of its property."""
     _ITEMS.update((each.prop, each) for each in items if isinstance(each, PropertyItem))
     ends = {each.path: at for at, each in enumerate(items)}
     places = {each: (at, False) for at, each in enumerate(items)}

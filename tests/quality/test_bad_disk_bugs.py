@@ -23,7 +23,7 @@ INVARIANTS: dict[Any, Property] = {
     copying: bad_disks.a_trusted_copy_holds_what_it_acknowledged,
     rejoining: bad_disks.a_copy_that_rejoined_holds_what_it_acknowledged,
 }
-# The faults that a correct protocol is documented not to survive, nor do its variants.
+# The faults that a correct protocol, and so each variant, is documented not to survive.
 OUTSIDE = {copying: {"lying sync", "wiped disk", "stale disk"}}
 
 # For each bug: its scenario, the buggy arguments, and the faults that expose it. The faults in one

@@ -40,7 +40,7 @@ BUGS: dict[str, tuple[Any, str, Property, str]] = {
     "KeepsItInMemory": (logging, "log", bad_nodes.what_is_acknowledged_is_in_the_log, "crash"),
 }
 SCENARIOS = [reading, stamping, buffering, watching, asking, logging]
-# The faults that a correct protocol is documented not to survive, nor do its variants.
+# The faults that a correct protocol, and so each variant, is documented not to survive.
 OUTSIDE = {reading: ["clock stops"]}
 INVARIANTS = [
     each

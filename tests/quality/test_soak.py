@@ -144,7 +144,7 @@ def test_a_few_runs_break_nothing_and_check_everything(protocol: str) -> None:
     assert reports
     assert broken(reports) == []
     assert all(report.handler_calls > 0 for report in reports)
-    # This one asks nothing of a run that has drawn the plain Raft of the paper.
+    # This property is vacuous in a run that has drawn the plain Raft of the paper.
     warned = {note.subject or note for report in reports for note in report.warnings}
     assert warned <= {"every_client_is_served"}
 

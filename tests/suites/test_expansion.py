@@ -1,4 +1,4 @@
-"""pytest, `happysim check`, `check` and traces take a suite apart in the same way."""
+"""pytest, `happysim check`, `check` and traces expand a suite into the same properties."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""`suites.lock` puts each class in its place, and catches the broken locks."""
+"""`suites.lock` assigns each given class to its role, and catches the buggy locks."""
 
 from __future__ import annotations
 

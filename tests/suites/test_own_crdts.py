@@ -1,4 +1,4 @@
-"""`state_crdt` and `op_crdt` accept correct CRDTs, and say what is wrong with the others."""
+"""`state_crdt` and `op_crdt` accept correct CRDTs, and explain the bugs of the others."""
 
 from __future__ import annotations
 
@@ -128,7 +128,7 @@ def test_an_exception_that_is_not_a_precondition_is_a_violation():
     assert "ZeroDivisionError" in found["no_handler_raises"]
 
 
-# Each needs its delivery, and breaks under the next weaker one.
+# Each needs its delivery guarantee, and fails under the next weaker one.
 @pytest.mark.parametrize(
     ("kind", "updates", "enough", "too_weak"),
     [

@@ -1,4 +1,4 @@
-"""The suites of the Paxos family and of leader election: what they catch, pass and reject."""
+"""The suites of Paxos and leader election catch bugs, pass correct code and check arguments."""
 
 from __future__ import annotations
 

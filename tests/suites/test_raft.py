@@ -1,4 +1,4 @@
-"""`suites.raft` obeys its arguments, catches unscripted bugs, and spares correct subclasses."""
+"""`suites.raft` obeys its arguments, catches unscripted bugs, and passes correct subclasses."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.support import raft_variants as variants
 
 
 def runs_of(suite: suites.Suite, count: int) -> list[tuple[Any, Any]]:
-    """Return the knobs and the world of the first runs of `random_faults`."""
+    """Return the settings and the world of the first runs of `random_faults`."""
     scenario = suite["log_matching[random_faults]"].scenario
     drawn = map(scenario.bounds.by.drawer(scenario), range(count))
     return [(knobs, scenario.function(**dict(knobs.arguments))) for knobs in drawn]

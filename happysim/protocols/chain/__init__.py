@@ -14,8 +14,8 @@ its removal, or has an expired lease. Updates are safe without that assumption.
 - The master is a single node with a disk, whereas the paper replicates it with Paxos.
 - Links are unreliable, so updates are numbered, acknowledged and resent. Messages from other epochs
   are ignored.
-- A joining server becomes the tail immediately, and serves once it has the state. If it loses an
-  update that only it had, it redirects that client to the head.
+- A joining server becomes the tail immediately, and serves once it has the state. If the state
+  transfer discards an update that no other server has, it redirects that client to the head.
 - A restarted server asks the master for the current chain before it serves reads.
 - A server keeps its latest state, the committed state and the updates between them, not the whole
   history. A CRAQ version is an update's number, and the state machine's `key` defines the objects.

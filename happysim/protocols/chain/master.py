@@ -109,7 +109,7 @@ class ChainMaster(Node, TellsStatus):
 
     @on.timer("check")
     def check(self, host: Host) -> None:
-        """Remove or append servers according to this round's responses, and start the next."""
+        """End a round of pings: remove the silent servers, or else append a recovered one."""
         failed = tuple(each for each in self.chain.servers if each not in self.heard)
         back = [each for each in self.everyone() if self.is_back(each)]
         self.heard = set()

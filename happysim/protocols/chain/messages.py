@@ -56,7 +56,7 @@ class Chain:
         return self.servers[at] if at < len(self.servers) else None
 
     def since(self, server: str) -> int:
-        """Return the epoch in which `server` was added if it is still joining, or else 0."""
+        """Return the epoch in which `server` was added, or 0 once it has the full state."""
         return dict(self.joining).get(server, 0)
 
 
@@ -173,7 +173,10 @@ class Version:
 
 @message
 class CurrentChain:
-    """The latest chain. The response is `Here`. `life` echoes that of a `Hello`, or is 0."""
+    """The master's announcement of the latest chain. The response is `Here`.
+
+    In a response to `Hello`, `life` repeats the server's start count. Otherwise it is 0.
+    """
 
     chain: Chain
     life: int = 0
@@ -201,7 +204,7 @@ class Lease:
 
 @message
 class Hello:
-    """The sender has restarted. `life` counts its restarts."""
+    """The sender has restarted. `life` counts its starts."""
 
     life: int
 

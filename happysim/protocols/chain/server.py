@@ -96,7 +96,10 @@ class ChainServer(ChainState):
             self.link(host)
 
     def trusts_its_disk(self) -> bool:
-        """Return False, because the chain may have changed while this server was down."""
+        """Return whether a restarted server may serve reads before the master confirms the chain.
+
+        It may not, because the chain may have changed while this server was down.
+        """
         return False
 
     def say_hello(self, host: Host) -> None:
@@ -162,7 +165,7 @@ class ChainServer(ChainState):
         self.put_in_order(host, asked, request.command)
 
     def put_in_order(self, host: Host, asked: Operation, command: Any) -> None:
-        """As the head, number and apply `command`, unless `asked` is a duplicate."""
+        """As the head, number and apply `command`, unless the operation `asked` is a duplicate."""
         session, serial = self.sessions.get(asked.client), sessions.serial_of(asked)
         if not (self.is_head and self.is_full):
             answer(host, Redirect(self.chain.head), asked)
@@ -215,7 +218,10 @@ class ChainServer(ChainState):
         )
 
     def keep_resending(self, host: Host, is_wanted: bool) -> None:
-        """Start or stop the resend timer. If every update restarted it, it would never fire."""
+        """Run the resend timer if `is_wanted`, or else cancel it.
+
+        A running timer is not restarted, because frequent updates would keep it from firing.
+        """
         if is_wanted and not self.is_resending:
             host.set_timer("resend", seconds=self.resend_seconds)
         elif not is_wanted:
@@ -246,7 +252,7 @@ class ChainServer(ChainState):
 
     @on(Ack)
     def take_ack(self, host: Host, sender: str, ack: Ack) -> None:
-        """Remove committed updates from Sent, and propagate `ack` towards the head."""
+        """Commit the updates that `ack` reports as stable, and pass it on towards the head."""
         if not self.is_from(sender, self.chain.after(self.name), ack.epoch) or not self.is_full:
             return
         self.silent_since = None
@@ -314,7 +320,7 @@ class ChainServer(ChainState):
             self.advance(host)
 
     def link(self, host: Host) -> None:
-        """Resume after a change of chain: catch up the successor, and respond if now the tail."""
+        """Resume after a change of chain: catch up the successor, and commit if now the tail."""
         if self.is_full:
             self.catch_up(host)
         else:
@@ -344,7 +350,10 @@ class ChainServer(ChainState):
         self.acknowledge(host)
 
     def refuse_undone(self, host: Host, kept: dict[str, Session]) -> None:
-        """Redirect clients whose last update is not in `kept`. No other server would respond."""
+        """Redirect the clients whose last update a snapshot is about to discard.
+
+        `kept` has the snapshot's client sessions. No other server would respond to these clients.
+        """
         for client, session in self.sessions.items():
             if client not in kept or kept[client].operation < session.operation:
                 answer(host, Redirect(self.chain.head), sessions.awaited_by(client, session))
@@ -368,7 +377,7 @@ class ChainServer(ChainState):
             self.advance(host)
 
     def answer_clean(self, host: Host, asked: Operation, command: Any) -> None:
-        """Respond to `asked` from the latest version, which is committed."""
+        """Respond to the query `asked` from the latest state, in which its key is committed."""
         host.respond(apply_command(self.machine, self.state, command)[1], to=asked)
 
     @on(AskVersion)

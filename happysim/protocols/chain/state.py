@@ -75,7 +75,7 @@ class ChainState(Node, TellsStatus):
 
     @property
     def may_answer(self) -> bool:
-        """Whether this server may serve queries."""
+        """Whether this server has the full state and a confirmed chain, as queries require."""
         return self.is_full and self.is_sure
 
     @property

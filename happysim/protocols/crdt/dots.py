@@ -102,9 +102,10 @@ def unpack(packed: object, where: str) -> Dots:
 def delta(
     before: Dots, seen_before: VersionVector, after: Dots, seen: VersionVector
 ) -> tuple[tuple[Dot, ...], Packed]:
-    """Return the delta from `before` to `after`: the dots that it covers, and those still live.
+    """Return the delta from `before` to `after`, as (all changed dots, added dots with values).
 
-    `before` may be another replica's state. Its dots that `seen` does not cover are left out.
+    `seen_before` and `seen` are the causal contexts of the two dot stores. `before` may be another
+    replica's state. Its dots that `seen` does not cover are left out.
     """
     new = {
         (replica, count)

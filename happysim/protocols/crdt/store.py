@@ -14,9 +14,9 @@ therefore use the same store and a numbered `ClientRequest`.
 **Deviates**:
 - A delta is the whole state of each key for which the peer may be behind, whereas the paper joins
   the changes of one key. So messages can arrive in any order without leaving gaps.
-- Acknowledgements carry states instead of delta numbers. States only grow, so a state proves for
-  good which updates its sender has. Late and duplicated acknowledgements are harmless, and there is
-  no counter to lose in a crash. An acknowledgement also carries updates back.
+- Acknowledgements carry states instead of delta numbers. States only grow, so a state is lasting
+  proof of which updates its sender has. Late and duplicated acknowledgements are harmless, and
+  there is no counter to lose in a crash. An acknowledgement also carries updates back.
 
 An update is synced before it is gossiped or acknowledged. If a node restarted without increments
 that others have seen, it would reuse their numbers, and merging would drop its new increments.
@@ -254,7 +254,7 @@ class CRDTStore(Node, CallsTheRoll):
         )
 
     def _update(self, host: Host, asked: Operation | None, update: Any) -> None:
-        """Apply `update`, unless `asked` is a duplicate or a retry."""
+        """Apply `update`, unless the client operation `asked` is a duplicate or a retry."""
         if asked is not None and is_expired(self.served, asked.client):
             answer(host, SessionExpired(), asked)
             return
@@ -263,7 +263,7 @@ class CRDTStore(Node, CallsTheRoll):
             return
         changed = attempt(self._apply, update)
         if isinstance(changed, Rejected):
-            # It is not noted as served: the update alone decides this, so a retry is rejected too.
+            # No session is recorded, because a retry of this update is rejected in the same way.
             if asked is None:
                 host.reply(changed)
             else:
@@ -278,7 +278,10 @@ class CRDTStore(Node, CallsTheRoll):
             answer(host, None, asked)
 
     def _apply(self, update: Any) -> Key | None:
-        """Return the key that `update` changes, if any. Replicas check their arguments first."""
+        """Apply `update`, and return the key that it changed, or None.
+
+        An invalid update raises before it changes anything.
+        """
         kind, change = self._change_of(update)
         entry = self._entry(kind, update.key)
         before = entry.state()
@@ -297,7 +300,7 @@ class CRDTStore(Node, CallsTheRoll):
             answer(host, None, asked)
 
     def _is_served(self, asked: Operation) -> bool:
-        """Return whether `asked` has been served already."""
+        """Return whether the client operation `asked` has been applied already."""
         return sessions.serial_of(asked) <= self.served.get(asked.client, 0)
 
     # -- anti-entropy ----------------------------------------------------------------------------
@@ -356,7 +359,7 @@ class CRDTStore(Node, CallsTheRoll):
             if entry.state() != before:
                 self._store(key, entry)
                 self._may_lack(host, others, [key])
-            # If the sender is still behind, `lacking` has that already.
+            # If the sender is still behind, `lacking` already lists it for this key.
             if entry.leq(state):
                 self._lacks_nothing(host, sender, key)
         host.sync()

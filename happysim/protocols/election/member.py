@@ -66,7 +66,10 @@ class Strategy(Protocol):
         """Handle the timeout set by `wait`. If this does nothing, `stand` is called later."""
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """Return whether to follow `leader`, whose term is not older, or to start an election."""
+        """Return True if `member` should follow `leader`, or False to start an election.
+
+        The term of `leader` is at least the member's own.
+        """
 
 
 class LeaderElection(Node, CallsTheRoll):

@@ -92,7 +92,7 @@ class RingStrategy:
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
         """Acknowledge a token, and forward the higher-ranked of its candidate and `member`."""
         if isinstance(campaign.step, Token):
-            # In the member's term: the sender of a token of an older one learns of the newer.
+            # The receipt carries this member's term, so a sender in an older term learns of it.
             member.say(host, sender, Receipt())
             if campaign.term == member.current_term:
                 self.take(member, host, campaign.step.candidate)

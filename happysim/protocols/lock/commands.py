@@ -53,7 +53,7 @@ class RenewLock:
 
 @dataclass(frozen=True)
 class WithdrawLock:
-    """A command to cancel the client's request from `back` calls ago, even if it was granted."""
+    """A command to cancel the client's acquire request from `back` calls ago, even if granted."""
 
     lock: str
     back: int = 1

@@ -87,7 +87,7 @@ class DistributedLock:
                 network.join(each)
 
     def named(self, name: str) -> DistributedLock:
-        """Return the lock `name` in the same table, on the same nodes."""
+        """Return a handle on the lock `name`, which the same servers keep in the same table."""
         other = object.__new__(DistributedLock)
         object.__setattr__(other, "name", name)
         object.__setattr__(other, "servers", self.servers)

@@ -29,7 +29,7 @@ class LockBusy:
 
 @message
 class Withdrawn:
-    """The cancelled call no longer waits for the lock or holds it."""
+    """The response to `WithdrawLock`: the cancelled request is neither queued nor granted."""
 
     lock: str
 

@@ -163,7 +163,10 @@ class LockTable:
         )
 
     def given_up(self, state: Locks, asked: Addressed) -> Locks:
-        """Remove the client of `asked` from the queue, unless it is retrying the same request."""
+        """Return `state` without the queued request that the client of `asked` has abandoned.
+
+        A client has one outstanding request, so any new one abandons it, except for a retry.
+        """
         client, command = asked.operation.client, asked.command
         again = command.again if isinstance(command, AcquireLock) else 0
         kept = tuple(
@@ -207,7 +210,7 @@ class LockTable:
         return state.token + 1
 
     def granted(self, held: Held, asking: Waiting) -> tuple[Operation, Grant]:
-        """Return the response that grants `held` to `asking`."""
+        """Return the (operation, `Grant`) response that gives the lock `held` to `asking`."""
         return asking.operation, Grant(held.lock, held.token, asking.hold, self.servers)
 
     # -- releasing -------------------------------------------------------------------------------
@@ -227,7 +230,7 @@ class LockTable:
         return state, released, answers
 
     def without(self, state: Locks, held: Held, hold: int) -> tuple[Locks, Answers]:
-        """Remove one `hold`, and free the lock if it was the last."""
+        """Remove one `hold` from the lock `held`, and free the lock if it was the last."""
         holds = holds_without(held.holds, hold)
         if holds:
             held = replace(held, holds=holds, aged=holds_without(held.aged, hold))

@@ -261,7 +261,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
             host.set_timer("anti-entropy", seconds=self.anti_entropy_seconds)
 
     def trust(self, host: Host, peer: str) -> None:
-        """Stop comparing with `peer`. If it has more, it starts a comparison itself."""
+        """Stop anti-entropy with `peer`. If that has newer records, it starts a comparison."""
         self.unsure.discard(peer)
         if not self.unsure:
             host.cancel_timer("anti-entropy")
@@ -273,7 +273,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
         )
 
     def content(self, record: Record) -> str:
-        """Serialize `record`. Equal records give the same text on every machine."""
+        """Serialize `record` for the Merkle tree. Equal records give the same text everywhere."""
         return describe(freeze(record))
 
     @on.timer("anti-entropy")

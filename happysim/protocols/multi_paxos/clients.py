@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 def route_request(
     node: MultiPaxosNode, host: Host, operation: Operation | None, request: ClientRequest
 ) -> None:
-    """As the leader, propose `request` if it is new. Otherwise forward or reject it."""
+    """As the leader, propose `request` if it is new. Otherwise hold it or reject it."""
     serial = 0
     if operation is not None:
         serial = operation.number if request.serial is None else request.serial
@@ -47,7 +47,7 @@ def route_request(
 
 
 def is_new_command(node: MultiPaxosNode, host: Host, operation: Operation, serial: int) -> bool:
-    """Return whether the command `serial` is new. If it is the last one, repeat its response."""
+    """Return whether the command numbered `serial` is new. Resend the response to a retry."""
     is_new, answers = recall(node.sessions, operation, serial)
     for asked, result in answers:
         answer(host, result, asked)
@@ -76,7 +76,10 @@ def drop_held(node: MultiPaxosNode, applied: Operation) -> None:
 
 
 def notify_overwritten(node: MultiPaxosNode, host: Host, entry: Entry) -> None:
-    """Send `Overwritten` to the client of the replaced `entry`, or retry it if patient."""
+    """Send `Overwritten` to the client of the replaced `entry`.
+
+    A server with `patient=True` retries the command instead.
+    """
     if entry.operation is None:
         return
     if node.patient:

@@ -13,7 +13,7 @@ from typing import TypeAlias
 from happysim.errors import ProtocolError
 from happysim.model.quorums import Quorums, disjoint, majority, sizes
 
-# A quorum system, a quorum size, or None for majorities.
+# The quorums of one phase: a quorum system, a quorum size, or None for majorities.
 Phase: TypeAlias = Quorums | int | None
 
 

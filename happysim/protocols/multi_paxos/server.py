@@ -146,7 +146,7 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on(Rejected)
     def give_way(self, host: Host, sender: str, rejected: Rejected) -> None:
-        """Step down if the ballot of `rejected` preempts this server's."""
+        """Step down if the ballot of `rejected` is higher than this server's."""
         self.observe(host, rejected.ballot)
 
     # -- phase 1, for all slots (S3) -----------------------------------------------------------

@@ -51,7 +51,8 @@ class MultiPaxosState(Node, LogServer):
     log: list[Entry | None] = durable(default=[])
 
     # Learner: every slot up to `chosen` is chosen and applied. `sessions` has the serial and result
-    # of each client's last command. `held` has the unapplied requests of a patient server.
+    # of each client's last command. `held` has the unapplied requests of a server with
+    # `patient=True`.
     chosen: int = durable(default=0)
     state: Any = None
     sessions: dict[str, tuple[int, Any]] = {}

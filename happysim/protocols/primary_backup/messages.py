@@ -168,9 +168,10 @@ class Seal:
 
 @message
 class Sealed:
-    """The sender has sealed `epoch`. Its log matches the primary of epoch `joined` up to `last`.
+    """The response to `Seal`: the sender now ignores the primaries of epochs before `epoch`.
 
-    `mode` is the sender's, and tells the service how many backups have each acknowledged command.
+    Its log matches the primary of epoch `joined` up to `last`. `mode` is the sender's, and tells
+    the service how many backups have each acknowledged command.
     """
 
     epoch: int
@@ -180,7 +181,7 @@ class Sealed:
 
     @property
     def log(self) -> tuple[int, Place]:
-        """The rank of the log. Of two logs, the higher has every acknowledged command of the lower.
+        """The sort key of the sender's log. A higher log has all acknowledged commands of a lower.
 
         It compares `joined` first, and then `last`. The last entry's epoch is not enough, because a
         deposed primary may have its own entries in place of acknowledged ones.
@@ -190,6 +191,9 @@ class Sealed:
 
 @message
 class Settled:
-    """The initial log of the primary of `epoch` is on enough backups."""
+    """Tells the view service that enough backups have the log with which `epoch` began.
+
+    The service then marks that view as settled, which allows it to serve clients.
+    """
 
     epoch: int

@@ -120,11 +120,14 @@ class PrimaryBackupServer(PrimaryBackupState):
                 requests.answer(host, session.result, asked)
 
     def may_answer(self, session: Session) -> bool:
-        """Return whether a retry may get the result cached in `session` (rule 2)."""
+        """Return whether the result cached in `session` is replicated enough to send (rule 2)."""
         return session.number <= self.answered
 
     def answer(self, host: Host) -> None:
-        """Settle the view, and acknowledge the commands that enough backups have (rule 2)."""
+        """Acknowledge the commands that enough backups have, once the view is settled (rule 2).
+
+        If enough backups have the view's initial log, ask the view service to settle it.
+        """
         self.keep_resending(host)
         if not self.is_settled and self.is_on_enough(self.start):
             host.send(self.service, Settled(self.epoch))
@@ -138,7 +141,7 @@ class PrimaryBackupServer(PrimaryBackupState):
                 requests.answer(host, session.result, sessions.awaited_by(client, session))
 
     def may_serve(self) -> bool:
-        """Return whether the view is settled, so that the next one starts from it (rule 2)."""
+        """Return whether this primary may acknowledge commands: its view is settled (rule 2)."""
         return self.is_settled
 
     def is_on_enough(self, number: int) -> bool:
@@ -240,7 +243,10 @@ class PrimaryBackupServer(PrimaryBackupState):
             host.send(self.service, Unreachable(backup))
 
     def is_counted(self, confirm: Confirm) -> bool:
-        """Return whether the backup has joined this epoch, by which rule 3 ranks its log."""
+        """Return whether `confirm` counts, which needs a backup that has joined this epoch.
+
+        A view change ranks logs by the epoch that they have joined (rule 3).
+        """
         return confirm.is_joined
 
     # -- a backup --------------------------------------------------------------------------------
@@ -281,7 +287,10 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.confirm(host, primary, snapshot.epoch)
 
     def refuse_undone(self, host: Host, primary: str, kept: dict[str, Session]) -> None:
-        """Redirect clients whose last command is not in `kept`. No other server would respond."""
+        """Redirect to `primary` the clients whose last command a snapshot is about to discard.
+
+        `kept` has the snapshot's client sessions. No other server would respond to these clients.
+        """
         for client, session in self.sessions.items():
             if client not in kept or kept[client].operation < session.operation:
                 awaited = sessions.awaited_by(client, session)

@@ -121,7 +121,7 @@ class ViewService(Node, TellsStatus):
     # -- view changes ----------------------------------------------------------------------------
 
     def begin_epoch(self, host: Host) -> None:
-        """Start a view change by asking all servers to seal a new epoch."""
+        """Start a view change: ask all servers to stop following the primaries of old epochs."""
         self.epoch += 1
         self.sealed = {}
         host.sync()
@@ -129,14 +129,14 @@ class ViewService(Node, TellsStatus):
 
     @on(Sealed)
     def take_seal(self, host: Host, server: str, answer: Sealed) -> None:
-        """Record the seal of `server`, and choose the next view once all have responded."""
+        """Record the `answer` of `server`, and choose the next view once all have responded."""
         if answer.epoch == self.epoch > self.view.epoch:
             self.sealed = dict(sorted({**self.sealed, server: answer}.items()))
             if len(self.sealed) == len(self.servers):
                 self.decide(host)
 
     def is_enough(self) -> bool:
-        """Return whether every acknowledged command is on a server that has sealed (rule 3).
+        """Return whether the servers that answered `Seal` hold all acknowledged commands (rule 3).
 
         Each is on the primary of the settled view and on as many backups as the mode requires. So
         the primary is enough, or so many backups that every such set is intersected. With
@@ -167,7 +167,10 @@ class ViewService(Node, TellsStatus):
         host.broadcast(self.news(), to=self.servers)
 
     def pass_over(self) -> None:
-        """Exclude the primary `to_replace` from the next view, if the others are enough."""
+        """Ignore the `Sealed` of the primary `to_replace`, if the other responses are enough.
+
+        The next view then excludes that server.
+        """
         sealed, replaced = self.sealed, self.to_replace
         self.to_replace = None
         self.sealed = {each: said for each, said in sealed.items() if each != replaced}

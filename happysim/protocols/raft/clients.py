@@ -53,7 +53,10 @@ def handle_request(node: RaftNode, host: Host, client: str, request: AnyRequest)
 def route_request(
     node: RaftNode, host: Host, operation: Operation | None, request: AnyRequest, hops: int
 ) -> None:
-    """Serve `request` as the leader; otherwise hold, forward or reject it (section 6.2)."""
+    """Serve `request` as the leader; otherwise hold, forward or reject it (section 6.2).
+
+    `hops` is 0 if the request comes directly from its client, and 1 if it was forwarded.
+    """
     entry = entry_for(node, operation, request)
     if entry is not None and not is_new_command(node, host, entry):
         return
@@ -100,7 +103,10 @@ def entry_for(node: RaftNode, operation: Operation | None, request: AnyRequest) 
 
 
 def is_new_command(node: RaftNode, host: Host, entry: Entry) -> bool:
-    """Return False if `entry` is pending or applied, repeating any cached response (6.3)."""
+    """Return whether the command of `entry` is neither in the log nor applied (section 6.3).
+
+    For a retry of an applied command, resend the cached response.
+    """
     operation = entry.operation
     if operation is None:
         return True
@@ -137,7 +143,10 @@ def drop_held(node: RaftNode, applied: Operation) -> None:
 
 
 def notify_overwritten(node: RaftNode, host: Host, entry: Entry) -> None:
-    """Send `Overwritten` to the client of the removed `entry`, or retry it if patient."""
+    """Send `Overwritten` to the client of the removed `entry`.
+
+    A server with `patient=True` retries the command instead.
+    """
     if entry.operation is None:
         return
     if node.patient and not isinstance(entry.command, Configuration):

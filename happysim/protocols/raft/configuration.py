@@ -51,14 +51,14 @@ class Configuration:
         return server in self.voters or server in self.old_voters
 
     def step_to(self, target: Configuration) -> Configuration:
-        """Return the next configuration towards `target`, which is that or a joint one."""
+        """Return `target`, or the joint configuration on the way if several voters change."""
         if len(self.voters ^ target.voters) <= 1:
             return target
         return Configuration(target.voters, target.learners, self.voters)
 
     @property
     def settled(self) -> Configuration:
-        """Return the configuration that follows this joint one."""
+        """The final configuration, which follows this joint one."""
         return Configuration(self.voters, self.learners)
 
     def objection_to(self, target: Configuration, joint: bool) -> str | None:

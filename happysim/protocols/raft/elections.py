@@ -123,7 +123,7 @@ def handle_vote(node: RaftNode, host: Host, sender: str, vote: Vote) -> None:
 
 
 def tally_votes(node: RaftNode, host: Host) -> None:
-    """Start the election on a majority of pre-votes, or become the leader on one of votes."""
+    """If a majority has voted, go from pre-candidate to candidate, or from candidate to leader."""
     if node.is_quorum(node.votes):
         if node.role is Role.PRE_CANDIDATE:
             start_election(node, host)

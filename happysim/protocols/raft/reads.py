@@ -45,7 +45,10 @@ class PendingRead:
 
 
 def start_read(node: RaftNode, host: Host, operation: Operation, command: Any) -> None:
-    """Serve a read under the lease, or queue it and start a round (steps 2 and 3)."""
+    """Serve a read at once under a lease, or queue it and start a confirmation round.
+
+    These are steps 2 and 3 of the read index algorithm.
+    """
     if has_lease(node, host) and node.has_committed_in_term():
         host.respond(result_of(node, operation, command), to=operation)
         return
@@ -124,7 +127,7 @@ def confirmed(node: RaftNode) -> int:
 
 
 def result_of(node: RaftNode, operation: Operation, command: Any) -> Any:
-    """Return the result of a command that only reads, and `InvalidRequest` for any other."""
+    """Return the result of the read-only `command`, or `InvalidRequest` if it changes the state."""
     if is_service(node.machine):
         after, result = apply_command(node.machine, node.state, Addressed(command, operation))
         if not isinstance(result, Rejected):

@@ -42,7 +42,10 @@ def is_pipelining(node: RaftNode, peer: str) -> bool:
 
 
 def handle_success(node: RaftNode, host: Host, peer: str, index: int) -> None:
-    """Advance next_index and match_index of `peer`, and send any unsent entries (figure 2)."""
+    """Handle a successful AppendEntries, after which the log of `peer` matches up to `index`.
+
+    Advance its next_index and match_index, and send any unsent entries (figure 2).
+    """
     following = node.next_index[peer]
     unsent = following if is_pipelining(node, peer) else following + node.max_entries
     # Without pipelining, a duplicate must not cause another request, or the duplicates of that
@@ -71,7 +74,7 @@ def handle_rejection(node: RaftNode, host: Host, peer: str, refusal: AppendEntri
 
 
 def is_current_rejection(node: RaftNode, peer: str, index: int) -> bool:
-    """Return False if the rejection at `index` is late or duplicated, so next_index has moved."""
+    """Return whether the rejection by `peer` at `index` is neither late nor a duplicate."""
     if is_pipelining(node, peer):
         return index > node.match_index[peer]
     return node.next_index[peer] == index + 1

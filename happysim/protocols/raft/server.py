@@ -375,7 +375,10 @@ class RaftNode(RaftState):
     # -- dissertation, section 4: cluster membership ---------------------------------------------
 
     def next_step(self, target: Configuration) -> Configuration:
-        """Return `target`, or a joint configuration if several voters change (section 4.3)."""
+        """Return the configuration to append for `target`: a joint one if several voters change.
+
+        See the dissertation, section 4.3.
+        """
         return self.configuration.step_to(target)
 
     def has_caught_up(self, server: str) -> bool:
@@ -383,7 +386,7 @@ class RaftNode(RaftState):
         return membership.has_caught_up(self, server)
 
     def has_committed_in_term(self) -> bool:
-        """Return whether an entry of this term is committed, which settles all earlier ones."""
+        """Return whether an entry of this term is committed, and with it all earlier ones."""
         return self.log.term_at(self.commit_index) == self.current_term
 
     # -- sections 5.3 and 5.4: committing and applying -------------------------------------------
@@ -423,7 +426,10 @@ class RaftNode(RaftState):
 
     @on.timer("transfer")
     def keep_leading(self, host: Host) -> None:
-        """Abort a transfer that has timed out. If it still happens, it is a normal election."""
+        """Abort a leadership transfer that has timed out.
+
+        If the target still starts an election, that is as safe as any other.
+        """
         transfer.abort_transfer(self, host, "it did not catch up in time")
 
     # -- dissertation, section 6.4: reads --------------------------------------------------------

@@ -82,7 +82,7 @@ class RaftState(Node, LogServer):
     # `pending` has the log index of each uncommitted operation. `hears_leader` is true if a leader
     # was heard since the election timer last fired (with `check_quorum`). `configuration` is the
     # latest in the log, at `configuration_index`, or else the initial one. `kept` has the unapplied
-    # requests of a patient server.
+    # requests of a server with `patient=True`.
     role: Role = Role.FOLLOWER
     leader: str | None = None
     hears_leader: bool = False

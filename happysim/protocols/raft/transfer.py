@@ -27,7 +27,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Transfer:
-    """A transfer in progress: its target, its client, and whether `TimeoutNow` was sent."""
+    """A leadership transfer in progress to the server `to`, which `operation` requested.
+
+    `told` is true once `TimeoutNow` has been sent.
+    """
 
     to: str
     operation: Operation

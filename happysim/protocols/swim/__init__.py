@@ -12,8 +12,8 @@ suspected, and a crashed one is probed within 2n - 1 periods, or about 1.6 on av
 
 - A higher incarnation overrides DEAD. Each period a member pings one dead member and one that has
   left, so that the sides of a partition find each other again.
-- A member with `seeds` keeps the names of all members that it has met on disk. Each period it
-  contacts one of these or of its seeds that it has not heard of since its restart.
+- A member with `seeds` keeps the names of all members that it has ever known on disk. Each period
+  it contacts one of these or of its seeds that it has not heard of since its restart.
 - A suspicion lasts a number of periods, not a fixed time.
 - A ping carries its origin, so delegates keep no state.
 - Lifeguard's nacks and dynamic suspicion timeouts are not implemented.

@@ -158,7 +158,7 @@ class MembershipProtocol(MemberList):
             host.set_timer("probe", self.probe_seconds * (1 + self.health))
 
     def is_undecided(self) -> bool:
-        """Return whether the probe still needs its indirect phase before any suspicion."""
+        """Return whether the current probe is unanswered and has not been tried indirectly."""
         return self.probe is not None and not self.probe.is_indirect
 
     def next_target(self, host: Host) -> str | None:
@@ -259,7 +259,7 @@ class MembershipProtocol(MemberList):
             self.feel(-1)
 
     def clear(self, host: Host, ack: Ack) -> None:
-        """Refute a suspicion on behalf of a monitored node, if its `ack` is recent."""
+        """Mark a monitored non-member as alive if its `ack` is recent. It cannot refute claims."""
         claim = self.claims[ack.member]
         if claim.status is not Status.ALIVE and ack.sequence >= self.sequence - 1:
             self.learn(host, Update(ack.member, claim.incarnation + 1, Status.ALIVE))

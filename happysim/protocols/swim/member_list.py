@@ -145,13 +145,13 @@ class MemberList(Node, TellsStatus):
         )
 
     def feel(self, change: int) -> None:
-        """Add `change` to the local health score, because failures may be local (Lifeguard)."""
+        """Add `change` to Lifeguard's local health score. A higher score slows the probes down."""
         self.health = min(max(self.health + change, 0), self.health_max)
 
     # -- section 4.2: suspicion and incarnations -------------------------------------------------
 
     def suspicion_periods(self) -> int:
-        """Return enough periods for a suspicion to reach the suspect and its refutation all."""
+        """Return the suspicion timeout in periods, which leaves time to gossip a refutation."""
         return self.suspicion_factor * self.bits()
 
     def age_suspicions(self, host: Host) -> None:
@@ -185,7 +185,10 @@ class MemberList(Node, TellsStatus):
             self.round.insert(host.random.randint(0, len(self.round)), name)
 
     def meet(self, name: str) -> None:
-        """Store `name` for use after a restart. Without `seeds`, all members are known anyway."""
+        """Record the member `name` on disk, to contact it after a restart.
+
+        This is needed only with `seeds`. Otherwise all members are known from the start.
+        """
         if self.seeds is not None:
             self.met = tuple(sorted({*self.met, name}))
 

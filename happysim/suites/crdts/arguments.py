@@ -17,7 +17,7 @@ Updates = Callable[..., Any] | Iterable[Callable[..., Any]]
 
 
 def constructor(where: str, kind: Any) -> Callable[[Any], Any]:
-    """Return `kind`, if it can be called with the name of a replica."""
+    """Return `kind` if it takes a replica's name. Otherwise raise an error that names `where`."""
     if not callable(kind):
         raise ScenarioError(f"{where}: pass the class, not an instance of {type(kind).__name__}")
     if not _accepts(kind, 1):
@@ -31,7 +31,7 @@ def constructor(where: str, kind: Any) -> Callable[[Any], Any]:
 
 
 def replica_ids(where: str, replicas: int | Sequence[str | int]) -> tuple[Any, ...]:
-    """Return the values that the constructor is called with."""
+    """Return the replica ids for the argument `replicas`, which is a count or the ids."""
     if isinstance(replicas, int) and 2 <= replicas <= len(ascii_lowercase):
         return tuple(ascii_lowercase[:replicas])
     ids = tuple(replicas) if isinstance(replicas, Sequence) else ()
@@ -44,7 +44,7 @@ def replica_ids(where: str, replicas: int | Sequence[str | int]) -> tuple[Any, .
 
 
 def operation_count(where: str, operations: int) -> int:
-    """Return `operations`, if that many updates can be concurrent."""
+    """Return `operations` if it is at least 2. Otherwise raise an error that names `where`."""
     if type(operations) is not int or operations < 2:
         raise ScenarioError(
             f"{where}: operations={operations!r}; give at least 2, so that updates can conflict"
@@ -53,7 +53,7 @@ def operation_count(where: str, operations: int) -> int:
 
 
 def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
-    """Return the update functions: those of a list, or one that may take `choose`."""
+    """Check the argument `updates`: a list of functions, or one that may also take `choose`."""
     if callable(updates):
         if not (_accepts(updates, 1) or _accepts(updates, 2)):
             raise ScenarioError(f"{where}: updates= must take (replica) or (replica, choose)")
@@ -74,7 +74,7 @@ def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
 
 
 def reader(where: str, argument: str, accessor: Accessor) -> Callable[[Any], Any]:
-    """Return a function of a replica, for `value=` or `state=`."""
+    """Turn `accessor`, the argument `value=` or `state=`, into a function of a replica."""
     if isinstance(accessor, str):
         return partial(_read, accessor)
     if hasattr(accessor, "__get__") and not callable(accessor):
@@ -88,7 +88,7 @@ def reader(where: str, argument: str, accessor: Accessor) -> Callable[[Any], Any
 
 
 def receiver(where: str, argument: str, accessor: Accessor) -> Callable[[Any, Any], Any]:
-    """Return a function of a replica and a payload, for `merge=` or `apply=`."""
+    """Turn `accessor`, the argument `merge=` or `apply=`, into a function of (replica, payload)."""
     if isinstance(accessor, str):
         return partial(_call_method, accessor)
     if not callable(accessor) or not _accepts(accessor, 2):

@@ -1,4 +1,4 @@
-"""The functions of a user's CRDT, as pure functions on saved replicas."""
+"""Wraps the functions of a user's CRDT as pure functions on immutable snapshots of replicas."""
 
 from __future__ import annotations
 
@@ -47,18 +47,18 @@ class Definition:
 
     @property
     def title(self) -> str:
-        """The call that made this definition, for errors."""
+        """The text that names this CRDT in errors, such as "state_crdt(MySet)"."""
         name = getattr(self.kind, "__name__", "...")
         return f"{'state_crdt' if self.is_state_based else 'op_crdt'}({name})"
 
 
 @dataclass(frozen=True)
 class Conventions:
-    """How the functions of a definition behave, as `probe` has found.
+    """The calling conventions of a user's CRDT, which `probe.py` finds by trial calls.
 
     Attributes:
         updates_return: Updates return a new replica, instead of changing their argument.
-        receive_returns: So does `merge` or `apply`.
+        receive_returns: `merge` or `apply` returns a new replica.
         merges_states: `merge` takes the result of `state`, instead of a replica.
         preconditions: Pairs of an update's index and an exception with which it rejects a call.
     """
@@ -70,7 +70,7 @@ class Conventions:
 
 
 class DataType:
-    """A CRDT whose replicas are immutable values.
+    """A user's CRDT, wrapped so that each operation takes and returns immutable replicas.
 
     In each call, `seconds` is the time on the replica's clock.
     """
@@ -93,10 +93,10 @@ class DataType:
     def call_update(
         self, replica: Saved, index: int, seconds: int, pick: Pick
     ) -> tuple[Saved, Any]:
-        """Return the replica after an update function and its result, without interpreting them.
+        """Call update number `index` on a copy of `replica`. Return the copy and the result.
 
-        The function is restarted after each choice, with the picks so far as plain data, because
-        `adopt` may have to repeat the call later.
+        `pick` decides each call of `choose`. The function is restarted after each one, with the
+        picks so far as plain data, because `adopt` may have to repeat the call later.
         """
         update, picks = self.definition.updates[index], tuple[int, ...]()
         while True:
@@ -110,7 +110,7 @@ class DataType:
             picks += (labels.index(pick(labels)),)
 
     def update(self, replica: Saved, index: int, seconds: int, pick: Pick) -> Updated | None:
-        """Return the outcome of an update, or None if it does not apply to `replica`."""
+        """Return the outcome of update number `index`, or None if it does not apply here."""
         try:
             after, result = self.call_update(replica, index, seconds, pick)
         except Exception as error:
@@ -133,23 +133,23 @@ class DataType:
         return Updated(after, operation)
 
     def has_changed(self, before: Saved, after: Saved) -> bool:
-        """Return whether a call has visibly changed a replica."""
+        """Return whether the replica `after` a call differs from the one `before` it."""
         if after.snapshot.is_opaque:
-            # Every call gives such an object another snapshot.
+            # The snapshot of an uncopyable object changes with every call, so compare its values.
             return self.difference(before, after) is not None
         return after.snapshot != before.snapshot
 
     # -- merging and applying --------------------------------------------------------------------
 
     def payload(self, replica: Saved) -> Snapshot:
-        """Return what a state-based `replica` sends to its peers."""
+        """Return the state that `replica` sends to its peers for them to merge."""
         state = self.definition.state
         if state is None or not self.conventions.merges_states:
             return replica.snapshot
         return self._saved(replica.read(state), "the result of state=")
 
     def call_receive(self, replica: Saved, payload: Snapshot, seconds: int) -> tuple[Saved, Any]:
-        """Return the replica after `merge` or `apply` and its result, without interpreting them."""
+        """Merge or apply `payload` on a copy of `replica`. Return the copy and the result."""
         return replica.after(seconds, _receive, self.definition.receive, payload)
 
     def receive(self, replica: Saved, payload: Snapshot, seconds: int) -> Saved:
@@ -189,7 +189,10 @@ class DataType:
         return None
 
     def check_comparable(self, replica: Saved, part: str) -> None:
-        """Raise `ProtocolError` unless two copies of `replica` have an equal value, or state."""
+        """Raise `ProtocolError` unless two copies of `replica` are equal in `part`.
+
+        `part` is "value" or "state".
+        """
         found = self._observed(replica, part)
         if not self._are_equal(found, self._observe(replica, part), part):
             raise self._not_comparable(found, part)
@@ -214,7 +217,7 @@ def text_of(value: Any) -> str:
 
 
 class _Undecided(BaseException):
-    """An update has called `choose` once more than there are picks."""
+    """Aborts an update at a call of `choose` that has no pick yet. `labels` are its options."""
 
     def __init__(self, labels: list[Any]) -> None:
         self.labels = labels
@@ -245,7 +248,7 @@ def _receive(replica: Any, function: Callable[[Any, Any], Any], payload: Snapsho
 
 
 def _replaced(replica: Saved, result: Any) -> Saved:
-    """Return `result` in the place of `replica`, if it is a replica."""
+    """Return `result` as the new replica if it has the class of `replica`, or else `replica`."""
     mine, theirs = type(replica.copy()), type(result)
     if not (issubclass(mine, theirs) or issubclass(theirs, mine)):
         return replica

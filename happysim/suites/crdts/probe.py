@@ -1,7 +1,7 @@
-"""A few trial calls of a user's CRDT, before the search.
+"""Infers the calling conventions of a user's CRDT from a few trial calls, before the search.
 
-They show whether its functions change a replica or return a new one, and they turn mistakes in
-the arguments into errors, which would otherwise be false alarms or vacuous passes.
+The calls show whether its functions change a replica or return a new one. They also turn wrong
+arguments into errors, which would otherwise be false alarms or vacuous passes.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ _TRIALS_MAX = 1000
 
 
 def probed(definition: Definition) -> DataType:
-    """Return the data type of `definition`. Raises `ScenarioError` if it cannot be checked."""
+    """Return `definition` as a `DataType` with its inferred conventions.
+
+    Raises `ScenarioError` if the CRDT cannot be checked.
+    """
     watch()
     for each in (definition.kind, definition.receive, *(it.function for it in definition.updates)):
         rebind_from(each)
@@ -68,7 +71,7 @@ def _text(error: Exception) -> str:
 
 
 def _outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
-    """Yield the result of `call`, or its exception, for every sequence of picks."""
+    """Yield the result or exception of `call` for every sequence of answers to its choices."""
     pending: list[list[int]] = [[]]
 
     def pick(given: list[int], used: list[int], labels: Sequence[Any]) -> Any:
@@ -88,7 +91,7 @@ def _outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
 
 
 def _conventions_of_updates(data_type: DataType, new: Saved) -> Conventions:
-    """Return how the updates behave on a new replica."""
+    """Infer from the `new` replica whether updates mutate it, and how they reject a call."""
     preconditions, mutates = set[tuple[int, type]](), False
     for index in range(len(data_type.definition.updates)):
         for outcome in islice(
@@ -102,7 +105,7 @@ def _conventions_of_updates(data_type: DataType, new: Saved) -> Conventions:
 
 
 def _conventions_of_receive(data_type: DataType, first: Saved, second: Saved) -> Conventions:
-    """Return the conventions with those of `merge` or `apply`, as they treat an update."""
+    """Infer the conventions of `merge` or `apply`, by sending `second` an update of `first`."""
     definition = data_type.definition
     run = _effective_run(data_type, first, second)
     conventions = data_type.conventions
@@ -145,8 +148,8 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
     Raises `ScenarioError` if there is none, or if one of the updates has only raised exceptions.
     """
     definition = data_type.definition
-    # Without preconditions, so that their exceptions are seen here. If `apply` changes a replica
-    # in place, it hardly returns another one.
+    # Turn preconditions off, so that their exceptions are seen here. `receive_returns` is safe to
+    # assume, because an `apply` that mutates its replica is unlikely to return another one.
     conventions = replace(data_type.conventions, preconditions=frozenset(), receive_returns=True)
     trial = DataType(definition, conventions)
     errors, has_worked, found = dict[int, Exception](), set[int](), list[Updated]()
@@ -184,7 +187,7 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
 def _runs(
     data_type: DataType, new: Saved
 ) -> Iterator[tuple[int, list[Updated], Updated | Exception | None]]:
-    """Yield, breadth first, each update of one replica with the run before it and its outcome."""
+    """Yield (update index, earlier updates, outcome) for update sequences, breadth first."""
     runs: list[list[Updated]] = [[]]
     for run in runs:
         replica = run[-1].replica if run else new

@@ -29,7 +29,7 @@ DELIVERIES: dict[str, Callable[[], Delivery]] = {
 
 @message
 class State:
-    """The state of a replica that had `seen` these updates."""
+    """The `state` of a replica, sent for merging, and the ids of the updates that it has `seen`."""
 
     seen: tuple[str, ...]
     state: Snapshot
@@ -37,7 +37,7 @@ class State:
 
 @message
 class Operation:
-    """An operation. The network delivers those named in `after` before it."""
+    """An operation of an operation-based CRDT. It is delivered after those named in `after`."""
 
     id: str
     operation: Snapshot
@@ -76,7 +76,7 @@ class Replica(Node):
             self.announce(host, made, before)
 
     def announce(self, host: Host, made: Updated, before: tuple[str, ...]) -> None:
-        """Send an update to the peers. This replica had seen `before` when it made it."""
+        """Send the update `made` to the peers. `before` has the ids of the updates seen earlier."""
         raise NotImplementedError
 
     def receive(self, payload: Snapshot, updates: Iterable[str]) -> bool:
@@ -130,9 +130,9 @@ def replicas_world(data_type: DataType, delivery: str) -> World:
 
 
 def few_operations(world: World) -> bool:
-    """The bound of the search: the number of updates, and one duplicate that changes a replica.
+    """Bound the search to `operations` updates, and one duplicate that changes a replica.
 
-    Without the second, a `merge` that is not idempotent would give infinitely many states.
+    Without the second bound, a `merge` that is not idempotent would give infinitely many states.
     """
     replicas = world.nodes(Replica)
     if sum(each.updates for each in replicas) > replicas[0].data_type.definition.operations:

@@ -20,7 +20,7 @@ from happysim.worlds.world import World
 
 
 class CrdtSuite(Suite):
-    """The `Suite` of `state_crdt` or `op_crdt`, which also offers the states of its CRDT."""
+    """The `Suite` of `state_crdt` or `op_crdt`, which can also generate reachable replicas."""
 
     def __init__(self, definition: Definition, delivery: str, checks: Mapping[str, Check]) -> None:
         def replicas() -> World:
@@ -93,7 +93,7 @@ def state_crdt(
         operations: The most updates in one execution, over all replicas.
 
     Raises:
-        ScenarioError: If an argument is invalid. Mistakes that show only when the functions are
+        ScenarioError: If an argument is invalid. Errors that appear only when the functions are
             called are raised when the suite is checked.
     """
     definition = _definition(kind, updates, ("merge", merge), value, state, replicas, operations)

@@ -13,9 +13,10 @@ from happysim.suites.suite import Check
 def stated(
     decorator: Callable[[Scenario], Callable[[Any], Property]], *bodies: Any, **named: Any
 ) -> dict[str, Check]:
-    """Return a check for each body, as in `stated(always, log_matching, safety=_all_of_them)`.
+    """Turn predicates into a `Case`'s checks, by applying a `decorator` such as `always`.
 
-    Each of `bodies` is listed under its own name, and each of `named` under its keyword.
+    Each of `bodies` is listed under its own name, and each of `named` under its keyword. An example
+    is `stated(always, log_matching, safety=_all_of_them)`.
     """
 
     def check(body: Any) -> Check:

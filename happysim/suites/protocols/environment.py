@@ -31,18 +31,21 @@ _THOROUGH = 15
 
 
 def lan(latency_max: float) -> Network:
-    """Return a network whose latency is at most `latency_max` seconds. A swarm keeps it."""
+    """Return a network whose latency is at most `latency_max` seconds, also in swarm testing."""
     return Network("lan", default=Link(uniform_latency(latency_max / 10, latency_max)))
 
 
 @dataclass(frozen=True)
 class _InTurn(Simulated):
-    """Simulations that share their faults, and differ in the arguments of the scenario."""
+    """Simulations with the same faults that cycle through `combinations` of scenario arguments."""
 
     combinations: tuple[tuple[tuple[str, Any], ...], ...] = ((),)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
-        """Return the settings of each run, by its number. Few runs are spread evenly."""
+        """Return a function from a run's number to its settings.
+
+        If there are fewer runs than combinations, they are spread evenly over them.
+        """
         plain, count = super().drawer(scenario), len(self.combinations)
 
         def knobs(number: int) -> Knobs:
@@ -55,7 +58,7 @@ class _InTurn(Simulated):
 
 @dataclass(frozen=True)
 class Environment:
-    """What the caller of `suite` allows. If `nodes` or `faults` is None, the suite chooses.
+    """The cluster size, faults and effort given to a suite. For None, the suite chooses.
 
     A search obeys the budgets of `faults`. A simulation has no budgets, so it injects the kinds of
     fault whose budget is not zero. Delays, pauses and clock faults need no budget.
@@ -86,23 +89,26 @@ class Environment:
         return self.nodes or 3
 
     def sizes(self, *preferred: int) -> tuple[int, ...]:
-        """Return `preferred`, unless the caller has fixed the size. Faults may name nodes."""
+        """Return the cluster sizes to check: `preferred`, unless `nodes` or `faults` was given.
+
+        Given faults also fix the size, because they may name nodes.
+        """
         return preferred if self.nodes is None and self.faults is None else (self.size,)
 
     def runs(self, quick: int) -> int:
-        """Return the number of runs of a case that makes `quick` of them in a quick suite."""
+        """Scale a number of runs, `quick`, for the suite's effort."""
         return quick if self.effort == "quick" else quick * _THOROUGH
 
     def depth(self, quick: int) -> int:
-        """Return the depth bound of a case whose bound is `quick` in a quick suite."""
+        """Scale a depth bound, `quick`, for the suite's effort."""
         return quick if self.effort == "quick" else quick + 2
 
     def budget(self, preferred: Faults) -> Faults:
-        """Return the faults of a search."""
+        """Return the caller's fault budget, or `preferred` if none was given."""
         return preferred if self.faults is None else self.faults
 
     def delivery(self) -> Delivery:
-        """Return the network of a search. The caller's `faults` count duplicates themselves."""
+        """Return the network model of a search: duplicating, unless the caller gave `faults`."""
         return duplicating() if self.faults is None else unordered()
 
     def allows(self, fault: Fault) -> bool:
@@ -117,9 +123,10 @@ class Environment:
         calm: float | None = None,
         arguments: Mapping[str, Sequence[Any]] | None = None,
     ) -> Policy:
-        """Return simulations with as much of `plans` as is allowed. `calm` heals all nodes.
+        """Return `runs` simulations that inject the permitted faults of `plans` until `until`.
 
-        The runs take all combinations of the scenario's `arguments` in turn.
+        All nodes recover in the fault-free period of `calm` seconds that follows. The runs cycle
+        through all combinations of the scenario's `arguments`.
         """
         faults = [
             replace(plan, fault=fault) for plan in plans for fault in self.permitted(plan.fault)
@@ -145,7 +152,7 @@ class Environment:
         arguments: Mapping[str, Sequence[Any]],
         plans: Sequence[Plan] = (),
     ) -> Policy:
-        """Return a swarm that draws from `menu` and `arguments`, and also injects `plans`.
+        """Return swarm testing: each run draws from `menu` and `arguments`, and has `plans`.
 
         A swarm always draws duplication. If that is not allowed, the runs have fixed fault rates.
         """

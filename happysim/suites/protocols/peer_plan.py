@@ -42,7 +42,7 @@ class Timing:
         timeout: The protocol's main timeout. Faults come and go at this rate.
         latency: The longest delay of a healthy link, which must let the protocol make progress.
         until: How long faults are injected.
-        calm: How long progress may take afterwards.
+        calm: The length of the fault-free period afterwards, within which progress is due.
     """
 
     timeout: float
@@ -53,7 +53,10 @@ class Timing:
 
 @dataclass(frozen=True)
 class PeerPlan:
-    """The class and options that the caller gave to a suite, which checks subclasses of `base`."""
+    """Builds the nodes, worlds and searches of a suite whose nodes are identical peers.
+
+    `kind` is the caller's class, which must derive from `base`. `options` are its arguments.
+    """
 
     env: Environment
     base: type[Node]
@@ -68,7 +71,7 @@ class PeerPlan:
             )
 
     def sample(self, *reserved: str, name: str = "n1", **settings: Any) -> Any:
-        """Return a node with the caller's options, which validates them and has the defaults.
+        """Return a sample node, to validate the caller's options and to read the defaults.
 
         Raises `ScenarioError` for an unknown option, or for one that the suite sets: `reserved`,
         `peers` and `network`.
@@ -110,7 +113,7 @@ class PeerPlan:
     def simulations(
         self, timing: Timing, runs: int, arguments: Mapping[str, Sequence[Any]], has_quorum: bool
     ) -> Iterator[tuple[str, Policy, bool]]:
-        """Yield two kinds of simulation: the name, the strategy, and whether all nodes recover.
+        """Yield (name, strategy, whether all nodes recover) for swarm testing and leader churn.
 
         Each makes `runs` runs in a quick suite, which draw the scenario's `arguments`. With
         `has_quorum`, the first heals only a majority.

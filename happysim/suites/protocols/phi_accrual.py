@@ -28,7 +28,7 @@ from happysim.suites.protocols.roles import Role, check_options
 from happysim.suites.suite import Case, Effort, Suite
 from happysim.worlds.world import World
 
-# The time from the newest heartbeat to the next, as a multiple of `first_interval`: an overtaken
+# The time from the newest heartbeat to the next, as a multiple of `first_interval`: a reordered
 # one, a duplicate, a burst, a punctual one, a late one, and the end of an outage.
 _GAPS = (-1.5, 0, 0.1, 1, 1.6, 30)
 # The times at which invariants query the detector, in standard deviations after the mean.
@@ -63,7 +63,7 @@ class Observer(Node):
 
 
 class AnyArrivals(Observer):
-    """Reports every sequence of gaps, beginning at time 0 or long after it."""
+    """Reports heartbeats with every sequence of `_GAPS`, from time 0 or from a large time."""
 
     @action
     def hear(self, host: Host) -> None:
@@ -103,7 +103,7 @@ class RingWatcher(Observer):
 
 
 def _distribution(detector: PhiAccrualDetector) -> tuple[float, float]:
-    """Return the mean and the standard deviation that the window and the options call for."""
+    """Return the mean and standard deviation that `detector` should use, computed independently."""
     intervals = [float(each) for each in detector.intervals]
     mean = fmean(intervals)
     deviation = math.dist(intervals, [mean] * len(intervals)) / math.sqrt(len(intervals))
@@ -111,7 +111,10 @@ def _distribution(detector: PhiAccrualDetector) -> tuple[float, float]:
 
 
 def _queries(detector: PhiAccrualDetector) -> list[tuple[Time, float]]:
-    """Return increasing times, each with its lateness. The first is as if a clock was set back."""
+    """Return increasing (time, standard deviations late) pairs at which to query `detector`.
+
+    The first time is before the last heartbeat, as if the clock had been set back.
+    """
     if detector.last_heard is None or not detector.intervals:
         return []
     mean, deviation = _distribution(detector)
@@ -184,7 +187,7 @@ def _heartbeats(before: World, after: World) -> Iterator[tuple[Any, Any]]:
 
 
 def stale_heartbeats_are_ignored(before: World, after: World) -> bool | str:
-    """`last_heard` is the newest timestamp, and a duplicated or overtaken one changes nothing."""
+    """`last_heard` is the newest timestamp, and a duplicated or reordered one changes nothing."""
     for old, new in _heartbeats(before, after):
         if new.detector.last_heard != new.newest:
             return f"last_heard is {new.detector.last_heard} after a heartbeat at {new.newest}"

@@ -1,4 +1,4 @@
-"""What the suites of chain replication and primary-backup share: workloads and their timing."""
+"""Workloads and timing shared by the suites of chain replication and primary-backup."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class _WholeText(SequentialObject):
 
 @dataclass(frozen=True)
 class KeyedText(_WholeText):
-    """That machine with keys, for CRAQ. Results span keys, so a history cannot be split by key."""
+    """`_WholeText` with keys, for CRAQ. Results span keys, so histories cannot be split by key."""
 
     def key(self, operation: str) -> str | None:
         """Return the key of `operation`, or None if it concerns all keys."""
@@ -63,7 +63,7 @@ def linearizable(world: World) -> bool | str:
 def exhaustive(
     name: str, make: Callable[[], World], checks: Mapping[str, Check], within: Any = None
 ) -> Case:
-    """Return a case that is searched to its end, unless a bug has made it far larger or endless."""
+    """Return an exhaustive case, with a state limit in case a bug makes the state space explode."""
     return Case(name, make, checks, bfs(), within=within, max_worlds=_STATES_MAX)
 
 
@@ -73,7 +73,7 @@ def progress(world: World) -> bool | str:
 
 
 def faults_and_bridges() -> Menu:
-    """Return a swarm's usual faults, and partial partitions."""
+    """Return the default faults of swarm testing, plus partial partitions."""
     return (*usual_faults(), ("bridges", Bridge()))
 
 
@@ -86,12 +86,12 @@ class Timing:
 
     @property
     def fastest(self) -> float:
-        """The shortest interval, which a round trip has to stay well below."""
+        """The shorter timer interval. A round trip must stay well below it."""
         return min(self.check_seconds or self.resend_seconds, self.resend_seconds)
 
     @property
     def slowest(self) -> float:
-        """The longest interval, on which the time of a recovery depends."""
+        """The longer timer interval, which determines how long a recovery takes."""
         return max(self.check_seconds or 0.0, self.resend_seconds)
 
     @property
@@ -101,7 +101,7 @@ class Timing:
 
     @property
     def calm(self) -> float:
-        """How long a recovery may take. A run ends as soon as it has happened."""
+        """The length of the fault-free period. A run ends early once the system has recovered."""
         return 200 * self.slowest
 
     @property
@@ -112,7 +112,7 @@ class Timing:
     def with_counters(
         self, requests: tuple[Wrap, Wrap], names: tuple[str, ...], *nodes: Node, clients: int = 2
     ) -> World:
-        """Return a world of `nodes`, and `clients` that count at the servers `names`."""
+        """Return a world of `nodes`, with `clients` counter clients of the servers `names`."""
         scripts = counter_clients(requests, names, clients, self.slowest, self.until)
         faults = Faults(crashes=1, unsynced_loss=True)
         return World.of(*nodes, *scripts, faults=faults, network=lan(self.fastest / 10))

@@ -12,9 +12,10 @@ _T = TypeVar("_T")
 
 
 class Role(Generic[_T]):
-    """A shipped class or a subclass of it, and its fixed options.
+    """A class under test, which is a shipped class or a subclass, and its fixed options.
 
-    A suite varies the other options. A default that the subclass changes counts as fixed.
+    An option is fixed if the caller gives it, or if the subclass changes its default. A suite
+    varies the others.
     """
 
     def __init__(

@@ -24,7 +24,7 @@ class Vote(NamedTuple):
 
 
 class Phases(NamedTuple):
-    """The acceptors, the quorums whose promises start a ballot, and the quorums that choose."""
+    """The acceptors' names, and the quorums of phase 1 (`electing`) and phase 2 (`choosing`)."""
 
     names: tuple[str, ...]
     electing: Quorums
@@ -70,7 +70,7 @@ def unsafe_proposal(
 
 
 def not_chosen(phases: Phases, accepted: Mapping[str, Vote], value: Any) -> str:
-    """Return why `value` is not chosen for good, given each acceptor's last vote, or else "".
+    """Return why `value` could still be overruled, given each acceptor's last vote, or else "".
 
     A quorum must hold it, and it must be the highest vote in each quorum of phase 1. The first is
     not enough, because votes that were cast in different ballots can still be overruled.

@@ -24,7 +24,7 @@ from properties.raft.safety import cluster, linearizable, servers_of
 
 
 class LeaseByTimer(RaftNode):
-    """Starts a timer with a probe. Once that is confirmed, reads need no other until it fires.
+    """Models a lease as a timer that starts with a probe, and is valid once that is confirmed.
 
     `lease_round` is the round of that probe, or None if the timer is not running.
     """

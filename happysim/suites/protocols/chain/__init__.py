@@ -103,6 +103,7 @@ def _safety() -> dict[str, Check]:
 
 
 def _search_checks(chains: Chains) -> dict[str, Check]:
+    """Return the checks of an untimed search, with those of CRAQ if reads may go to any server."""
     checks = _safety() | stated(always, invariants.durability, linearizable)
     if chains.server.option("reads", Reads.ANY) == Reads.ANY:
         checks |= stated(always, clean_keys_are_committed=_clean_keys)

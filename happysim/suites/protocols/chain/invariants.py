@@ -44,7 +44,10 @@ def update_propagation(world: World) -> bool | str:
 
 
 def inprocess_requests(world: World) -> bool | str:
-    """A server's history is the stable one followed by Sent, without gaps or duplicates."""
+    """A server's history is its committed updates, then its unacknowledged ones, without gaps.
+
+    This is the paper's Inprocess Requests Invariant.
+    """
     # A tail that crashes right after storing a snapshot marks it as stable when it restarts.
     for server in (each for each in servers_of(world) if each.is_up):
         numbers = [entry.number for entry in server.sent]
@@ -104,7 +107,7 @@ def single_chain_per_epoch(before: World, after: World) -> bool | str:
 
 
 def state_transfer(before: World, after: World) -> bool | str:
-    """The master counts on a joining server only once it has the state of its latest joining."""
+    """The master ends a server's join only after the state transfer for that very join."""
     old, new = before["master"].chain, after["master"].chain
     for name, since in old.joining:
         if name in new.servers and not new.since(name) and after[name].joined != since:
@@ -123,7 +126,7 @@ def removed_servers_are_silent(world: World) -> bool | str:
 
 
 def removed_servers_redirect(world: World) -> bool | str:
-    """A server that knows of its removal keeps no query, because its versions may never commit."""
+    """A server that knows of its removal holds no query, because it may never be answerable."""
     for server in servers_of(world):
         if server.asking and not server.is_full:
             return f"{server.name} is not part of {server.chain}, but has a query to answer"

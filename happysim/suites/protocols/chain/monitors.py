@@ -28,7 +28,7 @@ def text_converges(world: World) -> bool | str:
 
 
 class CountsWithLeases(CountsAreLinearizable):
-    """Linearizability of all updates, and of reads that begin once every server has used leases."""
+    """Checks counters for linearizability. Reads count once every server requires a lease."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -46,7 +46,7 @@ class CountsWithLeases(CountsAreLinearizable):
 
 
 class TextWithLeases(TextIsLinearizable):
-    """Linearizability of all updates, and of reads that begin once every server has used leases."""
+    """Checks the text for linearizability. Reads count once every server requires a lease."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -60,7 +60,7 @@ class TextWithLeases(TextIsLinearizable):
 
 
 class SoundBeliefs(ServerMonitor):
-    """What each server believes about its successor, the tail and its lease is true.
+    """A monitor that each server's view of its successor, the tail and its lease is accurate.
 
     It needs the workload of `leader_churn`, and servers whose clocks show the true time.
     """
@@ -75,7 +75,7 @@ class SoundBeliefs(ServerMonitor):
         self.reached: dict[tuple[str, int], int] = {}  # the last update, by server and epoch
         self.committed = ""  # the longest text that a tail has had
         self.chain: Any = None  # the master's
-        self.floors: dict[int, int] = {}  # by the prober's round: the version committed before it
+        self.floors: dict[int, int] = {}  # by prober round: the version committed before it
 
     def __call__(self, world: World, name: str) -> bool | str:
         if name == "master":
@@ -95,7 +95,7 @@ class SoundBeliefs(ServerMonitor):
             self.committed = max(self.committed, server.state, key=len)
 
     def _of_prober(self, world: World) -> bool | str:
-        """Check that a reported version was the committed one at some time since the question."""
+        """Check that the version reported to the prober was committed since it asked."""
         prober, version = world["prober"], len(self.committed.split())
         self.floors.setdefault(prober.round, version if _reads_are_protected(world) else 0)
         server, asked, told = prober.reply

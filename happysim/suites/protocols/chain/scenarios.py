@@ -52,7 +52,7 @@ class VersionProber(Node):
 
     @on.timer("ask")
     def ask(self, host: Host) -> None:
-        """Begin a round."""
+        """Start a round of `AskVersion` requests."""
         self.round += 1
         host.sync()
         request = AskVersion(leader_churn.READ, Operation(self.name, self.round))
@@ -66,7 +66,7 @@ class VersionProber(Node):
 
 
 def client(name: str, *plan: tuple[str, str]) -> Script:
-    """Return a client that sends each `KeyedText` command of `plan` to the server before it."""
+    """Return a client that sends each (server, `KeyedText` command) of `plan` in turn."""
     requests = [(to, (Query if word.endswith("?") else Update)(word)) for to, word in plan]
     return Script(name, send_requests, *requests)
 
@@ -111,7 +111,7 @@ class Chains:
         return self.searched(size, *clients, reporter, network=network, faults=faults, pings=True)
 
     def with_failures(self, size: int, faults: Faults, network: Delivery, reads: bool) -> World:
-        """Return a chain that changes. Each server gets updates, and also queries if `reads`."""
+        """Return a reconfigurable chain with a writer at each server, and a reader if `reads`."""
         names = server_names(size)
         clients = [
             client(f"w{at}", (name, f"x{at}"), (name, f"{'y*'[at % 2]}{at}"))

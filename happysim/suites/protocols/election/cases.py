@@ -116,7 +116,7 @@ def _simulations(plan: PeerPlan, label: str, checks: dict[str, Check]) -> Iterat
     def make(size: int = sizes[-1]) -> World:
         return plan.timed(*map(plan.node, server_names(size)), timing=timing)
 
-    # The others may elect two leaders for as long as a partial partition lasts.
+    # Bully and ring may have two leaders for as long as a partial partition lasts.
     has_quorum = label == "randomized"
     # Without heartbeats, a deposed leader may never find out, and followers time out in any case.
     beats = sample.heartbeat_seconds is not None
@@ -140,7 +140,7 @@ def _leadership(all_recover: bool) -> Check:
 def _failover(
     plan: PeerPlan, make: Callable[[], World], size: int, timeout: float, is_ranked: bool
 ) -> Case:
-    """Return the papers' model: a timely network, on which members crash and stay down."""
+    """Return a case in the papers' fault model: bounded delays, and crashes without restarts."""
     tolerated = size - 1 if is_ranked else (size - 1) // 2
     victims = [server_names(size)[-1], ""][:tolerated]
     faults = [at(4 * turn * timeout, Crash(name)) for turn, name in enumerate(victims, 1)]

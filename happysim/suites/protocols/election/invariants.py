@@ -1,4 +1,4 @@
-"""The invariants of leader election: those of every strategy, then those of some."""
+"""The invariants of leader election, both general and specific to one strategy."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def leaders_of(world: World) -> list[Any]:
 
 
 def _by_term(field: str) -> Past[_ByTerm]:
-    """Return the past of a `field` that names a member in each term."""
+    """Return a history variable of the (term, member name) values that `field` has had."""
 
     def with_name(known: _ByTerm, member: Any) -> _ByTerm:
         now = member.current_term, getattr(member, field)
@@ -83,7 +83,7 @@ def are_agreed(world: World) -> bool | str:
 
 
 def has_leader_of(world: World, followers: int) -> bool | str:
-    """Return True if a live leader has so many `followers` in its term, counting itself."""
+    """Check that a live leader has at least `followers` followers in its term, counting itself."""
     live = live_members(world)
     views = [(each.current_leader, each.current_term) for each in live]
     if any(views.count((e.name, e.current_term)) >= followers for e in live if e.is_leader):
@@ -92,7 +92,7 @@ def has_leader_of(world: World, followers: int) -> bool | str:
 
 
 def leader_stability(before: World, after: World) -> bool | str:
-    """On a timely network, a leader that all live members follow stays until a member crashes."""
+    """With bounded delays, a leader that all live members follow stays until a member crashes."""
     if are_agreed(before) is not True or len(live_members(after)) != len(live_members(before)):
         return True
     views = are_agreed(after)

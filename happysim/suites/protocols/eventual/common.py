@@ -1,4 +1,4 @@
-"""What the suites of the two stores share: names, bounds and the faults of a simulation."""
+"""Code shared by the suites of `CRDTStore` and `MultiLeaderNode`: names, bounds and faults."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from happysim.suites.counters import faults_and_clocks
 from happysim.suites.protocols.environment import Environment
 from happysim.worlds.world import World
 
-# A simulation injects faults for so many gossip intervals.
+# A simulation injects faults for this many gossip intervals.
 FAULTY_INTERVALS = 10
 # Larger clusters are only sampled.
 EXHAUSTIVE_MAX = 3
@@ -34,7 +34,7 @@ def exhaustive_faults(names: tuple[str, ...]) -> Faults:
 
 
 def in_flight_at_most(count: int, kinds: Any) -> Callable[[World], bool]:
-    """Return a bound on the messages of the classes `kinds`, which servers repeat without end."""
+    """Return a state constraint: at most `count` messages of the classes `kinds` are in flight."""
 
     def few_messages_in_flight(world: World) -> bool:
         return sum(isinstance(each.message, kinds) for each in world.in_flight) <= count

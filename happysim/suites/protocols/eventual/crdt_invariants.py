@@ -59,7 +59,7 @@ def merged(one: Replica, other: Replica) -> Replica:
 
 
 def _pairs(world: World) -> Iterator[tuple[str, Replica, Replica]]:
-    """Yield two stores' replicas of one key, in both orders, after a text that names them."""
+    """Yield (description, replica, replica) for each key that an ordered pair of stores shares."""
     for one, other in permutations(world.nodes(CRDTStore), 2):
         theirs = other.entries
         for key, mine in one.entries.items():
@@ -152,7 +152,7 @@ def gossip_continues(world: World) -> bool | str:
 
 
 def _effect(update: Any) -> tuple[Key, Callable[[Any], Any]]:
-    """The sequential specification: return the key of `update`, and what it does to its value."""
+    """Return the key of `update`, and its sequential specification as a function of the value."""
 
     def others(elements: Sequence[Any]) -> list[Any]:
         return [each for each in elements if encode(each) != encode(update.element)]
@@ -214,7 +214,7 @@ def updates_take_effect(before: World, after: World, plan: Plan) -> bool | str:
 
 
 def durability(world: World) -> bool | str:
-    """A store has recorded each update that it acknowledged. Its client is `at_` and its name."""
+    """A store has recorded each update that it acknowledged to its client, `at_<store name>`."""
     for store in world.nodes(CRDTStore):
         client = f"at_{store.name}"
         served = store.served.get(client, 0)
@@ -226,7 +226,7 @@ def durability(world: World) -> bool | str:
 
 
 def read_your_writes(world: World) -> bool | str:
-    """A client that reads a key which nobody else updates gets the result of its own updates."""
+    """A client that reads a key that no other client updates gets the result of its own updates."""
     for store in world.nodes(CRDTStore):
         expected: dict[Key, Any] = {}
         for call in world.history.of(f"at_{store.name}"):

@@ -66,7 +66,7 @@ def crdt_store(
 ) -> Suite:
     """Return the suite for `CRDTStore` or a subclass.
 
-    It checks the laws of each type in `kind.KINDS` exhaustively, and so a small workload on up to
+    It exhaustively checks the laws of each type in `kind.KINDS`, and a small workload on up to
     three stores. Guided runs and simulations have retrying clients and all types.
 
     Args:
@@ -223,7 +223,7 @@ def _two_increments(client: str) -> Sequence[Any]:
 
 
 def _counters(client: str) -> Sequence[Any]:
-    """Equal amounts at different stores give equal values from different states."""
+    """Return the requests of `client`, chosen so that different states have equal values."""
     plans = {
         "at_a": [Increment("n"), Increment("n"), Increment("a", 2), Get(COUNTER, "a")],
         "at_b": [Increment("n"), Decrement("n"), Decrement("n", 2)],

@@ -135,7 +135,7 @@ class _Cluster:
             yield Case(title, make, _OF_LEADERS | _OF_HISTORY, by)
 
     def simulated(self) -> Case:
-        """Return the simulations, which draw the options together."""
+        """Return the simulated case, in which each run draws a combination of options."""
         interval = self.role.option("anti_entropy_seconds")
 
         def make(

@@ -85,7 +85,7 @@ def monotonic(before: World, after: World) -> bool | str:
 
 
 def unique_dots(world: World) -> bool | str:
-    """A leader remembers each of its writes that another has seen, so it never reuses a dot."""
+    """A leader keeps each own write that another has seen, so it never reuses a write's id."""
     for leader, other in permutations(world.nodes(MultiLeaderNode), 2):
         for key, record in other.records.items():
             own = tuple(dot for dot in record.seen if dot[0] == leader.name)
@@ -169,7 +169,7 @@ def _compare(key: str, expected: tuple[Version, ...], found: tuple[Version, ...]
     return ""
 
 
-# -- what clients see ----------------------------------------------------------------------------
+# -- responses to clients ------------------------------------------------------------------------
 
 
 def _last_responses(world: World) -> Iterator[tuple[Any, Done | Found]]:

@@ -70,7 +70,7 @@ def give_up(lock: DistributedLock, server: str) -> Generator[Any, Any, None]:
 
 
 def visit_server(lock: str, holds: int) -> Generator[Any, Any, None]:
-    """Take so many `holds` at a `LockServer`, renew the first, write, and release them all."""
+    """Acquire `lock` `holds` times at a `LockServer`, renew once, write, and release all holds."""
     grants: list[LockGrant] = []
     for hold in range(holds):
         grants.append((yield call("lock", Acquire(lock, hold))))
@@ -85,7 +85,7 @@ def visit_server(lock: str, holds: int) -> Generator[Any, Any, None]:
 
 @dataclass(frozen=True)
 class Work:
-    """What the clients of one run have in common.
+    """The settings that the lock clients of one simulated run share.
 
     Attributes:
         seed: Seeds their choices.
@@ -178,7 +178,7 @@ def store_is_fenced(world: World) -> bool | str:
 
 
 class MutualExclusion:
-    """Nobody else gets a lock until its holder releases it or its lease is over.
+    """A monitor that no other client gets a lock until it is released or its lease expires.
 
     A lease lasts at least `lease_seconds` from the request that acquired or renewed it. The store
     takes the writes of the latest holder. A `LockServer` that restarts is allowed to forget leases.
@@ -187,7 +187,7 @@ class MutualExclusion:
     def __init__(self) -> None:
         self.nodes: tuple[str, ...] = ()
         self.lease = self.forgot_at = -1
-        # By client: when its open call was made, how many it has then, and when it began to wait.
+        # By client: the time and number of its open call, and when it began to wait for a lock.
         self.open: dict[str, tuple[int, int]] = {}
         self.waiting_since: dict[str, int] = {}
         # By lock, token and hold: the holder, and the earliest end of its lease.

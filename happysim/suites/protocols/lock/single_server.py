@@ -41,7 +41,7 @@ def leases_expire(world: World) -> bool | str:
 
 
 def waiters_are_blocked(world: World) -> bool | str:
-    """Nobody waits for a free lock."""
+    """No client waits for a free lock."""
     server = world["lock"]
     for waiter in server.waiters:
         if waiter.lock not in server.leases:

@@ -32,7 +32,7 @@ def tables_of(world: World) -> Iterator[tuple[Any, Locks]]:
 
 
 def _applied(before: World, after: World) -> Iterator[tuple[str, Locks, Locks, tuple[Entry, ...]]]:
-    """Yield each server that applied entries in this step, its two tables, and the entries."""
+    """Yield (name, old table, new table, entries) for each server that applied entries."""
     for server, old in tables_of(before):
         now = after[server.name]
         first, last = server.commit_index, now.commit_index

@@ -19,7 +19,7 @@ from happysim.suites.protocols.voting import Phases
 
 @dataclass(frozen=True)
 class Cluster:
-    """Servers and their quorums. `label` is the beginning of the names of its cases."""
+    """Servers and their quorums. `label` is the prefix of its cases' names."""
 
     label: str
     names: tuple[str, ...]
@@ -80,7 +80,7 @@ def flexible_clusters(plan: PeerPlan) -> Iterator[Cluster]:
         yield Cluster("grid", names, *grid([names[: size // 2], names[size // 2 :]]))
     yield Cluster("leader_chooses", server_names(small), small, 1)
     if size > 1:
-        # Every choice that the class accepts must be safe, so these must be rejected or fail.
+        # These quorums are unsafe. If the class accepts them, they are checked, and fail.
         rows, _ = grid([names[: size // 2], names[size // 2 :]])
         halves = Cluster("disjoint_halves", names, size // 2, size - size // 2)
         unsafe = halves, Cluster("disjoint_rows", names, rows, rows)

@@ -25,7 +25,7 @@ def leaders_of(world: World) -> list[Any]:
 
 
 def value_of(entry: Entry | None) -> Any:
-    """Return what `entry` proposes, without its ballot: the command, its client and its serial."""
+    """Return (command, client, serial) of `entry`, which is its value without the ballot."""
     if entry is None:
         return None
     return entry.command, entry.operation and entry.operation.client, entry.serial
@@ -45,7 +45,7 @@ def _phases(world: World) -> Phases:
 def _with_votes(votes: tuple[Any, ...], server: Any) -> tuple[Any, ...]:
     held = ((at, e.ballot, value_of(e)) for at, e in enumerate(server.log, 1) if e is not None)
     new = [each for each in held if each not in votes]
-    # Sorted, so that the order in which slots were filled is no part of the state.
+    # Sorted, so that the order in which slots were filled is not part of the state.
     return tuple(sorted((*votes, *new), key=lambda vote: vote[:2])) if new else votes
 
 
@@ -57,7 +57,7 @@ def _at(log: list[Entry | None], slot: int) -> Entry | None:
 
 
 def _learned(world: World) -> list[tuple[str, int, Entry | None]]:
-    """Return each entry that a server takes as chosen, once, with that server and the slot."""
+    """Return (server name, slot, entry) for each distinct entry that a server has learned."""
     found: list[tuple[str, int, Entry | None]] = []
     seen: dict[int, list[Entry | None]] = {}
     for server in servers_of(world):
@@ -95,9 +95,9 @@ def learned_is_chosen(world: World) -> bool | str:
 
 @_VOTES.reader
 def safe_proposals(world: World) -> bool | str:
-    """P2 in each slot: a ballot has one command, and no lower ballot can ever choose another.
+    """In each slot, a ballot has one command, and no lower ballot can choose another (P2).
 
-    It remembers every vote, so it covers commands that were chosen and that nobody learned.
+    It records every vote, so it also covers chosen commands that no server has learned.
     """
     by_slot: dict[int, list[Any]] = {}
     for server in servers_of(world):
@@ -116,7 +116,7 @@ def safe_proposals(world: World) -> bool | str:
 def chosen_in_one_ballot(world: World) -> bool | str:
     """A quorum accepted each applied entry in a single ballot, which is not above the entry's own.
 
-    So whoever copies the entry can tell from its ballot which leaders may have missed it.
+    So a server that copies the entry can infer from its ballot which leaders may have missed it.
     """
     learned = _learned(world)
     voters: dict[int, dict[Ballot, list[str]]] = {}
@@ -208,7 +208,7 @@ def state_matches_log(world: World) -> bool | str:
     return True
 
 
-# -- what progress depends on ---------------------------------------------------------------------
+# -- preconditions of progress --------------------------------------------------------------------
 
 
 def leaders_fill_gaps(world: World) -> bool | str:
@@ -220,7 +220,7 @@ def leaders_fill_gaps(world: World) -> bool | str:
 
 
 def quorum_suffices(world: World) -> bool | str:
-    """A server goes on as soon as a quorum has responded, even if that is only itself."""
+    """A server proceeds as soon as a quorum has responded, even if that is only itself."""
     phases = _phases(world)
     for server in servers_of(world):
         if server.role is Role.CANDIDATE and phases.electing.holds(server.promised_by):

@@ -23,7 +23,7 @@ from happysim.suites.protocols.peer_plan import PeerPlan, invariants
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
-# What needs deep runs to break. The other invariants would only slow those down.
+# The invariants that only long runs can violate. The other invariants would only slow those down.
 _CORE: dict[str, Check] = {
     "state_machine_safety": partial(logs_agree, of=MultiPaxosNode),
     **invariants(
@@ -82,7 +82,7 @@ def _duel(
 
 
 def _retries(plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool) -> World:
-    """Return a cluster with two clients, which retry at the other end of it."""
+    """Return a cluster with two retrying clients, which use its first and its last server."""
     ends = cluster.names[0], cluster.names[-1]
     scripts = [
         Script("c1", retrying_client, ends, load.share(0, 2, 2)),
@@ -128,10 +128,10 @@ def search_cases(
 def _two_ballots(
     plan: PeerPlan, clusters: list[Cluster], load: Workload, patient: bool
 ) -> Iterator[Case]:
-    """Yield searches of one command with all timers: a rival takes over, or the leader returns.
+    """Yield searches in which a rival takes over from the leader, or the leader is re-elected.
 
-    A stale vote can do harm only if two servers are not a quorum, so the first leader is re-elected
-    in the smallest such cluster.
+    They have one command and all timers. A stale vote can do harm only if two servers are not a
+    quorum, so the re-election uses the smallest such cluster.
     """
     by_size = sorted(clusters, key=lambda each: len(each.names))
     large = [each for each in by_size if not each.phases.choosing.holds(each.names[:2])]
@@ -148,7 +148,11 @@ def _two_ballots(
 
 
 def _ballots(cluster: Cluster, first: int, last: int) -> Callable[[World], bool]:
-    """Return a bound: only the `first` and `last` server start elections, up to these rounds."""
+    """Return a state constraint on the ballot rounds in `cluster`.
+
+    Its first server may reach round `first`, and its last round `last`. No other starts an
+    election.
+    """
     highest = {cluster.names[-1]: last, cluster.names[0]: first}
 
     def within(world: World) -> bool:

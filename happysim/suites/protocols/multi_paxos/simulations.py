@@ -106,7 +106,8 @@ def _deaf_leader(
 ) -> Case:
     """Return runs in which the first server, which leads in some, stops hearing the others.
 
-    Its heartbeats and a steady stream of commands go on, and must not keep the others from leading.
+    Its heartbeats and a steady stream of commands continue, and must not keep the others from
+    leading.
     """
     deaf, *others = cluster.names
     start = 5 * timing.timeout

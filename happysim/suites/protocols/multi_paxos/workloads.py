@@ -25,7 +25,7 @@ class Workload:
     commands: tuple[Any, ...]
 
     def share(self, client: int, clients: int, count: int) -> tuple[Any, ...]:
-        """Return `count` commands for the client with this number, of so many `clients`."""
+        """Return `count` commands for client number `client`, dealt in turn among `clients`."""
         turns = range(client, client + clients * count, clients)
         return tuple(self.commands[turn % len(self.commands)] for turn in turns)
 
@@ -58,7 +58,10 @@ def workloads(suite: str, machine: Any, commands: Any, is_given: bool) -> tuple[
 def retrying_client(
     servers: tuple[str, ...], commands: tuple[Any, ...]
 ) -> Generator[Any, Any, None]:
-    """Try each command at each of `servers` until it has a result. For searches, so it gives up."""
+    """Try each of `commands` once at each of `servers`, until it has a result.
+
+    The client stops if all attempts fail, which keeps a search finite.
+    """
     for serial, command in enumerate(commands, 1):
         for server in servers:
             result = yield call(server, ClientRequest(command, serial), timeout=1.0)
@@ -81,7 +84,7 @@ def paced_client(
 
 
 def is_finished(world: World, client: str, commands: int) -> bool:
-    """Return whether the `paced_client` of this name has the results of so many `commands`."""
+    """Return whether the `paced_client` named `client` has finished `commands` commands."""
     calls = world.history.of(client)
     if not calls or not calls[-1].done or isinstance(calls[-1].result, NoResult):
         return False

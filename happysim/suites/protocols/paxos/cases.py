@@ -71,7 +71,10 @@ def paxos(
 
 
 def max_round(highest: int, **of: int) -> Callable[[World], bool]:
-    """Return a bound on the rounds of ballots: `highest`, or for one proposer as in `n1=2`."""
+    """Return a state constraint: no ballot round exceeds `highest`.
+
+    A keyword such as `n1=2` sets another limit for that proposer.
+    """
 
     def within(world: World) -> bool:
         promised = (node.promised for node in rules.nodes_of(world))
@@ -81,7 +84,7 @@ def max_round(highest: int, **of: int) -> Callable[[World], bool]:
 
 
 def _proposers(plan: PeerPlan, size: int, values: int, crashes: int) -> World:
-    """Return a cluster whose first nodes each propose one of so many `values`."""
+    """Return a cluster of `size` nodes, of which the first `values` propose different values."""
     nodes = [
         plan.node(name, proposal=f"v{at}" if at <= values else None, roll_call=None)
         for at, name in enumerate(server_names(size), 1)
@@ -100,7 +103,10 @@ _three_ballots = max_round(0, n1=2, n2=1)
 
 
 def _with_clients(plan: PeerPlan, size: int) -> World:
-    """Return a cluster with clients. Two ask n1, which may so change its value after a crash."""
+    """Return a cluster with three clients.
+
+    Two of them ask n1, so that n1 may propose another value after a crash.
+    """
     names = server_names(size)
     clients = [
         Script("c1", send_requests, (names[0], Propose("x")), (names[-1], Propose("w"))),

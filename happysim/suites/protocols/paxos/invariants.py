@@ -16,7 +16,7 @@ from happysim.worlds.world import World
 
 @dataclass(frozen=True)
 class WriteOnceRegister(SequentialObject):
-    """What clients see: the first proposal sets the value, and every proposal returns it."""
+    """The specification of consensus: the first proposal sets the value, and all return it."""
 
     initial: Any = None
 
@@ -74,9 +74,9 @@ def learned_is_chosen(world: World) -> bool | str:
 
 @_VOTES.reader
 def safe_proposals(world: World) -> bool | str:
-    """P2: a ballot has one value, and no lower ballot can ever choose another.
+    """A ballot has one value, and no lower ballot can ever choose another (Lamport's P2).
 
-    It remembers every vote, so it covers values that were chosen and that nobody learned.
+    It records every vote, so it also covers chosen values that no node has learned.
     """
     nodes = nodes_of(world)
     votes = [(n.name, each.ballot, each.value) for n in nodes for each in _VOTES.of(world, n)]
@@ -115,7 +115,7 @@ def tallies_are_accurate(world: World) -> bool | str:
 
 
 def quorum_suffices(world: World) -> bool | str:
-    """A proposer goes on as soon as a majority has responded, even if that is only itself."""
+    """A proposer proceeds as soon as a majority has responded, even if that is only itself."""
     is_majority = _phases(world).electing.holds
     for node in nodes_of(world):
         if node.chosen is None:

@@ -100,7 +100,7 @@ def durability(world: World) -> bool | str:
 
 
 def sound_confirmations(world: World) -> bool | str:
-    """A backup has what its primary counts it for, unless it has joined a later epoch since."""
+    """A backup has every entry that its primary counts as confirmed, until it joins a new epoch."""
     for primary in servers_of(world):
         for name, place in primary.confirmed.items() if primary.is_primary else ():
             if (world[name].joined, world[name].last) < (primary.epoch, place):
@@ -123,7 +123,7 @@ def state_transfer(world: World) -> bool | str:
 
 
 def sound_seals(world: World) -> bool | str:
-    """The service counts only seals of its latest epoch, which are true and which servers keep."""
+    """Each `Sealed` that the view service counts is current, and matches its server's log."""
     service = world["views"]
     for name, seal in service.sealed.items():
         if min(seal.epoch, world[name].epoch) < service.epoch:
@@ -166,9 +166,10 @@ def single_view_per_epoch(before: World, after: World) -> bool | str:
 
 
 def newest_log_leads(before: World, after: World) -> bool | str:
-    """SEMI_SYNC: no backup of a new view had reported a newer log than its primary has.
+    """With SEMI_SYNC, no backup of a new view had reported a newer log than its primary has.
 
-    Only members of the last settled view count. With SYNC each of them has all that matters.
+    Only members of the last settled view count. With SYNC each of them has every acknowledged
+    command.
     """
     old, view = before["views"], after["views"].view
     if view == old.view or after["n1"].mode is not Mode.SEMI_SYNC:

@@ -18,14 +18,14 @@ def text_converges(world: World) -> bool | str:
 
 
 class CountsUnlessAsync(CountsAreLinearizable):
-    """Linearizability. With ASYNC it holds only until the first failover."""
+    """Checks counters for linearizability; with `Mode.ASYNC`, only until the first failover."""
 
     def applies_to(self, world: World, command: Any) -> bool:
         return world["n1"].mode is not Mode.ASYNC or world["views"].epoch == 1
 
 
 class SoundBeliefs(ServerMonitor):
-    """Only this epoch's confirmations count, and acknowledged commands survive.
+    """A monitor that only this epoch's confirmations count, and acknowledged commands survive.
 
     It needs the workload of `leader_churn`, and the mode SYNC or SEMI_SYNC.
     """

@@ -53,7 +53,7 @@ class Groups:
         suspects: bool = False,
         **options: Any,
     ) -> World:
-        """Return a world for a search. If the service `suspects`, any server can be deposed."""
+        """Return a world for a search. With `suspects`, the service may depose any server."""
         check_seconds = self.service.option("check_seconds", 1.0) if suspects else None
         nodes = self.nodes(size, check_seconds, machine=KeyedText(), **options)
         return World.of(*nodes, *clients, faults=faults, network=network)

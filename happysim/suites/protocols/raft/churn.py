@@ -1,4 +1,4 @@
-"""Faults that aim at the leader of a simulated cluster. Uniformly random ones mostly hit followers.
+"""Faults that target the leader of a simulated cluster. Random ones mostly hit followers.
 
 Most bugs of a replicated log need several leaders in a row, each of which is cut off before its
 entries have reached everyone.
@@ -21,12 +21,12 @@ CUT, ONE_WAY, DELAY, CRASH = "cut", "one-way cut", "delay", "crash"
 
 
 def leaders(simulation: FaultTarget) -> list[str]:
-    """Return the nodes that take themselves for the leader."""
+    """Return the names of the nodes that believe that they are the leader."""
     return [each.name for each in simulation.nodes if each.values.get("leader") == each.name]
 
 
 def _sides(simulation: FaultTarget, random: Random, name: str) -> tuple[list[str], list[str]]:
-    """Split the nodes into `name`, sometimes with others, and the rest."""
+    """Return two sides of a partition: the node `name` with a random few others, and the rest."""
     others = [each.name for each in simulation.nodes if each.name != name]
     random.shuffle(others)
     friends = random.below(len(others) // 2 + 1) if len(others) > 2 and random.below(2) else 0
@@ -34,7 +34,7 @@ def _sides(simulation: FaultTarget, random: Random, name: str) -> tuple[list[str
 
 
 class AimedFault(Fault):
-    """A fault that finds its own victims. Its `drawn` may return another fault to inject."""
+    """A fault whose `drawn` picks the victims at injection time, and may return another fault."""
 
     def check(self, simulation: FaultTarget) -> None:
         """Accept every simulation, because the fault names no node."""
@@ -88,8 +88,8 @@ class DeposeLeaders(AimedFault):
         means: How it may depose a leader: `CUT`, `ONE_WAY`, `DELAY` or `CRASH`.
         latency: The mean latency of a message, in seconds.
         pace: The longest election timeout, in seconds.
-        replays: Whether a node that leads again gets duplicates of what a peer has sent it since
-            its last election.
+        replays: Whether a re-elected leader gets duplicates of the messages that one peer has sent
+            it since its last election.
     """
 
     seed: int
@@ -126,7 +126,10 @@ class _Churn:
         agenda.at(agenda.now + ns_of(seconds), unless_stopped)
 
     def watch(self) -> None:
-        """Wait for a new leader, often enough to catch its first messages in flight."""
+        """Poll for a new leader, and schedule its removal.
+
+        Polling is frequent enough to catch the leader's first messages in flight.
+        """
         plan, random = self.plan, self.random
         if self.simulation.agenda.now >= self.deadline:
             self.heal()  # The other nodes are not a quorum.
@@ -136,7 +139,7 @@ class _Churn:
             return
         for name in elected if plan.replays else ():
             self.replay_to(name)
-        # No message arrives, or some do, or a few entries are committed.
+        # Its time as the leader: too short for any message, enough for some, or for a few commits.
         spans = (0.0, 0.0, 2 * plan.latency, 5 * plan.latency, plan.pace, 2 * plan.pace)
         tenure = random.choice(spans) * (0.25 + 0.75 * random.unit())
         if random.below(4):

@@ -1,4 +1,4 @@
-"""Monitors of what Raft tells its clients in a simulation, and of the leases behind reads.
+"""Monitors of Raft's responses to clients in a simulation, and of its read leases.
 
 They expect the machine and the clients of `workload.py`. Sections are those of Ongaro, *Consensus:
 bridging theory and practice*, 2014.
@@ -26,7 +26,7 @@ from happysim.worlds.world import World
 
 
 class CallMonitor:
-    """A monitor that sees each request once when it is first sent, and each response to it."""
+    """A base for monitors that check each response against the state when it was requested."""
 
     def __init__(self) -> None:
         self.servers: tuple[str, ...] = ()
@@ -58,15 +58,15 @@ class CallMonitor:
         return True
 
     def observe(self, server: Any) -> str | None:
-        """Look at `server` after its step, and describe a violation or return None."""
+        """Inspect `server` after its step. Return a description of a violation, or None."""
         raise NotImplementedError
 
     def mark(self) -> int:
-        """Return what `check` needs to know about the moment at which a request is first sent."""
+        """Return a logical timestamp for a request that is sent now. `check` receives it later."""
         raise NotImplementedError
 
     def check(self, call: Any, mark: int, is_complete: bool) -> str | None:
-        """Describe what is wrong with the result of `call`, or return None.
+        """Return why the result of `call` is wrong, or None. `mark` is its request's timestamp.
 
         Unless `is_complete`, a server may have crashed in a handler after it responded, so that
         `observe` never saw the state behind the response.
@@ -181,7 +181,7 @@ class ConfirmedByQuorum(CallMonitor):
 
 
 class RejectionHasNoEffect:
-    """Section 6.2: a call that got `NotLeader` was in no log. The links must not duplicate."""
+    """Section 6.2: a call that got `NotLeader` is in no log, if messages are not duplicated."""
 
     def __init__(self) -> None:
         self.servers: tuple[str, ...] = ()
@@ -201,7 +201,7 @@ class RejectionHasNoEffect:
         if place is None and calls and not calls[-1].done:
             self.calls[name] = number + 1, len(calls)
         elif place is not None and (len(calls) < place or calls[-1].done):
-            # A call that timed out has left its client's lane.
+            # A call that timed out is no longer in its client's history.
             self.calls[name] = number, None
             server = self.logged.get(Operation(name, number))
             if server and len(calls) == place and isinstance(calls[-1].result, NotLeader):
@@ -221,7 +221,7 @@ class LeaseSafety:
         self.leases: dict[str, int] = {}
         # By server: the last time at which it may have heard from a leader.
         self.heard_at: dict[str, int] = {}
-        # The terms in which a leader has told another server to take over.
+        # The terms in which a leader has sent `TimeoutNow`.
         self.handed_over: set[int] = set()
         self.down: set[str] = set()
 

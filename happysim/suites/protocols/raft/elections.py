@@ -99,7 +99,7 @@ def _possible_voters(candidate: Server, servers: Servers) -> set[str]:
 
 
 def _winners(term: int, loser: Server, servers: Servers) -> set[str]:
-    """Return the servers besides `loser` whom some server takes for the leader of `term`."""
+    """Return the servers other than `loser` that some server follows as the leader of `term`."""
     known = {each.leader for each in servers.values() if each.current_term == term}
     return known - {None, loser.name}
 

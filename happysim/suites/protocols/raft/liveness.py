@@ -78,7 +78,7 @@ class NoMessageStorm:
 
 
 class StableLeader:
-    """Sections 4.2.3 and 9.6: a leader that reaches a quorum over fast links stays in office.
+    """Sections 4.2.3 and 9.6: a leader that reaches a quorum over fast links stays the leader.
 
     Faults may hit only the last initial voter, and learners. The check begins when all initial
     voters follow another server, and pauses during transfers.

@@ -72,7 +72,7 @@ def uses_latest_configuration(servers: Servers) -> str | None:
 
 @step_rule("current_term role log commit_index configuration configuration_index learners_first")
 def safe_reconfiguration(before: Server, after: Server, servers: Servers) -> str | None:
-    """Sections 4.1 to 4.3, with the correction of 2015: when a leader may change the voters."""
+    """Sections 4.1 to 4.3, with the correction of 2015: a leader changes voters only if safe."""
     old, new = before.configuration, after.configuration
     leads = before.role is Role.LEADER and before.current_term == after.current_term
     if not leads or old.electorates == new.electorates:

@@ -46,9 +46,10 @@ def _has_unsynced_writes(disk: LiveDisk | None) -> bool:
 
 @dataclass(frozen=True)
 class CrashOneOf(AimedFault):
-    """Crash one of `nodes`, or of all if that is empty: one with unsynced writes, or a leader.
+    """Crash one node, preferring one with unsynced writes, and then a leader.
 
-    With `only_unsynced`, nothing happens unless a node has unsynced writes.
+    `nodes` limits the victims, unless it is empty. With `only_unsynced`, nothing happens unless a
+    node has unsynced writes.
     """
 
     nodes: tuple[str, ...] = ()
@@ -110,7 +111,7 @@ class Nemesis:
         return {name: plans for name, plans in menu.items() if plans and name in chosen}
 
     def link(self, may_duplicate: bool) -> tuple[Link, str]:
-        """Return the behaviour of every link, and the same in words."""
+        """Draw the latency, loss, duplication and reordering of all links, with a description."""
         random, mean = self.random, self.latency
         latency = exponential(mean) if random.below(2) else uniform_latency(mean / 2, 3 * mean / 2)
         loss = random.choice((0, 0, 0.03, 0.1)) * (self.faults.drops == unlimited)
@@ -163,7 +164,7 @@ class Nemesis:
         return [randomly(crash, every=self.latency / 2, lasting=self.pace / 20)]
 
     def _budgeted(self, choices: list[Fault], begins: float, ends: float | None) -> Iterator[Plan]:
-        """Yield at most `begins` faults, one after another, of which the first `ends` end."""
+        """Schedule at most `begins` of `choices` in sequence. Only the first `ends` are healed."""
         times = int(min(begins, self.until / self.pace / 3))
         span = (self.until - self.pace) / max(times, 1)
         for number in range(times):
@@ -182,7 +183,7 @@ class DrawnRuns(Swarm):
     draw: Callable[[Random, int], Knobs] = field(kw_only=True)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
-        """See `Simulated`."""
+        """Return a function from a run's number to its settings."""
 
         def knobs(number: int) -> Knobs:
             seed = self.seed_of(number)

@@ -109,9 +109,9 @@ def committed_on_quorum(before: Server, after: Server, servers: Servers) -> str 
 
 @state_rule("current_term role log commit_index configuration")
 def leader_completeness(servers: Servers) -> str | None:
-    """Figure 3.2: the leaders of later terms have every committed entry, and so do all who can win.
+    """Figure 3.2: every later leader, and every electable server, has all committed entries.
 
-    The second half finds a violation one election earlier.
+    Checking electable servers finds a violation one election earlier.
     """
     for server in servers.values():
         index = server.commit_index
@@ -138,7 +138,7 @@ def _lost(index: int, term: int, committed_in: int, servers: Iterable[Server]) -
 
 
 class LeaderCompleteness:
-    """`leader_completeness` for simulations. It remembers commits that crashes have erased."""
+    """A monitor of `leader_completeness`, which also covers commits that crashes have erased."""
 
     def __init__(self) -> None:
         self.seen: dict[str, tuple[Any, ...]] = {}

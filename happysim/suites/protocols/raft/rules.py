@@ -1,6 +1,6 @@
 """Rules: invariants of Raft servers that are written once, for searches and for simulations.
 
-A rule names the fields that it reads, and gets plain copies of them. In a search it becomes an
+A `Rule` names the fields that it reads, and gets plain copies of them. In a search it becomes an
 `always` or a `step_always` property, whose results are cached by those fields. In a simulation it
 becomes a monitor, which calls it only after a step that changed one of them.
 """
@@ -103,7 +103,7 @@ class Rule:
         }
 
     def copy(self, name: str, is_up: bool, values: Any) -> Server:
-        """Return a server with the `values` of an `attrgetter`. Later steps do not change it."""
+        """Return a snapshot of the server `name`, whose `values` are in the order of `fields`."""
         server = SimpleNamespace(name=name, is_up=is_up)
         fields = vars(server)
         fields.update(zip(self.fields, values if self.fields[1:] else [values], strict=True))
@@ -126,7 +126,7 @@ def step_rule(fields: str) -> Callable[[StepCheck], Rule]:
     return lambda check: Rule(check, tuple(fields.split()), is_of_steps=True)
 
 
-# A simulation shows the mutable fields themselves.
+# A simulation exposes the live mutable fields, so these must be copied.
 _COPIERS: dict[str, Callable[[Any], Any]] = {
     "log": lambda log: Log(list(log.entries), log.offset, log.offset_term),
     "reads": list,

@@ -50,7 +50,8 @@ def _proof(subject: Subject, scale: int) -> Case:
         settings = options | {"lease_reads": False}
         return cluster(size, kind=subject.kind, faults=subject.faults, machine=Writes(), **settings)
 
-    # Only the counted limits are meant to end it. A subclass may have too many local states.
+    # Only the deterministic limits should end the proof, not the time limit. A subclass may have
+    # too many local states for it.
     by = smt(seconds=3600, steps_max=10_000 * scale, effort=50_000_000 * scale, search=False)
     name = f"{size}_nodes_proof"
     return Case(name, world, _checks(), by, within=max_term(terms), unknown_passes=True)

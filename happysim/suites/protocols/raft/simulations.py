@@ -89,7 +89,7 @@ _STABILITY = _NO_STORM | stated(
     stable_leader=liveness.StableLeader,
     leader_steps_down_without_quorum=liveness.LeaderStepsDownWithoutQuorum,
 )
-# A lost order to take over, and a server that joins a short log, are rare under leader churn.
+# A lost `TimeoutNow`, and a server that joins a short log, are rare under leader churn.
 _STABILITY |= {name: _SAFETY[name] for name in ("lease_safety", "snapshot_matches_log")}
 _PROGRESS = stated(eventually, liveness.progress)
 _RECOVERY = _PROGRESS | stated(eventually, liveness.followers_catch_up)
@@ -127,7 +127,7 @@ class _Churn:
     """Runs with a new leader every few election timeouts, under load.
 
     Attributes:
-        subject: What to check.
+        subject: The class and options to check.
         crashes: Whether every run has crashes, with disks that lose unsynced writes if the budgets
             allow. The links then do not duplicate messages.
         piles_up: Whether impatient clients leave many uncommitted entries with each deposed leader,
@@ -214,7 +214,7 @@ class _Churn:
         common = seed, names, timeout
         scripts = [Script(name, workload.write, name, *common, pause) for name in writers]
         if self.crashes:
-            # It is still waiting when its leader is deposed, and so hears what that has to say.
+            # This client still waits when its leader is deposed, and so gets that one's response.
             scripts.append(Script("slow", workload.write, "slow", seed, names, 4 * pace, pace / 4))
         if "reads" in features:
             scripts += [Script(name, workload.read, name, *common, pace / 3) for name in "rs"]
@@ -325,7 +325,7 @@ class _OneFaultyServer:
             Script(workload.LATE_CLIENT, workload.operate, seed, names, timeout, tuple(plan)),
         ]
         if extra == "transfer":
-            # The target is cut off or down by then, so the leader has to give the transfer up.
+            # The target is cut off or down by then, so the leader has to abort the transfer.
             doomed = TransferLeadership(members[-1])
             scripts.append(Script("transfer", workload.ask_all, members, 5 * pace, timeout, doomed))
         return _world(subject, voters, size - voters, scripts, settings)
@@ -335,7 +335,8 @@ class _OneFaultyServer:
 class _LostElection:
     """Runs in which leadership is transferred to the last server, whose messages are lost.
 
-    It is then a term ahead of a leader that works, and no later election makes up for that.
+    That server is then a term ahead of a working leader, and must rejoin without the help of
+    further faults.
     """
 
     subject: Subject

@@ -34,7 +34,7 @@ _SET_BY_SUITE = ("name", "machine", "peers", "joins", "network")
 
 @dataclass(frozen=True)
 class Subject:
-    """What `suites.raft` was asked to check. Create it with `Subject.of`.
+    """The class, cluster size, faults and options given to `suites.raft`. See `Subject.of`.
 
     Attributes:
         kind: The class of the servers.
@@ -59,7 +59,7 @@ class Subject:
         faults: Any = None,
         options: Mapping[str, Any] = MappingProxyType({}),
     ) -> Subject:
-        """Check the arguments of the function `suite`. Raises `ScenarioError` for a bad one."""
+        """Validate the arguments of the function named `suite`, or raise `ScenarioError`."""
         if not (isinstance(kind, type) and issubclass(kind, RaftNode)):
             raise ScenarioError(f"{suite}({kind!r}): pass RaftNode or a subclass of it")
         if not isinstance(faults, Faults | None):

@@ -25,7 +25,7 @@ from happysim.protocols.raft import (
 from happysim.protocols.status import AskStatus
 from happysim.spec.objects import SequentialObject
 
-# The client that starts when faults stop, and its write. A client that ends makes `LAST_READ`.
+# The client that starts when faults stop, and its write. A finite client ends with `LAST_READ`.
 LATE_CLIENT, LATE_WRITE, LAST_READ = "late", "late write", ReadRequest("read at the end")
 ADMIN = "admin"
 Names = tuple[str, ...]
@@ -110,7 +110,7 @@ def read(
 def transfer(
     seed: int, servers: Names, timeout: float, pause: float, times: int
 ) -> Generator[Any, Any, None]:
-    """Ask for so many transfers of leadership, each to a random server."""
+    """Request `times` leadership transfers, each to a random one of `servers`."""
     session = _Session("transfer", seed, servers, timeout)
     for _ in range(times):
         yield sleep((0.0, 2 * pause))
@@ -119,7 +119,7 @@ def transfer(
 
 @dataclass(frozen=True)
 class Changes:
-    """A random walk through configurations, from that of the first `voters` servers.
+    """The settings of a random sequence of membership changes.
 
     Attributes:
         voters: The number of initial voters.
@@ -139,7 +139,7 @@ class Changes:
 def reconfigure(
     seed: int, servers: Names, timeout: float, pause: float, changes: Changes
 ) -> Generator[Any, Any, None]:
-    """Ask for membership changes, and then make `LAST_READ`."""
+    """Ask for membership changes, and then send `LAST_READ`."""
     session = _Session(ADMIN, seed, servers, timeout)
     random = session.random
     known = base = Configuration(frozenset(servers[: changes.voters]))
@@ -165,7 +165,7 @@ def _next_configuration(
     voters, learners = set(now.voters), set(now.learners)
     moved = list(servers)
     random.shuffle(moved)
-    # A change that moves nobody must be confirmed like any other.
+    # A change that moves no server must be committed like any other.
     count_moved = random.choice((0, 1, 1, 1, 1, 1, *(2, 2, 3, 4) * changes.is_joint))
     for name in moved[:count_moved]:
         if name in voters and len(voters) > 1:
@@ -175,7 +175,7 @@ def _next_configuration(
             learners.remove(name)
             voters.update([name] * (random.below(5) > 0))
         elif name not in voters:
-            # An impatient client also asks for votes that the leader must refuse.
+            # An impatient client also requests promotions that the leader must reject.
             may_vote = changes.is_impatient or not changes.learners_first
             (voters if may_vote and random.below(2) else learners).add(name)
     return Configuration(frozenset(voters), frozenset(learners))
@@ -199,7 +199,7 @@ def recover(
 def operate(
     seed: int, servers: Names, timeout: float, plan: tuple[tuple[float, Any], ...]
 ) -> Generator[Any, Any, None]:
-    """Make each `(pause, request)` of `plan` in a healthy cluster, and then `LAST_READ`.
+    """Send each `(pause, request)` of `plan` to a healthy cluster, and then `LAST_READ`.
 
     A transfer must make its target the leader within `timeout`; otherwise the script ends early.
     """

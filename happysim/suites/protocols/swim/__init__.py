@@ -160,7 +160,7 @@ def _timely(groups: Groups, environment: Environment) -> Iterator[Case]:
 
 
 def _recoveries(groups: Groups, environment: Environment) -> Iterator[Case]:
-    """Yield cases whose faults last long enough for members to be buried and gossip to end."""
+    """Yield cases whose faults last until members are declared dead and gossip has ended."""
     size = environment.sizes(4)[0]
     names, period = member_names(size), groups.period
     long = groups.detection_seconds(size, "defaults")
@@ -188,7 +188,7 @@ def _recoveries(groups: Groups, environment: Environment) -> Iterator[Case]:
     yield case("split_at_start", partial(group, "two_seeds"), 3, split)
     yield case("monitoring", partial(groups.monitoring, size), 3, *outages)
 
-    # Members restart with what is on their disks, after the one that joined them has left.
+    # Members restart from their disks, after m2, which connected them, has left.
     client = Script("c", leaver, "m2", (long, 1.2 * long), period)
     blackout = [at(2 * long, Crash(name), lasting=period) for name in names if name != "m2"]
     yield case("blackout", lambda profile: group("line", profile, client), 3, *blackout)

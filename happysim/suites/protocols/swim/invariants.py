@@ -23,7 +23,7 @@ def active(world: World) -> list[Any]:
 
 
 def incarnation_ownership(world: World) -> bool | str:
-    """Only a member raises its incarnation, so nobody knows it by one that it has not reached."""
+    """Only a member increments its incarnation, so no claim about it has a higher one."""
     for member in members_of(world):
         for name, claim in member.claims.items():
             if name not in member.watched and claim.incarnation > world[name].incarnation:
@@ -59,7 +59,7 @@ def self_knowledge(world: World) -> bool | str:
 
 
 def suspicion_timers(world: World) -> bool | str:
-    """Exactly the suspects have a running timeout, and the protocol period goes on."""
+    """Exactly the suspects have a running timeout, and the period timer is set."""
     for member in active(world):
         timed = {name for name, periods in member.suspicions.items() if periods > 0}
         if set(member.suspected_members) != timed or "period" not in member.timers:
@@ -151,7 +151,7 @@ def piggybacking(before: World, after: World) -> bool | str:
 
 
 def _own_verdicts(before: World, after: World, status: Status) -> Iterator[tuple[Any, str, Claim]]:
-    """Yield (member, name, claim) for each new claim of `status` that no message carried."""
+    """Yield (member, name, claim) for each new claim of `status` that a member made itself."""
     for member in members_of(before):
         for name, claim in after[member.name].claims.items():
             if claim.status is status and member.claims.get(name) != claim:
@@ -205,11 +205,11 @@ def authentic_acks(world: World) -> bool | str:
     return True
 
 
-# -- what must come true --------------------------------------------------------------------------
+# -- liveness -------------------------------------------------------------------------------------
 
 
 def wrong_views(world: World) -> str:
-    """Describe each wrong claim about who is in the group. The text is empty if there is none."""
+    """Describe each claim that contradicts a node's real status, or return "" if none does."""
     members = active(world)
     alive = {each.name for each in members}
     alive |= {name for each in members for name in each.watched if world[name].is_up}
@@ -237,7 +237,7 @@ def converges(world: World) -> bool | str:
 
 
 def full_membership(world: World) -> bool | str:
-    """Each member lists exactly the active members as alive, and knows who has left."""
+    """Each member lists exactly the active members as alive, and knows which have left."""
     members = active(world)
     left = [each.name for each in members_of(world) if each.is_up and each.has_left]
     for member in members:

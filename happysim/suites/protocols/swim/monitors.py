@@ -12,10 +12,10 @@ from happysim.worlds.world import World
 
 
 def detection_periods(size: int, suspicion_factor: int) -> tuple[int, int]:
-    """Return the periods within which each of `size` nodes suspects a crashed one, and buries it.
+    """Return the most periods until a crashed node of `size` is (suspected, declared dead).
 
-    Section 4.3: it is probed within 2n - 1 periods. That probe, and the one that was under way at
-    the crash, take one each.
+    Section 4.3: the node is probed within 2n - 1 periods. That probe, and the one that was under
+    way at the crash, take one each.
     """
     suspected = 2 * size + 1
     return suspected, suspected + suspicion_factor * size.bit_length() + 1
@@ -23,7 +23,7 @@ def detection_periods(size: int, suspicion_factor: int) -> tuple[int, int]:
 
 @dataclass
 class _Seen:
-    """A member after its previous step."""
+    """A copy of a member's state after its previous step."""
 
     claims: dict[str, Claim] = field(default_factory=dict)
     suspicions: dict[str, int] = field(default_factory=dict)
@@ -34,9 +34,9 @@ class _Seen:
 
 
 class JustifiedVerdicts:
-    """Each verdict has its evidence: failed probes, a whole suspicion timeout, or a fresh ack.
+    """A monitor that each new claim has evidence: failed probes, a full timeout, or a fresh ack.
 
-    The member that holds a claim first is its author. The others may have it from gossip.
+    Only the first member to hold a claim needs evidence. The others may have it from gossip.
     """
 
     def __init__(self) -> None:
@@ -69,7 +69,7 @@ class JustifiedVerdicts:
         return wrong is None or f"{name} {wrong}"
 
     def _publish_unfinished(self, before: _Seen) -> None:
-        """Allow for the verdicts that a handler may have sent before it crashed."""
+        """Accept the claims that a handler may have sent before it crashed."""
         pending = [(name, Status.DEAD) for name in before.suspicions]
         if before.probe is not None:
             pending.append((before.probe.target, Status.SUSPECT))
@@ -118,9 +118,10 @@ def _least_suspicion(member: Any, before: _Seen) -> float:
 
 
 class Completeness:
-    """Time-bounded strong completeness: every member soon suspects a crashed node, and buries it.
+    """A monitor of time-bounded strong completeness: all members soon declare a crash.
 
-    It needs a timely network, and members that do not restart.
+    Each member must suspect the crashed node, and declare it dead, within `detection_periods`. This
+    needs bounded delays, and members that do not restart.
     """
 
     def __init__(self) -> None:
@@ -141,7 +142,7 @@ class Completeness:
 
 
 def accuracy(world: World) -> bool | str:
-    """If each probe can get an ack in time, by some route, no live node is ever suspected."""
+    """If each probe gets an ack before its timeout, by any route, no live node is suspected."""
     for member in active(world):
         for name, claim in member.claims.items():
             if claim.status is not Status.ALIVE and world[name].is_up:

@@ -1,4 +1,4 @@
-"""The groups of the SWIM suite."""
+"""The clusters, helper nodes and gossip checks of the SWIM suite."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class Gossiper(Node):
 
 
 def override_rules(world: World) -> bool | str:
-    """Section 4.2: of the claims that a member has heard about another, the greatest stands."""
+    """Section 4.2: of the claims that a member has heard about another, it keeps the greatest."""
     gossiper = world["m2"]
     heard = [each.claim for each in gossiper.told if each.member == "m3"]
     greatest = max(heard, default=None)
@@ -91,7 +91,7 @@ def override_rules(world: World) -> bool | str:
 
 
 def refutation(world: World) -> bool | str:
-    """A member answers an accusation with an ALIVE that overrides it, however old or new it is."""
+    """A member refutes any claim against itself, old or new, with an overriding ALIVE claim."""
     gossiper = world["m2"]
     if gossiper.ack is None:
         return True
@@ -131,7 +131,7 @@ class Groups:
         return float(self.member.option("period_seconds"))
 
     def detection_seconds(self, size: int, *profiles: str) -> float:
-        """Return how long `size` nodes with any of `profiles` may take to bury a crashed one."""
+        """Return the longest time for `size` nodes with `profiles` to declare a crash."""
         members = [self.make("m1", each) for each in profiles or self.profiles()]
         return self.period * max(
             detection_periods(size, each.suspicion_factor)[1] * (1 + each.health_max)
@@ -158,7 +158,7 @@ class Groups:
         return World.of(member, Gossiper("m2", pings), Gossiper("m3", 0))
 
     def timed(self, *processes: Node | Script) -> World:
-        """Return a world for a simulation, in which direct and indirect acks arrive in time."""
+        """Return a world for a simulation, in which no direct or indirect ack is late."""
         probe = self.member.option("probe_seconds")
         hop = 0.9 * min(probe / 2, (self.period - probe) / 4)
         faults = Faults(crashes=1, unsynced_loss=True)
