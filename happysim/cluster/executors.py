@@ -63,7 +63,7 @@ def _client_of(executor: Any) -> Any:
 
 @contextmanager
 def workers_of(executor: Any) -> Iterator[Workers]:
-    """Yield the `Workers` of `executor`. On exit, cancel pending tasks but keep it running."""
+    """Yield the `Workers` of `executor`. On exit, cancel their tasks but leave it running."""
     if isinstance(executor, str):
         try:
             client = _dask().Client(executor.removeprefix("dask:"), set_as_default=False)
@@ -88,7 +88,7 @@ class Task:
 
 
 class Workers:
-    """The workers of an executor. If the executor breaks, this process runs the tasks."""
+    """Runs tasks on a `concurrent.futures.Executor`, or in this process if the executor breaks."""
 
     def __init__(self, executor: Any) -> None:
         self._executor = executor

@@ -20,7 +20,7 @@ _T = TypeVar("_T")
 _BATCH_SECONDS = 0.5
 _BATCHES_PER_WORKER = 3
 _SHIPMENTS_KEPT = 4
-# Jobs by name: those that this process started, for a thread pool, and the latest it received.
+# Jobs by name: those that this process started (for a thread pool), and those it received.
 _OWN: dict[str, Callable[[int], Any]] = {}
 _SHIPPED: dict[str, Shipment] = {}
 # Runs hold the GIL, so threads gain nothing, and they would see each other's shipped modules.
@@ -65,15 +65,14 @@ def _checked(
 
 
 class _Raised(str):
-    """The text of a run's exception, in place of its result."""
+    """The `repr` of the exception that a run raised on a worker, sent instead of its result."""
 
 
 def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[Any]:
     waiting: deque[tuple[range, Task]] = deque()
     given = made = 0
     seconds, width = 0.0, workers.count() * _BATCHES_PER_WORKER
-    # How many more tasks include the job. Later ones omit it, until a worker reports that it lacks
-    # it.
+    # How many more tasks carry the serialized job. Later ones omit it until a worker needs it.
     with_job = width
     while made < count:
         while given < count and len(waiting) < width:
@@ -94,7 +93,10 @@ def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[
 
 
 def _run_batch(name: str, data: bytes | None, numbers: range) -> tuple[list[Any], float] | None:
-    """Return the results of runs `numbers` and their duration, or None if the job is missing."""
+    """Run the job `name` for each of `numbers`, and return the results and the seconds taken.
+
+    Returns None if `data`, the serialized job, is omitted and this worker has not cached it.
+    """
     if not name.startswith(f"{os.getpid()} "):
         forget_watchdog()  # a pool may have forked this worker during a search
     with _ONE_AT_A_TIME:

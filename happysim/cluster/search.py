@@ -81,7 +81,7 @@ class ClusterKernel:
 
 @dataclass(frozen=True)
 class _Ended:
-    """A `Search` that has run to its end."""
+    """Adapts the result of a finished search to the resumable `Search` interface."""
 
     found: Exploration
 
@@ -178,7 +178,7 @@ class _Search:
             self.tick(worker_mib)
 
     def publish(self) -> int:
-        """Write the journal's new entries for the workers, and return its length."""
+        """Write newly cached transitions and checks for the workers; return the log's length."""
         length, news = self.coordinator.journal(self.published)
         if news:
             files.write(self.job.path("facts", self.published), [news])
@@ -201,7 +201,10 @@ class _Search:
             self.coordinator.supply(missing)
 
     def gather(self, chunks: list[Chunk]) -> list[Gathered]:
-        """Gather `chunks` and return their results, up to the chunk in which the search ends."""
+        """Store and check the new states of `chunks` (phase 3 of a round).
+
+        Returns a result for each chunk, up to the one in which the search ends.
+        """
         visited, surprises = self.found.worlds, self.coordinator.surprises
         if len(chunks) == 1:
             return [self.gather_locally(chunks[0], visited)]

@@ -32,7 +32,10 @@ class _Source(NamedTuple):
 
 
 def packed(job: Any, without: Any) -> bytes:
-    """Serialize `job` for `Shipment`, with None in place of `without`. Raises `ClusterError`."""
+    """Pickle `job` with the source of the user's modules, replacing `without` by None.
+
+    `Shipment` loads the result. Raises `ClusterError` if `job` cannot be pickled.
+    """
     try:
         import cloudpickle  # noqa: PLC0415
     except ImportError:
@@ -76,7 +79,7 @@ def _folders(name: str) -> list[str] | None:
 
 
 class Shipment(Loader):
-    """A job that a worker has received, and the importer of its modules."""
+    """A job unpickled on a worker, and the import hook for the user modules sent with it."""
 
     def __init__(self, data: bytes) -> None:
         self._sources, pickled = pickle.loads(zlib.decompress(data))

@@ -24,7 +24,7 @@ from happysim.kernel.switch import native
 
 @dataclass(frozen=True)
 class Job:
-    """The parameters that all tasks of a search share."""
+    """The parameters that all tasks of one distributed search share."""
 
     folder: Path
     slots: int
@@ -41,7 +41,10 @@ class Job:
 
 @dataclass(frozen=True)
 class Chunk:
-    """A range of `worlds` states from index `first`, stored in `pieces`: (file, section) pairs."""
+    """One task's share of the frontier: `worlds` consecutive states, starting at index `first`.
+
+    They are stored in `pieces`, which are (file, section) pairs.
+    """
 
     round: int
     number: int
@@ -52,7 +55,7 @@ class Chunk:
     at_limit: bool = False
 
     def loaded(self, job: Job) -> dict[str, Any]:
-        """Return the chunk with its records, as an argument for the native kernel."""
+        """Read the chunk's states from disk, and return them as the native kernel's argument."""
         records = b"".join(files.read(job.path(name), at) for name, at in self.pieces)
         return {**vars(job), **vars(self), "records": records}
 
@@ -63,7 +66,7 @@ class Chunk:
 
 @dataclass(frozen=True)
 class Gathered:
-    """The result of gathering a chunk, whose new states are in `file`."""
+    """The counts from storing the new successors of one chunk, and the `file` that has them."""
 
     file: str
     worlds: int
@@ -74,7 +77,10 @@ class Gathered:
 
     @classmethod
     def written(cls, job: Job, chunk: Chunk, attempt: str, made: dict[str, Any]) -> Gathered:
-        """Write the states in `made`. Attempts may differ, so each has its own file."""
+        """Write the new states in `made` to a file for `chunk`, and return their counts.
+
+        Each `attempt` has its own file, because attempts may keep different states.
+        """
         path = job.path("worlds", chunk.round, chunk.number, attempt)
         files.write(path, made.pop("pieces"))
         return cls(path.name, **made)
@@ -92,7 +98,7 @@ _LOCK = threading.Lock()
 
 
 def _cache(job: Job, facts: int = 0) -> _Cache:
-    """Return this worker's cache for `job`, with at least `facts` of the journal loaded."""
+    """Return this worker's cache for `job`, loading the coordinator's log up to offset `facts`."""
     with _LOCK:
         if job.folder not in _CACHES:
             built, why_not = native()
@@ -113,12 +119,16 @@ def _cache(job: Job, facts: int = 0) -> _Cache:
 
 
 def forget(folder: Path) -> None:
-    """Free the memory of a search that has ended."""
+    """Drop this worker's cache for the finished search whose files are in `folder`."""
     _CACHES.pop(folder, None)
 
 
 def expand(job: Job, chunk: Chunk, facts: int) -> list[Any]:
-    """Write the requests of `chunk`, or return the keys of the transitions that it lacks."""
+    """Write the successors of the states in `chunk` for their partitions (phase 1 of a round).
+
+    If some transitions are not cached yet, write nothing and return their keys. `facts` is the
+    length of the coordinator's log to load first.
+    """
     return expand_by(_cache(job, facts).replica, job, chunk)
 
 
@@ -131,7 +141,10 @@ def expand_by(knower: Any, job: Job, chunk: Chunk) -> list[Any]:
 
 
 def take(job: Job, round_: int, number: int, chunks: int) -> float:
-    """Add the requests of a round to partition `number`. Return this worker's memory in MiB."""
+    """Insert a round's successors into the visited set of partition `number` (phase 2).
+
+    Writes which of them are new, for each of `chunks`. Returns this worker's memory use in MiB.
+    """
     cache = _cache(job)
     # Remove it from the cache while it changes, so that a failure leaves no partial round there.
     partition, rounds = cache.partitions.pop(number, (None, 0))
@@ -148,6 +161,9 @@ def take(job: Job, round_: int, number: int, chunks: int) -> float:
 
 
 def gather(job: Job, chunk: Chunk, facts: int, attempt: str) -> tuple[Gathered, bytes]:
-    """Write the new states of `chunk`, assuming that all pass, and return the checks to make."""
+    """Write the new successors of `chunk`, assuming that all pass their checks (phase 3).
+
+    Returns their counts, and the property checks that the coordinator must still make.
+    """
     made, questions = _cache(job, facts).replica.gather(chunk.loaded(job), chunk.granted(job))
     return Gathered.written(job, chunk, attempt, made), questions

@@ -45,7 +45,7 @@ def processors() -> int:
 def results(
     job: Callable[[int], _T], count: int, workers: int | None = None, worthwhile: int = _WORTHWHILE
 ) -> Iterator[Iterator[_T]]:
-    """Yield an iterator over `job(0)`, `job(1)` ... `job(count - 1)`, in this order.
+    """Yield an iterator over `job(0)` to `job(count - 1)`, computed in forked processes.
 
     `workers` is the number of processes, by default one per CPU. Leaving the context kills them.
     This process does all the work if it has other threads, cannot fork, or has fewer than

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 
 
 def components(after: Sequence[Sequence[int]]) -> list[int]:
-    """Return each vertex's component number (Tarjan 1972). `after[v]` lists the successors of v."""
+    """Number the strongly connected components (Tarjan 1972), and return each vertex's number.
+
+    `after[v]` lists the successors of vertex v.
+    """
     order: dict[int, int] = {}
     low: list[int] = [0] * len(after)
     component = [-1] * len(after)

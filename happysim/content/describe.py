@@ -22,12 +22,12 @@ def describe(frozen: Hashable) -> str:
 
 
 def described_by(describer: Callable[[Hashable], str]) -> None:
-    """Make `describe` delegate to `describer`, which must return the same text."""
+    """Make `describe` delegate to `describer`, a faster implementation with the same output."""
     _describers[:] = [describer]
 
 
 def in_python(frozen: Hashable) -> str:
-    """Do what `describe` does, without the native library."""
+    """Return `frozen` as canonical text: the pure-Python implementation of `describe`."""
     if type(frozen) is not tuple:
         # ascii, because which characters repr escapes depends on Python's Unicode tables.
         return ascii(frozen)

@@ -13,20 +13,20 @@ from happysim.content.describe import in_python as text_of
 
 # Two values whose texts together are no longer than this are easy to compare by eye.
 _SHORT = 32
-# A longer text loses its middle.
+# A longer text is shortened in the middle.
 _TEXT_MAX = 160
-# Of two long texts that mostly agree, so many common characters are kept around the difference.
+# The characters of context to keep around the difference between two long texts.
 _CONTEXT = 12
-# To align two sequences takes quadratic time.
+# The longest sequences to align, because alignment takes quadratic time.
 _ALIGNED_MAX = 400
 UNSET = "unset"
-# By class: how many items of its frozen form come before the elements.
+# The number of header items before the elements in the frozen form of each class.
 _SEQUENCES = {list: 1, tuple: 1, deque: 2}
 _MAPPINGS = {dict: 1, OrderedDict: 1, Counter: 1, defaultdict: 2}
 
 
 class How(enum.Enum):
-    """What an `Edit` did to the value at its path."""
+    """The kind of an `Edit`: a replacement, an addition, a removal or a first assignment."""
 
     REPLACED = enum.auto()
     ADDED = enum.auto()
@@ -72,7 +72,7 @@ def edits(path: str, before: Hashable, after: Hashable) -> list[Edit]:
 
 
 def _inner_edits(path: str, before: Any, after: Any) -> list[Edit]:
-    """Return the edits of the parts of two values; none if they are not containers of one class."""
+    """Return the edits inside `before` and `after`; [] unless both are one type of container."""
     if type(before) is not tuple or type(after) is not tuple or before[0] is not after[0]:
         return []
     kind = before[0]
@@ -169,7 +169,7 @@ def _listed(elements: Iterable[Hashable]) -> str:
 
 
 def _differing(before: str, after: str, dots: str) -> tuple[str, str]:
-    """Leave out the long beginning and end that two texts have in common."""
+    """Replace a long common prefix and suffix of `before` and `after` by `dots`."""
     head = common_length(before, after)
     tail = common_length(before[head:][::-1], after[head:][::-1])
     head, tail = (each - _CONTEXT if each > 3 * _CONTEXT else 0 for each in (head, tail))

@@ -149,7 +149,7 @@ def _freeze_dict(value: dict[Any, Any], entered: set[int]) -> tuple[Frozen, ...]
 
 
 def pairs_in_order(flat: list[Frozen]) -> list[Frozen]:
-    """Sort the pairs in `flat`, the alternating keys and values of a frozen dict, by their text."""
+    """Sort a frozen dict's pairs by their text. `flat` alternates keys and values."""
     pairs = zip(flat[::2], flat[1::2], strict=True)
     ordered = sorted(pairs, key=lambda pair: (describe(pair[0]), describe(pair[1])))
     return [each for pair in ordered for each in pair]
@@ -240,7 +240,10 @@ def reject_class(kind: type, advice: str) -> None:
 
 
 def freeze_as_atom(kind: type) -> None:
-    """Make `freeze` return instances of `kind` unchanged: immutable, hashable, with a `repr`."""
+    """Make `freeze` return instances of `kind` unchanged.
+
+    They must be immutable and hashable, and have a deterministic `repr`.
+    """
     _FREEZERS[kind] = _whole
 
 

@@ -23,7 +23,7 @@ class Name(str):
 
 
 def holds_name(frozen: Hashable) -> bool:
-    """Return whether `frozen` holds a `Name` at any depth."""
+    """Return whether `frozen` contains the `Name` of a symmetric node at any depth."""
     if type(frozen) is not tuple:
         return False
     return bool(frozen) and (frozen[0] is Name or any(map(holds_name, frozen)))

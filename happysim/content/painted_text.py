@@ -22,7 +22,7 @@ def painted(rows: Sequence[Sequence[Span]], width: int, *, color: bool, ascii: b
 
 
 def cells(text: str) -> int:
-    """Return the width of `text` in a terminal, where East Asian letters and emoji take two."""
+    """Return the terminal width of `text`, in which East Asian letters and emoji count as two."""
     if text.isascii():
         return len(text)
     return sum(1 + (unicodedata.east_asian_width(each) in "WF") for each in text)

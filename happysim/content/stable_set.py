@@ -30,12 +30,15 @@ _COMPARABLE = frozenset({str, int, bytes})
 
 
 def elements_in_order(elements: Iterable[Any]) -> list[Any]:
-    """Return `elements` in the order in which the two classes below iterate."""
+    """Return `elements` in the canonical order in which a `StableSet` iterates."""
     return in_order(elements, _Ordering.text)
 
 
 class _Ordering:
-    """The sort key of the two classes below. The module `freeze` sets `text` once."""
+    """The global sort settings of `StableSet` and `StableFrozenSet`.
+
+    `text` is the sort key for elements of mixed types. The module `freeze` sets it on import.
+    """
 
     text: Callable[[Any], str] = staticmethod(repr)
     # The functions given to `sorting_with`. Any of them will do.
@@ -44,7 +47,7 @@ class _Ordering:
 
 @contextmanager
 def sorting_with(sort: Callable[[Iterable[Any]], list[Any]]) -> Iterator[None]:
-    """Have each `StableSet` call `sort`, which must return what `elements_in_order` does."""
+    """Make `StableSet` iterate by `sort` in the block, a faster `elements_in_order`."""
     _Ordering.faster.append(sort)
     try:
         yield
@@ -53,7 +56,7 @@ def sorting_with(sort: Callable[[Iterable[Any]], list[Any]]) -> Iterator[None]:
 
 
 def set_ordering(text: Callable[[Any], str]) -> None:
-    """Let both classes order elements of mixed types by `text(element)`."""
+    """Make stable sets sort elements that have no natural order by `text(element)`."""
     _Ordering.text = staticmethod(text)
 
 

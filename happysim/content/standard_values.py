@@ -18,13 +18,13 @@ from happysim.errors import FreezeError
 
 
 class Form(NamedTuple):
-    """How the values of one class are frozen."""
+    """How to freeze, thaw and corrupt the values of one standard library class."""
 
-    # The plain parts of a value. Saved traces and data folders hold them.
+    # Splits a value into plain parts. Saved traces and data folders store these.
     parts: Callable[[Any], tuple[Any, ...]]
-    # The value, given its class and those parts.
+    # Rebuilds the value from its class and those parts.
     make: Callable[..., Any] = lambda kind, *parts: kind(*parts)
-    # A different value, which a corruption fault reads in its place.
+    # Returns a different value, for a corruption fault.
     other: Callable[[Any], Any] = lambda value: value
 
 
@@ -33,7 +33,7 @@ def _text(value: Any) -> tuple[str]:
 
 
 def _clock_parts(value: Any) -> tuple[Any, ...]:
-    """Return ISO 8601 text, then the time zone and the fold if the text does not imply them."""
+    """Freeze a time or datetime as ISO 8601 text, plus its zone and fold if the text lacks them."""
     zone = value.tzinfo
     is_offset = type(zone) is datetime.timezone and len(_offset_parts(zone)) == 1
     if (zone is None or is_offset) and not value.fold:

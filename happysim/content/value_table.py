@@ -18,9 +18,9 @@ from happysim.content.standard_values import standard_name
 
 
 def is_constant(frozen: Frozen) -> bool:
-    """Return whether one thawed copy of `frozen` can be shared, because copies behave alike.
+    """Return whether `frozen` is deeply immutable, so that one thawed copy can be shared.
 
-    A value that holds a `Name` is not a constant, because a dict is ordered by such keys.
+    A value that holds a `Name` does not count, because dicts are reordered by such keys.
     """
     if type(frozen) is not tuple:
         return True
@@ -41,7 +41,7 @@ def _is_constant_class(kind: Any) -> bool:
 
 
 class ValueTable:
-    """Gives equal values equal numbers. Its methods raise the errors of `freeze`."""
+    """An intern table that gives equal values equal numbers. Methods raise as `freeze` does."""
 
     def __init__(self) -> None:
         self._numbers: dict[Frozen, int] = {}
@@ -59,7 +59,7 @@ class ValueTable:
         return number
 
     def value(self, number: int) -> Any:
-        """Return the value with that `number`. It shares only constants with other values."""
+        """Return a copy of the value with that `number`. Only immutable parts may be shared."""
         return thaw(self._frozen[number])
 
     def changes(
@@ -69,8 +69,9 @@ class ValueTable:
         reads: dict[int, int],
         beside: Any = None,
     ) -> list[int]:
-        """Return the column and the number of each of `fields`, unless `reads` has that pair.
+        """Intern `fields`, and return those that changed as a flat list of column, number, ...
 
+        `columns` maps each field name to its column, and `reads` maps columns to their old numbers.
         Raises `FreezeError` if two fields share a mutable part, or if a field holds the container
         `beside`. Raises `KeyError` for a name that has no column.
         """
@@ -90,15 +91,15 @@ class ValueTable:
         return [*reversed(first.values())]
 
     def are_constants(self, values: Iterable[Any]) -> bool:
-        """Return whether `is_constant` holds for the frozen form of each of `values`."""
+        """Return whether all `values` are deeply immutable, as `is_constant` defines it."""
         return all(is_constant(freeze(each)) for each in values)
 
     def in_order(self, elements: Iterable[Any]) -> list[Any]:
-        """Do what `elements_in_order` does. The native table caches the texts of its constants."""
+        """Sort `elements` in canonical set order. The native table caches their sort keys."""
         return elements_in_order(elements)
 
     def is_intact(self) -> bool:
-        """Return False if a constant that is handed out more than once has been changed."""
+        """Return False if user code has mutated a value that the table shares as immutable."""
         return True
 
 

@@ -27,9 +27,10 @@ _Graph = dict[str, list[_Step]]
 
 
 def walks(cached: Mapping[str, Mapping[bytes, Exchange]], merged: bool) -> Iterator[list[Exchange]]:
-    """Yield the walks for the exchanges in `cached`, by state. Each begins with `start`.
+    """Yield input sequences that test a child process against its `cached` replies.
 
-    `merged` says whether some state was reached by two histories.
+    `cached` maps each state and input to its exchange. Each sequence begins with `start`. If
+    `merged`, some state was reached by two histories, and longer sequences are added.
     """
     graph: _Graph = {}
     for state, exchanges in cached.items():
@@ -80,7 +81,7 @@ def _pairs(graph: _Graph, steps: list[_Step]) -> Iterator[list[Exchange]]:
 
 
 def _again(graph: _Graph, step: _Step, times: int) -> list[_Step]:
-    """Return the steps for up to `times` more inputs like that of `step`."""
+    """Return the cached steps that repeat the input of `step` up to `times` more times."""
     found: list[_Step] = []
     for _ in range(times):
         following = graph.get(step[-1].state, ())

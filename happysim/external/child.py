@@ -1,4 +1,4 @@
-"""Brings the process of an external node into a state, by `start` and the inputs since.
+"""Puts the process of an external node into a given state, by restarting and replaying inputs.
 
 A child never loads a state. Every replayed reply is compared with the recorded one, so each replay
 also tests that the child is deterministic. If the process is in a state with the wanted key,
@@ -30,10 +30,11 @@ _Trail: TypeAlias = "tuple[_Trail, bytes] | None"
 
 
 class Exchange:
-    """One input and its reply, after the exchange `before`, which is None for `start`.
+    """One input line sent to an external node's process, and its reply.
 
-    `state` names the child's state afterwards. `trail` has the inputs by which the reply was really
-    obtained, which may pass through other states with the same keys as the history of `before`.
+    `before` is the previous exchange, or None for `start`. `state` names the process's state
+    afterwards. `trail` has the inputs that the process had really received, which may differ from
+    the history of `before` but lead to a state with the same key.
     """
 
     __slots__ = ("before", "depth", "line", "reply", "state", "trail")
@@ -44,7 +45,10 @@ class Exchange:
 
 
 def history(last: Exchange | None, after: str | None = None) -> list[Exchange]:
-    """Return the exchanges up to `last`: those since the state `after` if it occurs, or all."""
+    """Return the chain of exchanges that ends in `last`, oldest first.
+
+    If the state `after` occurs in it, only the exchanges after that are returned.
+    """
     found = []
     while last is not None and last.state != after:
         found.append(last)
@@ -53,7 +57,7 @@ def history(last: Exchange | None, after: str | None = None) -> list[Exchange]:
 
 
 def failure(launch: Launch, what: str, inputs: Sequence[bytes], stderr: str = "") -> ExternalError:
-    """Return the error for a node that did `what` in reply to the last of `inputs`."""
+    """Build the error for an external node's misbehaviour `what`, showing `inputs` and `stderr`."""
     lines = [f"external node {launch.node} {what}", f"  command: {shlex.join(launch.command)}"]
     lines += _listed("its inputs, up to the one that it was handling", inputs) if inputs else []
     if stderr.strip():
@@ -62,13 +66,13 @@ def failure(launch: Launch, what: str, inputs: Sequence[bytes], stderr: str = ""
 
 
 class Child:
-    """The process of one node in one thread. It is started when it is needed."""
+    """The child process of one external node in one thread, started on first use."""
 
     def __init__(self, launch: Launch) -> None:
         self.launch = launch
         self._pipes: Pipes | None = None
         self._trail: _Trail = None
-        # The exchange whose state the process is in, and a question that it has open.
+        # The exchange that left the process in its current state, and its unanswered question.
         self._at: Exchange | None = None
         self._question: Object | None = None
 
@@ -81,7 +85,10 @@ class Child:
         return child
 
     def ask(self, before: Exchange | None, line: bytes) -> Exchange:
-        """Return the exchange for the input `line` after the history of `before`, still unnamed."""
+        """Bring the process into the state after `before`, send `line`, and return the exchange.
+
+        The caller must set the exchange's `state`.
+        """
         if self._pipes is None or not self._pipes.is_open:
             self.stop()
         missing = history(before, self._at.state if self._at else None)
@@ -93,12 +100,12 @@ class Child:
         return self._at
 
     def verify(self, walk: Sequence[Exchange]) -> None:
-        """Send the inputs of `walk`, which begins with `start`, and expect the same replies."""
+        """Resend the inputs of `walk`, from `start`. Raises `RunsDiffer` if a reply differs."""
         self._prepare_start()
         self._run(walk, b"")
 
     def replay(self, last: Exchange) -> None:
-        """Verify the history of `last`, and stay in its state."""
+        """Replay the inputs up to the exchange `last`, check the replies, and stay there."""
         self.verify(history(last))
         self._at = last
 
@@ -115,7 +122,7 @@ class Child:
             pipes.stop()
 
     def error(self, what: str, last: Exchange) -> ExternalError:
-        """Return the error for the reply of `last`, which is well-formed but cannot be applied."""
+        """Stop the process, and return an error saying `what` is wrong with the reply in `last`."""
         pipes = self._pipes
         self.stop()
         return failure(self.launch, what, _inputs(last.trail), pipes.stderr if pipes else "")
@@ -174,7 +181,7 @@ class Child:
         self.stop()
 
     def _difference(self, expected: Exchange, reply: Reply) -> RunsDiffer:
-        """Return the error for the latest `reply`, which is not that of `expected`."""
+        """Return the error for a replayed input whose `reply` differs from that in `expected`."""
         first, second = _inputs(expected.trail), _inputs(self._trail)
         pairs = zip_longest(expected.reply.lines, reply.lines, fillvalue=b"nothing")
         was, now = next((shown(one), shown(other)) for one, other in pairs if one != other)
@@ -201,7 +208,7 @@ class Child:
 
 
 def answer(value: object) -> bytes:
-    """Return the input that answers a question with `value`."""
+    """Encode the input line that gives `value` to a process that asked for a choice or the time."""
     return encode({"do": "answer", "value": value})
 
 

@@ -90,7 +90,10 @@ def _words(name: str, command: Any) -> tuple[str, ...]:
 
 
 class _AnyMessage(dict[type, str]):
-    """Accepts every dataclass unwrapped, so that a client's call stays an operation."""
+    """A handler table that accepts every dataclass as a message.
+
+    Without it, a client's call would be wrapped as a foreign message and lose its operation.
+    """
 
     def __contains__(self, kind: object) -> bool:
         return is_dataclass(kind)
@@ -108,7 +111,10 @@ class _OpenHandlers(Handlers):
 
 
 class _Live:
-    """The state of a simulated node. Its history is kept only if the node is frozen."""
+    """The state of an external node in a simulation: its `name` and `last` exchange.
+
+    The exchange is registered in `steps` only if the state is frozen, so that it can be restored.
+    """
 
     def __init__(self, name: str, last: Exchange | None = None, steps: Steps | None = None) -> None:
         self.name, self.last, self._steps = name, last, steps
@@ -145,7 +151,7 @@ class External(Node):
         return f"external node {name}"
 
     def on_start(self, host: Host) -> None:
-        """Send `start`, with the contents of the disk."""
+        """Send the `start` event to the process, with the contents of the disk."""
         nodes = sorted((self.name, *host.peers))
         event = {"do": "start", "version": VERSION, "node": self.name, "nodes": nodes}
         self._state = ""
@@ -153,7 +159,7 @@ class External(Node):
 
     @on.foreign
     def receive(self, host: Host, sender: str, message: Any) -> None:
-        """Send a message from a node or a client."""
+        """Forward `message` from the node or client `sender` to the process."""
         body, call = body_of(message), host.operation
         if call is not None and isinstance(body, dict):
             sender, body = call.client, {**body, "msg_id": call.number}
@@ -161,7 +167,7 @@ class External(Node):
 
     @on.timer(ANY_TIMER)
     def fire(self, host: Host, timer: str) -> None:
-        """Send a timer that has fired."""
+        """Notify the process that `timer` has fired."""
         self._handle(host, {"do": "timer", "name": timer}, timer)
 
     def _handle(self, host: Host, event: Object, fired: str = "") -> None:
@@ -191,12 +197,12 @@ class External(Node):
 
 
 class _Step:
-    """One step of a node: an event, and the answers to the questions that it raises."""
+    """One step of an external node: an event, and the answers to the process's questions."""
 
     def __init__(self, node: External, host: Host, before: Exchange | None) -> None:
         self.node, self.host, self.before = node, host, before
         self.steps = node.happysim_external
-        # Searches and replays use `Host` itself.
+        # A simulation uses a subclass of `Host`; searches and replays use `Host` itself.
         self.is_live = type(host) is not Host
         self.exchanges: list[Exchange] = []
         self.has_sent = False
@@ -229,7 +235,7 @@ class _Step:
         self.host.sync()
 
     def _send(self, message: Object) -> str:
-        """Send `message`, or return what is wrong with it."""
+        """Send the process's `message` through the host. Return "" or why it is invalid."""
         host, dest, body = self.host, message["dest"], message["body"]
         if message.get("src") not in (None, host.name):
             return f"sent a message with the src {message['src']!r:.60}, which is not its name"
@@ -257,7 +263,10 @@ def _timers(exchange: Exchange | None) -> Object:
 
 
 def _set_timers(host: Host, pending: set[str], last: Exchange) -> None:
-    """Make the timers of `last` the pending ones. One that stays pending keeps its deadline."""
+    """Update the host's `pending` timers to those in the reply of `last`.
+
+    A timer that stays pending keeps its deadline, unless the reply resets it.
+    """
     timers, reset = _timers(last), last.reply.last.get("reset") or ()
     for name in sorted(pending.difference(timers)):
         host.cancel_timer(ANY_TIMER, name)

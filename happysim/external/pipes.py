@@ -35,7 +35,10 @@ class Launch(NamedTuple):
 
 
 class Pipes:
-    """One running process. Its methods raise `Misbehaved`."""
+    """A running child process with non-blocking stdin, stdout and stderr.
+
+    The methods raise `Misbehaved` if it exits, hangs or prints too much.
+    """
 
     def __init__(self, launch: Launch) -> None:
         self._timeout = launch.timeout
@@ -75,7 +78,7 @@ class Pipes:
 
     @property
     def is_open(self) -> bool:
-        """False after `stop`, and in a process that was forked from the owner."""
+        """Whether the pipes are usable: False after `stop`, and in a forked copy of the checker."""
         return bool(self._descriptors)
 
     @property
@@ -94,7 +97,7 @@ class Pipes:
         self._write()
 
     def begin_reply(self) -> None:
-        """Reset the limits."""
+        """Reset the deadline and the output size limits for the next reply."""
         self._deadline = 0.0
         self._stdout_size = self._stderr_size = 0
 

@@ -35,12 +35,12 @@ class Reply(NamedTuple):
 
     @property
     def lines(self) -> list[bytes]:
-        """The canonical form, in which spacing and the order of keys do not matter."""
+        """The reply as canonical JSON lines, in which spacing and key order do not matter."""
         return [encode(each) for each in (*self.effects, self.last)]
 
 
 def encode(value: Any) -> bytes:
-    """Return `value` as one line. Raises `TypeError` or `ValueError` if JSON cannot hold it."""
+    """Encode `value` as one JSON line. Raises `TypeError` or `ValueError` if it is not JSON."""
     return _ENCODER.encode(value).encode() + b"\n"
 
 
@@ -73,7 +73,10 @@ def body_of(message: Any) -> Any:
 
 
 def results_in(body: Object) -> list[Any]:
-    """Return the result of the response `body`, or none if it leaves the call indeterminate."""
+    """Return the client's result for the response `body`, as a list of one.
+
+    The list is empty for an indefinite error, after which the call may or may not have happened.
+    """
     if body.get("type") != "error":
         return [_result_of(body.get("value"))]
     if body.get("code") not in _DEFINITE_ERRORS:
@@ -99,7 +102,7 @@ def _plain(value: Any) -> Any:
 
 
 def _in_order(pairs: list[tuple[str, Any]]) -> Object:
-    """Sort an object's keys, because their order means nothing. `type` reads best in front."""
+    """Build a JSON object from `pairs` with its keys in canonical order: `type`, then sorted."""
     return dict(sorted(pairs, key=lambda pair: (pair[0] != "type", pair[0])))
 
 

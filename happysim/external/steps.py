@@ -26,7 +26,11 @@ _REPLAYED_AT = frozenset(8**power for power in range(1, 12))
 
 
 class Steps:
-    """The cache of everything that one node's child has answered. Implements `ExternalControl`."""
+    """Caches the replies of one external node's process, by state and input.
+
+    It implements `ExternalControl`. `states` maps each state name to the first exchange that led
+    there.
+    """
 
     def __init__(self, launch: Launch) -> None:
         self.launch = launch
@@ -41,11 +45,11 @@ class Steps:
 
     @property
     def child(self) -> Child:
-        """The process that answers in this thread."""
+        """The node's child process for the current thread."""
         return Child.of(self.launch)
 
     def cached(self, before: Exchange | None, line: bytes) -> Exchange:
-        """Return the exchange for the input `line` in the state after `before`."""
+        """Return the exchange for input `line` after `before`, asking the process if uncached."""
         if THIS_THREAD.used is not None:
             THIS_THREAD.used[self] = None
         state = before.state if before else ""
@@ -60,14 +64,14 @@ class Steps:
         return known[line]
 
     def live(self, before: Exchange | None, line: bytes) -> Exchange:
-        """Return the exchange for the input `line` after exactly the history of `before`."""
+        """Send `line` to the process after exactly the inputs up to `before`, without caching."""
         made = self._ask(before, line)
         if made.depth in _REPLAYED_AT:
             self.child.replay(made)
         return made
 
     def rejected(self, what: str, exchange: Exchange) -> ExternalError:
-        """Return the error for the reply of `exchange`, which cannot be applied."""
+        """Return the error that says `what` is invalid in the reply of `exchange`, and cache it."""
         place = exchange.before.state if exchange.before else "", exchange.line
         if place not in self._failures:
             self._failures[place] = str(self.child.error(what, exchange))
@@ -95,7 +99,7 @@ class Steps:
 
     @contextmanager
     def recording(self) -> Iterator[dict[str, list[Exchange]]]:
-        """Collect the exchanges of each handler run, by the text of what it chose."""
+        """Yield a dict that collects the exchanges of each handler call, keyed by its choices."""
         self.recorded = {}
         try:
             yield self.recorded

@@ -52,25 +52,30 @@ from happysim.worlds.history import History
 
 
 class Contents(NamedTuple):
-    """One reading of a file: its calls, and the columns that they come from."""
+    """An interpreted history file: its calls, and the columns that they were read from."""
 
     recording: Recording
     records: Records
     are_transactions: bool
     are_events: bool
     maybe_absent: tuple[str, ...] = ()  # results and errors that may mean "nothing found"
-    reads_from: str = ""  # the field with the result of reads that have only a value, if any do
+    # "value" or "result" if reads have only a `value` cell: which of the two is their result.
+    reads_from: str = ""
 
 
 class FileHistory:
-    """The calls of a recording that did not fail, with their `operations` and `results`."""
+    """A history read from a file, ready to check: the calls that may have taken effect.
+
+    `operations` and `results` have one entry per call. `unplaced` is the recording as it was read,
+    whose times may still be timestamps rather than positions in the order of events.
+    """
 
     def __init__(self, recording: Recording, operations: list[Any], results: list[Any]) -> None:
         self.unplaced, self.operations, self.results = recording, operations, results
 
     @classmethod
     def of(cls, recording: Recording, own: Operations | None = None) -> FileHistory:
-        """Return the history of `recording`, with the user's `own` operations."""
+        """Build the history of `recording`. `own` maps names to user-defined operation classes."""
         recording = recording.without_failed()
         with without_collecting():
             return cls(recording, *operations_of(recording, own))
@@ -81,17 +86,20 @@ class FileHistory:
 
     @cached_property
     def history(self) -> History:
-        """The history to check. Calls that share a moment are concurrent."""
+        """The `History` to check. Calls whose times touch are treated as concurrent."""
         return History.timed(self._rows(self.unplaced))
 
     @cached_property
     def recording(self) -> Recording:
-        """The lines, times and faults of `calls`."""
+        """The recording behind `calls`, with positions in the order of events instead of times."""
         return self.unplaced.placed()
 
     @cached_property
     def calls(self) -> list[TimedCall]:
-        """The calls in the order of the file, each in its lane. Only explanations need these."""
+        """The calls in file order, with clients renamed so that none has overlapping calls.
+
+        They are computed lazily, because only the explanation of a violation needs them.
+        """
         with without_collecting():
             return in_lanes([*map(TimedCall._make, self._rows(self.recording))])
 
@@ -104,7 +112,7 @@ class FileHistory:
         return [lanes[lane][index] for lane, index in rows]
 
     def one_by_one(self, *, backwards: bool = False) -> History:
-        """Return the history with simultaneous events ordered by their lines, or `backwards`."""
+        """Return the history with tied timestamps broken by line order, or its reverse."""
         return History.timed(_one_by_one(self.calls, -1 if backwards else 1))
 
 
@@ -159,7 +167,7 @@ def read_transactions(path: str | Path) -> list[Transaction]:
 
 @contextmanager
 def in_file(path: str | Path) -> Iterator[None]:
-    """Put the name of the file in front of each `FileError`."""
+    """Prefix `path` to the message of any `FileError` raised in the block."""
     try:
         yield
     except FileError as error:
@@ -185,7 +193,10 @@ def read_table(path: Path, reading: Reading, limits: Limits) -> Table:
 
 
 def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
-    """Interpret a parsed file, which is not changed. Raises `FileError` or `LimitReached`."""
+    """Interpret the rows of `table` as calls or transactions, with the options in `reading`.
+
+    `table` is not modified. Raises `FileError` or `LimitReached`.
+    """
     with without_collecting():
         records = records_of(table, reading.columns, limits)
         maybe_absent, reads_from = _standardize(records, reading)
@@ -216,7 +227,10 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
 
 
 def _standardize(records: Records, reading: Reading) -> tuple[tuple[str, ...], str]:
-    """Rewrite the words of client libraries. Return `maybe_absent` and `reads_from`."""
+    """Rewrite client libraries' terms in `records`, such as `incr` or `KeyError`, in place.
+
+    Returns the fields `maybe_absent` and `reads_from` of `Contents`.
+    """
     if reading.operations is None:
         use_synonyms(records)
     names, reads_from = records.columns.keys(), ""
@@ -236,7 +250,11 @@ def _standardize(records: Records, reading: Reading) -> tuple[tuple[str, ...], s
 
 
 def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:
-    """Return `calls` with distinct times. At a tie, returns of earlier calls come first."""
+    """Return `calls` with all event times distinct.
+
+    At a tie, returns of calls that began earlier come first. Other ties follow the order of `calls`
+    if `way` is 1, and the reverse if it is -1.
+    """
     events = [(call.invoked, 1, way * at, 0) for at, call in enumerate(calls)]
     for at, call in enumerate(calls):
         if call.returned is not None:
@@ -266,7 +284,7 @@ def _check_values(records: Records, found: Recording) -> None:
 
 
 def _check_events(records: Records) -> None:
-    """Raise if the entries are neither whole calls nor events."""
+    """Raise `FileError` unless `records` have the client and type columns that events need."""
     names, line = records.columns.keys(), records.lines[0]
     if {"kind", "client"} <= names:
         return

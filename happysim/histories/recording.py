@@ -30,18 +30,18 @@ class FileError(HistoryError):
 
     @classmethod
     def at(cls, line: int, detail: str) -> FileError:
-        """Return the error that `detail` is wrong in the line numbered `line`."""
+        """Create an error with the message `detail` about line number `line`."""
         made = cls(f"line {line}: {detail}")
         made.line, made.detail = line, detail
         return made
 
 
 class NoAnswer(FileError):
-    """A call does not say whether it succeeded."""
+    """The result of a compare-and-set or lock operation does not say whether it succeeded."""
 
 
 class NoOperation(FileError):
-    """A call has no operation."""
+    """A call in the file has no operation name."""
 
 
 class TooLarge(FileError):
@@ -50,17 +50,18 @@ class TooLarge(FileError):
 
 @dataclass(frozen=True)
 class Reading:
-    """The user's decisions about how to read a file. None leaves a decision to the reader.
+    """The user's options for interpreting a history file. None means that it is inferred.
 
     Attributes:
         columns: The heading to use for a field. An empty heading means that the file lacks it.
         pairs: Whether values are Jepsen's `[key value]` pairs.
         errors: The outcome, `INFO` or `FAIL`, of an error that does not say which it is.
         loose: Whether `"4"`, `4.0` and `4` are one value, as are `:a` and `"a"`.
-        operations: The user's own operations.
+        operations: User-defined operation classes, by name.
         plain_names: Whether keywords become strings, provided that no two values become equal.
         absent: The results and errors which mean that a read or a dequeue found nothing.
-        reads_from: `value` if a read without a result has it there, or `result` if it saw nil.
+        reads_from: For a read with an empty `result` cell: `value` if its result is in that
+            column, or `result` if it returned nil.
         deletes_answer: Whether "not found" is the result of a delete, and not a failure.
     """
 
@@ -77,7 +78,7 @@ class Reading:
 
 @dataclass
 class Table:
-    """The entries of a file, by the headings or keys that the file has.
+    """A parsed file as columns, under the file's own headings or keys.
 
     Attributes:
         columns: The cells under each heading. Some columns of unknown meaning may be missing.
@@ -101,7 +102,7 @@ class Table:
 
 @dataclass
 class Records:
-    """The columns of a `Table` that are used, by the field names of `fields.columns`."""
+    """The columns of a `Table` that describe calls, keyed by field, such as `client` or `op`."""
 
     table: Table
     headings: dict[str, str]
@@ -117,13 +118,13 @@ class Records:
         return self.columns[name] if name in self.columns else [None] * len(self.lines)
 
     def drop(self, *names: str) -> None:
-        """Stop using some fields."""
+        """Remove the fields `names`, so that their columns are ignored."""
         for name in names:
             self.columns.pop(name, None)
             self.headings.pop(name, None)
 
     def rename(self, old: str, new: str) -> None:
-        """Use the column of one field for another."""
+        """Reassign the column of field `old` to field `new`."""
         self.columns[new], self.headings[new] = self.columns.pop(old), self.headings.pop(old)
 
 
@@ -184,11 +185,11 @@ class Recording:
 
     @cached_property
     def clock(self) -> tuple[float, ...]:
-        """The time of each place in the order of events, never decreasing; empty if unknown."""
+        """The timestamp of each event, never decreasing; empty if the file has no times."""
         return tuple(float(time) * self.scale for time in self._latest)
 
     def elapsed(self, place: int) -> float:
-        """Return the time since the first event, without the rounding of `clock`."""
+        """Return the time from the first event to event `place`, more exactly than `clock`."""
         return float(self._latest[place] - self._latest[0]) * self.scale
 
     @cached_property
@@ -212,7 +213,7 @@ class Recording:
         return self.only([row for row, each in enumerate(self.outcomes) if each != FAIL])
 
     def placed(self) -> Recording:
-        """Return the same calls with places in the order of events instead of times."""
+        """Return this recording with each timestamp replaced by its rank among all event times."""
         if self.in_places:
             return self
         ends = (time for fault in self.faults for time in fault[1:])
@@ -229,7 +230,7 @@ class Recording:
 
 
 def shown(value: Any) -> str:
-    """Return a value for a message, with an ellipsis if it is cut."""
+    """Return `repr(value)` for an error message, truncated with an ellipsis if it is long."""
     text = repr(value)
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}..."
 
@@ -240,6 +241,6 @@ def picked(column: Sequence[Any], rows: Iterable[int]) -> list[Any]:
 
 
 def mapped(function: Callable[[Any], Any], column: Sequence[Any]) -> list[Any]:
-    """Apply `function` to a column with few distinct cells, once for each of them."""
+    """Return `function` applied to each cell of `column`, calling it once per distinct cell."""
     known = {cell: function(cell) for cell in set(column)}
     return [*map(known.__getitem__, column)]

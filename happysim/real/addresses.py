@@ -27,9 +27,10 @@ _DK_LOG2_INDEX_BYTES, _DK_KIND, _DK_NENTRIES, _DK_INDICES = 9, 10, 24, 32
 
 
 class Slots(NamedTuple):
-    """The entries of a dict in order of insertion, each `width` bytes and ending in key and value.
+    """A raw copy of a CPython dict's entry array, in insertion order.
 
-    The key of a deleted entry is 0.
+    Each entry is `width` bytes and ends with the addresses of its key and value. The key of a
+    deleted entry is 0.
     """
 
     data: bytes
@@ -55,7 +56,8 @@ def _of_sequence(items: list[Any] | tuple[Any, ...]) -> bytes:
 
 
 def _of_dict(table: dict[Any, Any]) -> Slots | None:
-    if _word(id(table) + _MA_VALUES):  # an instance's attributes, whose values lie apart
+    # A split table (instance attributes), which stores its values separately.
+    if _word(id(table) + _MA_VALUES):
         return None
     keys = _word(id(table) + _MA_KEYS)
     head = ctypes.string_at(keys, _DK_INDICES)
@@ -85,17 +87,26 @@ IS_AVAILABLE = _IS_KNOWN and _passes_test()
 
 
 def of_sequence(items: list[Any] | tuple[Any, ...]) -> bytes | None:
-    """Return the addresses of the items of an exact list or tuple."""
+    """Return the memory addresses of `items` as bytes; None if this Python is unsupported.
+
+    `items` must be exactly a list or tuple, not a subclass.
+    """
     return _of_sequence(items) if IS_AVAILABLE else None
 
 
 def of_dict(table: dict[Any, Any]) -> Slots | None:
-    """Return the entries of a dict that iterates in order of insertion."""
+    """Return a raw copy of the entry array of `table`, or None if it cannot be read.
+
+    `table` must iterate in insertion order.
+    """
     return _of_dict(table) if IS_AVAILABLE else None
 
 
 def common_length(old: bytes, new: bytes, at_old: int, at_new: int, width: int) -> int:
-    """Return how many items of `width` bytes are equal, from the items `at_old` and `at_new` on."""
+    """Return the length of the common prefix of two arrays of `width`-byte items.
+
+    The comparison starts at item `at_old` of `old` and item `at_new` of `new`.
+    """
     view, start = memoryview(new)[at_new * width :], at_old * width
     low, high = 0, min(len(old) - start, len(view)) // width
     if old.startswith(view[: high * width], start):

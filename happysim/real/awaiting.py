@@ -22,12 +22,15 @@ class _Nodes(Protocol):
 
 
 class Awaiting:
-    """Executes the requests of coroutines, like the mailbox of a program in a simulation."""
+    """Executes awaited `call`, `post` and `sleep` requests against spawned nodes.
+
+    It plays the role that a program's mailbox has in a simulation.
+    """
 
     def __init__(self, spawned: _Nodes) -> None:
         self._spawned = spawned
         self._clients: dict[Any, RealClient] = {}
-        # Requests in the outboxes of responses. They are posted unless they are awaited at once.
+        # Requests made through a response's outbox. Unless awaited at once, they are sent one-way.
         self.posted: list[tuple[Any, RealClient]] = []
 
     async def request(self, asked: Request | Post | Sleep) -> Any:

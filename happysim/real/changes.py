@@ -1,4 +1,4 @@
-"""Change tracking: turns what a handler did to a node's fields into edits of their frozen form.
+"""Change tracking: finds a handler's changes to a node's fields, to write only those to disk.
 
 An immutable value is kept by reference. A mutable one gets a *shadow*: the objects that it held at
 the last check. The next check compares by identity, and descends only into items that are mutable
@@ -47,7 +47,7 @@ class Edit(NamedTuple):
 
 
 class _Shape(NamedTuple):
-    """How the values of a class are taken apart: frozen, they are `(*head, *items)`."""
+    """How to split instances of a class into parts. Their frozen form is `(*head, *items)`."""
 
     head: Callable[[Any], tuple[Any, ...]]
     items: Callable[[Any], Items]
@@ -56,7 +56,10 @@ class _Shape(NamedTuple):
 
 
 class _Shadow:
-    """A mutable value as it was last seen. `inner` has the shadows of mutable items by index."""
+    """A shallow copy of a mutable value at the last check, used to detect changes.
+
+    `inner` maps the index of each mutable item to its own shadow.
+    """
 
     __slots__ = ("contents", "diff", "head", "inner", "items")
 
@@ -69,7 +72,10 @@ class _Shadow:
 
 
 class _Opaque:
-    """A mutable value that is not taken apart, such as an adopted object, as it was last seen."""
+    """The frozen form, at the last check, of a mutable value that is compared as a whole.
+
+    Adopted objects are an example.
+    """
 
     __slots__ = ("frozen",)
 
@@ -78,10 +84,11 @@ class _Opaque:
 
 
 class Changes:
-    """Follows the fields of one node, given as its `vars`.
+    """Tracks changes to the fields of one node, whose `vars()` are `values`.
 
-    `edits` grows with each change of a `durable` field, until the caller clears it. The fields in
-    `with_sets` are followed only to replace new built-in sets, so that they iterate as in a search.
+    Each change of a `durable` field is appended to `edits`, until the caller clears that. Fields in
+    `with_sets` are tracked only to replace new built-in sets by `StableSet`s, which iterate in the
+    same order as in a search.
     """
 
     def __init__(
@@ -97,7 +104,7 @@ class Changes:
         self.edits.clear()
 
     def whole(self) -> dict[str, Frozen]:
-        """Return the durable fields as last seen: the form that later edits apply to."""
+        """Return the frozen durable fields as of the last check, which later edits apply to."""
         return {name: _frozen(self._seen[name]) for name in self._durable}
 
     def sync(self, where: str) -> None:
@@ -105,7 +112,7 @@ class Changes:
         self._look(self._durable, True, where)
 
     def end_step(self, where: str) -> None:
-        """As `sync`, after replacing the built-in sets that the handler has stored."""
+        """Do `sync`, and replace the built-in sets that the handler stored by `StableSet`s."""
         self._look(self._volatile, False, where)
         self.sync(where)
         if self._unstable:
@@ -131,14 +138,18 @@ class Changes:
             try:
                 seen[name] = self._update(old, value, (name,))
             except Exception:
-                # A handler may catch this, with the shadow updated in part.
+                # The shadow is now partly updated, and a handler may catch the error, so discard
+                # it.
                 seen[name] = _Opaque(None)
                 # Prefer the error of `freeze`, which says where in the field the value is.
                 freeze(value, f"{where}: {name}")
                 raise
 
     def _update(self, old: Any, value: Any, path: Path) -> Any:
-        """Record the edits from `old`, a shadow or an immutable value, and return the new one."""
+        """Append the edits that turn `old` into `value` at `path`, and return the new shadow.
+
+        `old` and the result are each a `_Shadow`, an `_Opaque`, or the value itself if immutable.
+        """
         kind: type = type(value)
         if kind in EXACT_ATOMS and type(old) is kind and old == value:
             return value
@@ -177,7 +188,10 @@ class Changes:
             self._visit(shadow, shadow.inner, path)
 
     def _splice(self, shadow: _Shadow, found: list[Splice], path: Path, now: Items | None) -> None:
-        """Apply `found` to `shadow`. `now` is the result, if there is no need to compute it."""
+        """Apply the splices `found` to `shadow`, and record them as edits at `path`.
+
+        `now` is the new item sequence, if the caller already has it.
+        """
         kept = _moved(shadow.inner, found)
         inner, offset, shift = dict(kept), len(shadow.head), 0
         for start, stop, items in found:
@@ -207,7 +221,7 @@ class Changes:
             self._visit(shadow, kept, path)
 
     def _visit(self, shadow: _Shadow, indexes: Iterable[int], path: Path) -> None:
-        """Look for changes inside the mutable items at `indexes`."""
+        """Record the changes inside the mutable items of `shadow` at `indexes`."""
         inner, items = shadow.inner, shadow.items
         before, shadow.contents = shadow.contents, {}
         if len(inner) > _VISITED_MAX and self._is_durable:
@@ -220,7 +234,7 @@ class Changes:
             inner[index] = self._update(inner[index], items[index], (*path, offset + index))
 
     def _shadow(self, value: Any) -> Any:
-        """Return a new shadow of `value`, or `value` itself if it is immutable."""
+        """Return a copy of `value` for detecting later changes; `value` itself if immutable."""
         kind: type = type(value)
         if kind in FIELD_ATOMS:
             return value
@@ -262,12 +276,12 @@ def _frozen(seen: Any) -> Frozen:
 
 
 def _replaced(old: Items, new: Items) -> list[Splice]:
-    """Return the splices of a record, whose fields never move."""
+    """Return a one-item splice for each field of a record that differs in `old` and `new`."""
     return [Splice(at, at + 1, [item]) for at, item in enumerate(new) if item is not old[at]]
 
 
 def _moved(inner: dict[int, Any], found: list[Splice]) -> dict[int, Any]:
-    """Return the shadows of the items that `found` leaves, by their new indexes."""
+    """Return the entries of `inner` that survive the splices `found`, under their new indexes."""
     kept: dict[int, Any] = {}
     indexes, shift, low = sorted(inner), 0, 0
     for start, stop, items in [*found, Splice(sys.maxsize, sys.maxsize, ())] if inner else ():
@@ -278,7 +292,7 @@ def _moved(inner: dict[int, Any], found: list[Splice]) -> dict[int, Any]:
 
 
 def _edits_by_value(old: Any, new: Any, path: Path) -> list[Edit]:
-    """Return the edits between two frozen values."""
+    """Return the edits at `path` that turn the frozen value `old` into `new`."""
     if old == new:
         return []
     are_alike = type(old) is type(new) is tuple and old[0] is new[0]
@@ -310,7 +324,7 @@ _SHAPES: dict[type, _Shape] = {
     Counter: _Shape(_kind, flattened, True),
     defaultdict: _Shape(lambda value: (defaultdict, _factory(value)), flattened, True),
     deque: _Shape(lambda value: (deque, value.maxlen), list, True),
-    # In the order of the hash table, which is cheap to follow. Reading does not depend on it.
+    # Sets are stored in hash table order, which is cheap to diff. Loading ignores the order.
     set: _SET,
     StableSet: _SET,
 }
@@ -323,7 +337,10 @@ def _factory(table: defaultdict[Any, Any]) -> Any:
 
 @cache
 def _shape_of(kind: type) -> _Shape | str | None:
-    """Return None for a class of immutable values that are replaced whole."""
+    """Return how to diff instances of `kind`: by parts (a `_Shape`), or whole (`_OPAQUE`).
+
+    Returns None if they are immutable, and so can only be replaced.
+    """
     if kind in _SHAPES:
         return _SHAPES[kind]
     if hasattr(kind, "__freeze__"):

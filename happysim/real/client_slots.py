@@ -8,7 +8,7 @@ import time
 from happysim.model.client_names import GeneratedName, generated_name
 from happysim.real.real_host import SYSTEM_RANDOM
 
-# The last name of each free slot. All `spawn` blocks of a process share them.
+# The last name used in each free slot, shared by all `spawn` blocks of this process.
 _FREE: list[GeneratedName] = []
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_FREE.clear)
@@ -24,7 +24,7 @@ def new_name() -> str:
 
 
 def release(name: str) -> None:
-    """Let a later client use the slot of `name`, which `new_name` returned."""
+    """Let a later client reuse the slot (the fixed part) of `name`, a result of `new_name`."""
     parts = generated_name(name)
     assert parts is not None
     _FREE.append(parts)

@@ -1,4 +1,4 @@
-"""Detects that a stored command is accepted where it was once rejected, or the other way round.
+"""Detects a code change that makes a replayed log command succeed or fail differently.
 
 A rejection is stored before it is answered. How far the log was applied is stored with the
 node's next write or when it stops, so an accepted command costs no extra sync. After a crash the
@@ -20,7 +20,10 @@ _REJECTED_MAX = 1000
 
 
 class CommandOutcomes:
-    """The outcomes of a node's log positions, taken out of its `stored` fields."""
+    """Records which commands in the log of node `name` its state machine has rejected.
+
+    The constructor removes this record from the node's `stored` fields.
+    """
 
     def __init__(self, name: str, stored: dict[str, Frozen]) -> None:
         self._name = name
@@ -30,7 +33,10 @@ class CommandOutcomes:
         self.is_urgent = False
 
     def note(self, position: int, command: Any, is_rejected: bool) -> None:
-        """Record an outcome. Raises `SpawnError` if another one is on record."""
+        """Record whether the `command` at log `position` was rejected.
+
+        Raises `SpawnError` if it had the opposite outcome when it was first applied.
+        """
         rejected = self._rejected
         if position > self._applied:
             self._applied = position
@@ -48,16 +54,16 @@ class CommandOutcomes:
             )
 
     def fields(self) -> dict[str, Frozen]:
-        """Return the fields to store; none for a node without a log of commands."""
+        """Return this record as durable fields; {} if the node has applied no command."""
         if not self._applied:
             return {}
         return {_APPLIED: self._applied, _REJECTED: freeze(self._rejected)}
 
     def edits(self) -> list[Edit]:
-        """Return what has changed since `saved`."""
+        """Return the edits to this record's durable fields since the last call of `saved`."""
         fields = self.fields().items()
         return [Edit((name,), None, None, (x,)) for name, x in fields if self._saved.get(name) != x]
 
     def saved(self) -> None:
-        """Note that `edits` are on the disk."""
+        """Mark the current `edits` as written to disk."""
         self._saved, self.is_urgent = self.fields(), False

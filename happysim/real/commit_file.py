@@ -1,8 +1,9 @@
-"""`NAME.commit`: says which write of a node was the last to be acknowledged.
+"""The file `NAME.commit`, which records the last acknowledged write of a node.
 
-SQLite takes a damaged or truncated log for the end of the log, and an empty file for a new
-database. Only a record outside of it can distinguish that from a crash. The record is overwritten
-in place, and is far smaller than a sector, so a crash leaves the old one or the new one.
+SQLite treats a damaged or truncated write-ahead log as the end of the log, and an empty file as a
+new database. Only a record outside the database can distinguish that from a crash. The record is
+overwritten in place, and is far smaller than a sector, so a crash leaves the old one or the new
+one.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _RECORD = struct.Struct("<8sqI")
 
 
 class Commit(NamedTuple):
-    """The `number` of a write, from 1, and the `checksum` of the row that holds it."""
+    """Identifies a database write by its `number`, from 1, and the `checksum` of its row."""
 
     number: int
     checksum: int = 0
@@ -29,7 +30,7 @@ class Commit(NamedTuple):
         return record + zlib.crc32(record).to_bytes(4, "little")
 
 
-# Before the first write: of a new node, and of one whose database has format 1.
+# The records before the first write: for a new node, and for a database in format 1.
 NEW, MIGRATING = Commit(-1), Commit(0)
 
 
@@ -43,7 +44,7 @@ def read_commit(path: Path) -> Commit | None:
 
 
 def create_commit(path: Path, commit: Commit) -> None:
-    """Create the file at `path` atomically."""
+    """Atomically create the file at `path` with the record `commit`."""
     draft = path.with_name(f"{path.name}.new")
     try:
         draft.write_bytes(b"")
@@ -55,7 +56,7 @@ def create_commit(path: Path, commit: Commit) -> None:
 
 
 def write_commit(path: Path, commit: Commit) -> None:
-    """Overwrite the record, and return once it is on the disk."""
+    """Overwrite the record in the file at `path` with `commit`, and fsync it."""
     with path.open("r+b", buffering=0) as file:
         data = commit.packed()
         if file.write(data) != len(data):
@@ -75,7 +76,7 @@ def make_folder(folder: Path) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """Return once the names in `folder` are on the disk."""
+    """Fsync the directory `folder`, so that files created or renamed in it are durable."""
     if os.name == "posix":
         descriptor = os.open(folder, os.O_RDONLY)
         try:

@@ -1,4 +1,4 @@
-"""Frozen values as JSON, for sockets and files: `["module:Vote", 3]`.
+"""Encodes frozen values as JSON for sockets and files, such as `["module:Vote", 3]`.
 
 The names of the fields travel beside the values, once for each class (`layouts.py`).
 
@@ -40,9 +40,10 @@ _TAGS_OF_DATA = {
 
 
 class Encoding:
-    """Encodes and decodes values. `messages` need not be importable by name.
+    """Converts frozen values to and from JSON data.
 
-    `classes` are the classes that snapshots may contain.
+    The `messages` classes are accepted even if they cannot be found by module and name. `classes`
+    are the only user classes that object snapshots may contain.
     """
 
     def __init__(
@@ -59,9 +60,9 @@ class Encoding:
         }
 
     def written(self, frozen: Any, layouts: Layouts | None = None) -> Any:
-        """Return `frozen` as `json` takes it, and add the layouts of its classes to `layouts`.
+        """Encode `frozen` for `json.dumps`, adding the field names of its classes to `layouts`.
 
-        Raises `SpawnError` for a snapshot that would not be read.
+        Raises `SpawnError` for a snapshot that `read` would reject.
         """
         if type(frozen) is tuple:
             kind = frozen[0]
@@ -109,7 +110,10 @@ class Encoding:
         )
 
     def read(self, data: Any, layouts: Layouts | None = None) -> Frozen:
-        """Return the frozen value that was written as `data` and `layouts`. Raises `ValueError`."""
+        """Decode the JSON `data` to a frozen value. Raises `ValueError` if it is invalid.
+
+        `layouts` has the field names that each class had when `data` was written.
+        """
         match data:
             case None | int() | str():
                 return data
@@ -150,7 +154,7 @@ class Encoding:
         raise ValueError(f"{data!r:.60} is not part of an object")
 
     def fields_of(self, name: str) -> tuple[str, ...] | None:
-        """Return the fields that the class stored as `name` has now; None if it is gone."""
+        """Return the current field names of the class stored as `name`; None if it is gone."""
         try:
             return layout_of(self._class(name))
         except ValueError:
@@ -180,7 +184,7 @@ def _is_flag(kind: type) -> bool:
 
 
 def _flag_names(kind: Any, bits: int) -> list[int | str]:
-    """Return the bits that have no name, and then the names of the others."""
+    """Split the `Flag` value `bits` into its unnamed bits, followed by its member names."""
     names = []
     # Single bits come first, because a name such as ALL may gain members.
     for name, member in sorted(kind.__members__.items(), key=lambda x: x[1].value.bit_count()):

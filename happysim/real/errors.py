@@ -1,4 +1,4 @@
-"""The error of spawned nodes."""
+"""`SpawnError`, raised for failures of nodes that run on real sockets and disks."""
 
 from happysim.errors import HappysimError
 

@@ -1,4 +1,4 @@
-"""Fields by name: reads the instances of a class that has changed since they were written."""
+"""Schema migration: matches stored fields by name to a class that has changed since."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ def layout_of(kind: type) -> tuple[str, ...] | None:
 def by_current_name(
     owner: str, stored: dict[str, Any], fields: Collection[str], renamed: Renamed
 ) -> dict[str, Any]:
-    """Return the `stored` values of the class `owner` under the names of its `fields`.
+    """Return the `stored` field values of the class `owner`, with `renamed` applied to the keys.
 
-    Raises `ValueError` for a value that no field takes and that `renamed` does not drop.
+    Raises `ValueError` for a value that matches none of `fields` and that `renamed` does not drop.
     """
     found = {}
     for name, value in stored.items():
@@ -60,7 +60,11 @@ def _no_target(owner: str, old: str, new: str) -> ValueError:
 def check_new_renames(
     owner: str, stored: Collection[str], fields: Collection[str], renamed: Renamed
 ) -> None:
-    """Raise `ValueError` for a rename that was never applied, but would pass for an applied one."""
+    """Raise `ValueError` if a new entry of `renamed` for class `owner` cannot be applied.
+
+    That is so if its target is not among `fields`, or if `by_current_name` would skip it as already
+    applied because the class still has the old field.
+    """
     for old in stored:
         new = renamed.get(f"{owner}.{old}", old)
         if new is not None and new != old and new not in fields:
@@ -76,7 +80,10 @@ def check_new_renames(
 def rearranged(
     kind: type, layout: Sequence[str] | None, parts: list[Frozen], renamed: Renamed
 ) -> list[Frozen]:
-    """Return `parts`, written in `layout`, in the order of the fields that `kind` has now."""
+    """Reorder `parts`, stored in the field order `layout`, to the current fields of `kind`.
+
+    A field that was added since gets its default. Raises `ValueError` if it has none.
+    """
     fields = layout_of(kind)
     if fields is None:
         return parts

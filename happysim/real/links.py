@@ -37,7 +37,10 @@ _REDIAL_SECONDS = (0.01, 0.5)
 
 @dataclass
 class Wiring:
-    """The nodes' addresses and the encoding. `tls` has the server and the client context."""
+    """The network settings of all spawned nodes: addresses, message encoding and TLS.
+
+    `tls` is the pair of server and client contexts.
+    """
 
     addresses: dict[str, tuple[str, int]]
     encoding: Encoding
@@ -65,7 +68,7 @@ class Wiring:
 
 
 class Link:
-    """The connection from one process to a node, which reconnects whenever it breaks.
+    """An outgoing TCP connection from `source` to the node `target`, with automatic reconnect.
 
     Messages written to a broken connection may be lost. `take` is called with each response.
     """
@@ -135,7 +138,10 @@ class Link:
 
 
 class Listener:
-    """Accepts the connections to one node. `take(sender, message, call)` may raise `ValueError`."""
+    """The TCP server of one node, which calls `take(sender, message, call)` for each message.
+
+    If `take` raises `ValueError`, that connection is closed.
+    """
 
     def __init__(
         self, wiring: Wiring, name: str, take: Callable[[str, Any, int | None], None]
@@ -144,7 +150,7 @@ class Listener:
         self._writers: dict[str, asyncio.StreamWriter] = {}
         self._serving: set[asyncio.Task[None]] = set()
         self._server: asyncio.Server | None = None
-        # Connections wait until it is set.
+        # Accepted connections are not served until this is set.
         self.is_open = asyncio.Event()
 
     async def bind(self) -> None:

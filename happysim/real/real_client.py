@@ -20,7 +20,7 @@ _DIALLING_SECONDS = 1.0
 
 
 class RealClient:
-    """A client with at most one call in progress."""
+    """A client of spawned nodes over TCP, with at most one call in progress."""
 
     def __init__(self, site: Site, wiring: Wiring, record: Callable[[str, str, Any], None]) -> None:
         self._site, self._wiring, self._record = site, wiring, record

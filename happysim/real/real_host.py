@@ -14,7 +14,7 @@ SYSTEM_RANDOM = random.SystemRandom()
 
 
 class RealHost(Host):
-    """The host for one call of one handler."""
+    """The `Host` passed to one handler call of a spawned node: real clocks and randomness."""
 
     __slots__ = ()
     _is_real = True
@@ -32,7 +32,7 @@ class RealHost(Host):
 
 
 class Receivers(dict[str, Any]):
-    """A `Site`'s handlers by node name, in which every unknown name is treated as a client."""
+    """A map from node name to its handlers that returns None, meaning a client, for other names."""
 
     def __missing__(self, name: str) -> None:
         return None

@@ -42,7 +42,10 @@ class NodeContext(NamedTuple):
 
 
 class RealNode:
-    """A node whose fields have their initial values, except for those stored in `file`."""
+    """Runs one node on real sockets and timers, from its start until it crashes or stops.
+
+    Durable fields are loaded from `file`. The other fields get their initial values.
+    """
 
     def __init__(self, process: NodeProcess, context: NodeContext, file: Path | None) -> None:
         self.name, self._kind, self._context = str(process.name), process.kind, context
@@ -67,7 +70,7 @@ class RealNode:
         self.is_up = False
 
     def _restore(self, process: NodeProcess) -> Changes:
-        """Set the node's fields, and store the durable ones in the current format."""
+        """Load the node's fields, rewrite its file in the current format, and start tracking."""
         names, durable = self._kind.happysim_fields, process.disk.names
         fields = dict(zip(names, process.made_with, strict=True))
         if self._storage is not None:
@@ -123,7 +126,10 @@ class RealNode:
         self._step(action_name(step), *arguments_of(step))
 
     def _call(self, handler: str, host: RealHost, arguments: tuple[Any, ...]) -> Any:
-        """Call `handler`. If it is an action with nothing to choose from, undo it."""
+        """Call the node's method `handler` with `host` and `arguments`.
+
+        If it is an action that calls `choose` with no options, its effects are rolled back.
+        """
         method, names = getattr(self.node, handler), self._kind.happysim_fields
         if handler not in self._kind.happysim_handlers.actions:
             return method(host, *arguments)

@@ -1,4 +1,4 @@
-"""The rows of a node's database, checked and applied to one another.
+"""Reads a node's durable fields by verifying and replaying the rows of its database.
 
 Format 2 has one row for each write: `[layouts, edits]` as JSON, with a checksum that continues that
 of the row before. The first row sets all fields. Format 1 has one row for each edit of one field,
@@ -21,7 +21,7 @@ class DamageError(Exception):
 
 
 class Stored(NamedTuple):
-    """The durable fields as JSON, the layouts of their classes, and the commits that wrote them."""
+    """The contents of a node's database: durable fields as JSON, class layouts, and commits."""
 
     fields: dict[str, Any]
     layouts: Layouts
@@ -29,12 +29,15 @@ class Stored(NamedTuple):
 
 
 def chained(number: int, data: bytes, before: int) -> Commit:
-    """Return the commit of a row. `before` is the checksum of the row before it, or 0."""
+    """Return the `Commit` of row `number`, whose checksum covers `data` and all earlier rows.
+
+    `before` is the checksum of the previous row, or 0.
+    """
     return Commit(number, zlib.crc32(data, zlib.crc32(b"%d " % number, before)))
 
 
 def read_format_2(database: sqlite3.Connection) -> Stored:
-    """Return what `database` holds. Raises `DamageError`."""
+    """Replay the writes in a format 2 `database`. Raises `DamageError` on a bad checksum."""
     stored, before = Stored({}, {}, []), 0
     query = "SELECT number, CAST(data AS BLOB), checksum FROM writes ORDER BY number"
     for number, data, checksum in database.execute(query).fetchall():
@@ -50,7 +53,10 @@ def read_format_2(database: sqlite3.Connection) -> Stored:
 
 
 def read_format_1(database: sqlite3.Connection) -> Stored:
-    """Return what `database` holds, without layouts and commits. Raises `DamageError`."""
+    """Replay the edits in a format 1 `database`, which has no layouts or commits.
+
+    Raises `DamageError` if a checksum is wrong or an edit is missing.
+    """
     stored = Stored({}, {}, [])
     query = "SELECT CAST(field AS BLOB), CAST(edit AS BLOB), checksum FROM edits ORDER BY number"
     for field, data, checksum in database.execute(query).fetchall():

@@ -45,7 +45,7 @@ class Spawned:
         action_seconds: float,
         keeps_history: bool,
     ) -> None:
-        """`files` has an entry for each node that runs here."""
+        """Prepare to run the nodes that `files` names, each with its database path or None."""
         self._processes, self._files, self._wiring = processes, files, wiring
         self._context = NodeContext(wiring, action_seconds, self._record, self._fail)
         self._history = ClientHistory(History()) if keeps_history else None
@@ -198,7 +198,7 @@ class Spawned:
         return made
 
     def _close(self, client: RealClient) -> list[asyncio.Task[None]]:
-        """Forget `client`, and return the tasks that are to be cancelled."""
+        """Unregister `client`, and return its connection tasks for the caller to cancel."""
         self._clients.pop(client.name, None)
         if client.name in self._generated:
             self._generated.remove(client.name)

@@ -16,7 +16,7 @@ _LONG = 64
 
 
 class Splice(NamedTuple):
-    """`old[start:stop]` has become `items`."""
+    """One difference between two sequences: `old[start:stop]` was replaced by `items`."""
 
     start: int
     stop: int
@@ -24,7 +24,7 @@ class Splice(NamedTuple):
 
 
 def splices(old: Items, new: Items) -> list[Splice]:
-    """Return splices, from left to right, that turn `old` into the very objects of `new`."""
+    """Return the splices, left to right, that turn `old` into `new`, comparing by identity."""
     old_data = new_data = None
     if len(old) >= _LONG:
         old_data, new_data = addresses.of_sequence(old), addresses.of_sequence(new)
@@ -53,7 +53,10 @@ def _from(items: Items, start: int) -> Any:
 
 
 def _next_match(old: Items, new: Items, i: int, j: int) -> tuple[int, int]:
-    """Return the nearest places from `i` and `j` on that hold one object, or else both ends."""
+    """Return the nearest indexes from `i` and `j` on at which `old` and `new` agree again.
+
+    Items are compared by identity. If there is no match, the result is both lengths.
+    """
     if i + 1 < len(old) and j + 1 < len(new) and old[i + 1] is new[j + 1]:
         return i + 1, j + 1
     window = 4
@@ -75,7 +78,7 @@ def flattened(table: dict[Any, Any]) -> list[Any]:
 
 
 class DictDiff:
-    """Finds the changes of a dict since the last call, as splices of its keys and values."""
+    """Diffs successive versions of one dict by identity, as splices of its flattened items."""
 
     __slots__ = ("_holes", "_slots")
 
@@ -85,7 +88,11 @@ class DictDiff:
         self._holes: list[int] = []
 
     def splices(self, old: list[Any], table: dict[Any, Any]) -> list[Splice]:
-        """`old` is the dict of the last call, flattened. It keeps addresses from being reused."""
+        """Return the splices that turn `old` into the flattened keys and values of `table`.
+
+        `old` must be the flattened dict of the previous call. Its references keep the addresses
+        that were recorded then from being reused.
+        """
         before = self._slots
         now = self._slots = addresses.of_dict(table) if len(table) >= _LONG else None
         if now is not None:
@@ -102,7 +109,10 @@ class DictDiff:
     def _by_slot(
         self, old: list[Any], table: dict[Any, Any], before: addresses.Slots, now: addresses.Slots
     ) -> list[Splice] | None:
-        """Return None if entries have moved, as they do when a dict is resized."""
+        """Diff `table` by comparing its raw entry arrays `before` and `now` (fast path).
+
+        Returns None if entries have moved, as they do when a dict is resized.
+        """
         found, deleted, slot = [], [], 0
         while slot < before.size:
             if slot < now.size:

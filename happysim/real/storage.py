@@ -35,9 +35,9 @@ from happysim.real.layouts import Layouts, by_current_name, check_new_renames
 from happysim.real.rows import DamageError, Stored, chained, read_format_1, read_format_2
 
 _FORMAT = 2
-# Among the layouts, the entries of `renamed` that the node has ever started with.
+# A reserved key of the stored layouts, for all `renamed` entries that were ever applied.
 _RENAMED = "renamed"
-# Likewise, the name of the node and of its class.
+# Another reserved key, for the name of the node and of its class.
 _NODE = "node"
 _SLACK_BYTES = 1 << 18
 # SQLITE_ERROR is how a query fails if the schema is damaged.
@@ -46,13 +46,14 @@ _NO_ROOM = (errno.ENOSPC, errno.EFBIG, getattr(errno, "EDQUOT", errno.ENOSPC))
 
 
 class _BadFileError(DamageError):
-    """Damage whose message names the file that has it."""
+    """A `DamageError` whose message already names the damaged file."""
 
 
 class Storage:
-    """The files of one node. Call `read`, then `rewrite`, and from then on `write`.
+    """The database and commit file that hold the durable fields of one node.
 
-    Raises `SpawnError` if they are in use, damaged or cannot be accessed.
+    Call `read`, then `rewrite`, and from then on `write`. Raises `SpawnError` if the files are in
+    use, damaged or inaccessible.
     """
 
     def __init__(self, path: Path, encoding: Encoding) -> None:
@@ -76,7 +77,10 @@ class Storage:
             raise
 
     def _check_files(self) -> None:
-        """Look for missing files before SQLite makes a new database, and deletes the old log."""
+        """Raise if the database is missing or empty although the node has written before.
+
+        This must run before SQLite creates a new database and deletes the old write-ahead log.
+        """
         log = self.path.with_name(f"{self.path.name}-wal")
         if self.path.exists() and self.path.stat().st_size:
             return
@@ -121,7 +125,10 @@ class Storage:
         return stored
 
     def claim(self, name: str, kind: type) -> None:
-        """Raise `SpawnError` if the files are another node's. Older files do not say whose."""
+        """Raise `SpawnError` unless the files belong to the node `name` of class `kind`.
+
+        Older files, which do not record their owner, are accepted.
+        """
         self._node = {_NODE: (name, kind.__name__)}
         old_name, old_kind = self._stored.layouts.get(_NODE, self._node[_NODE])
         renamed, bases = self._encoding.renamed, [each.__name__ for each in kind.__mro__]
@@ -169,7 +176,7 @@ class Storage:
                 check_new_renames(name.replace(":", ".").split(".")[-1], layout, fields, new)
 
     def rewrite(self, fields: dict[str, Frozen]) -> None:
-        """Replace all that is stored by `fields`. Raises as `write` does."""
+        """Replace all rows by one that holds `fields`. Raises as `write` does."""
         layouts: Layouts = {_RENAMED: self._renames} if self._renames else {}
         layouts |= self._node
         edits = [Edit((name,), None, None, (value,)) for name, value in fields.items()]
@@ -188,9 +195,9 @@ class Storage:
         self._layouts, self._room = layouts, len(data) + _SLACK_BYTES
 
     def write(self, edits: Sequence[Edit], whole: Callable[[], dict[str, Frozen]]) -> None:
-        """Return once `edits` are on the disk. `whole` returns the fields after them.
+        """Store `edits` durably. If compaction is due, store all fields from `whole()` instead.
 
-        Raises `DiskFull` if nothing was written for lack of room, and otherwise `SpawnError`.
+        Raises `DiskFull` if nothing was written for lack of space, and otherwise `SpawnError`.
         """
         if self._room <= 0:
             self.rewrite(whole())
@@ -198,7 +205,7 @@ class Storage:
             self.append(edits)
 
     def append(self, edits: Sequence[Edit]) -> None:
-        """Add one row of `edits`, however large the file is. Raises as `write` does."""
+        """Store `edits` durably as a new row, without compaction. Raises as `write` does."""
         layouts: Layouts = {}
         data = self._encoded(edits, layouts, self._layouts)
         self._commit(chained(self._last.number + 1, data, self._last.checksum), data)
@@ -231,7 +238,7 @@ class Storage:
 
     @contextmanager
     def _explained(self) -> Iterator[None]:
-        """Turn the errors of SQLite and of the operating system into ours."""
+        """Convert SQLite and OS errors in the block to `SpawnError` or `DiskFull`."""
         try:
             yield
         except (DamageError, OSError, sqlite3.Error, UnicodeDecodeError) as error:

@@ -53,7 +53,7 @@ class Induction:
         bounds: Bounds,
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
-        """See `Policy`."""
+        """Try to prove each of `properties` of `scenario` by induction, and return a report."""
         prover = _InductionProver(self, scenario, bounds)
         return report_of("induction()", scenario, properties, prover)
 
@@ -103,7 +103,7 @@ class _NotProvedError(Exception):
 
 
 class _InductionProver:
-    """Proves the properties of one scenario by induction, and caches its closures."""
+    """Proves the properties of one scenario by induction, caching its local state graphs."""
 
     def __init__(self, policy: Induction, scenario: Scenario, bounds: Bounds) -> None:
         self.policy, self.scenario = policy, scenario.afresh()
@@ -114,7 +114,7 @@ class _InductionProver:
         self.deadline = math.inf
 
     def prove(self, prop: Property) -> Verdict:
-        """See `Prover`."""
+        """Return the verdict on `prop`: `Unknown` if the invariants do not prove it."""
         self.deadline = time.perf_counter() + self.seconds
         try:
             return self._verdict(prop)

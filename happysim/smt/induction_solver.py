@@ -1,7 +1,8 @@
 """The z3 queries of an inductive proof: can one step lead into a given set of states?
 
-There is one boolean per vertex, and exactly one is true for each process. Paths and times are not
-encoded, so a query ranges over every combination that was not excluded, reachable or not.
+There is one boolean per vertex of the local state graphs, and exactly one is true for each process.
+Paths and times are not encoded, so a query ranges over every combination of local states that was
+not excluded, reachable or not.
 """
 
 from __future__ import annotations
@@ -32,7 +33,10 @@ class InductionCounterexample(NamedTuple):
 
 
 class InductionSolver:
-    """The solver for one closure. Queries raise `TooLargeError` if the time runs out."""
+    """Runs induction queries in z3 over the local state graphs in `closure`.
+
+    Queries raise `TooLargeError` if the time runs out.
+    """
 
     def __init__(self, closure: Closure, deadline: float) -> None:
         self.closure, self.deadline = closure, deadline
@@ -90,7 +94,7 @@ class InductionSolver:
         return [each for each in conditions if each is not None]
 
     def exclude(self, boxes: Iterable[Box]) -> None:
-        """Exclude the combinations in `boxes` from all later queries."""
+        """Assume in all later queries that the global state is in none of `boxes`."""
         z3 = self.z3
         for box in boxes:
             self.solver.add(z3.Or([z3.Not(each) for each in self._conditions(box)]))
@@ -137,13 +141,13 @@ class InductionSolver:
     # -- queries ---------------------------------------------------------------------------------
 
     def world_in(self, boxes: Sequence[Box]) -> InductionCounterexample | None:
-        """Find a combination in one of `boxes` that was not excluded."""
+        """Find a global state in one of `boxes` that `exclude` has not ruled out."""
         z3 = self.z3
         model = self._solve([z3.And(self._conditions(box)) for box in boxes])
         return None if model is None else InductionCounterexample(self._states(model))
 
     def step_into(self, boxes: Sequence[Box]) -> InductionCounterexample | None:
-        """Find a step from a combination that was not excluded into the excluded `boxes`."""
+        """Find a step from a state that `exclude` has not ruled out into the excluded `boxes`."""
         ways = []
         for slot, graph in enumerate(self.closure.graphs):
             states = [vertex.state for vertex in graph.vertices]
@@ -164,7 +168,7 @@ class InductionSolver:
         return self._step(ways)
 
     def step_among(self, steps: Sequence[ViolatingStep]) -> InductionCounterexample | None:
-        """Find an enabled step among `steps`, with the other processes in that step's box."""
+        """Find an enabled step among the property-violating `steps`, or return None."""
         ways = []
         for wrong in steps:
             graph = self.closure.graphs[wrong.slot]
@@ -228,7 +232,7 @@ class InductionSolver:
         )
 
     def _solve(self, ways: Sequence[Any]) -> Any:
-        """Return a model that satisfies one of `ways`, or None."""
+        """Return a z3 model that satisfies at least one of the formulas `ways`, or None."""
         if not ways:
             return None
         self.solver.push()

@@ -218,7 +218,7 @@ class _MarginFinder:
             self._add_run(name, start, encoding, steps)
 
     def _better(self, terms: TimingTerms) -> list[Any]:
-        """Return the constraints that the value improves on the best one so far."""
+        """Return the constraint that the timing parameter beats the best threshold so far."""
         if self.best is None:
             return []
         best = terms.number(Fraction(self.best[0]))
@@ -227,7 +227,7 @@ class _MarginFinder:
     def _add_run(
         self, name: str, start: World, encoding: TimedEncoding, steps: list[ModelStep]
     ) -> None:
-        """Replay a model, and record the extreme value at which its schedule can happen."""
+        """Replay the solver's `steps`, and record the extreme parameter value that allows them."""
         choices = schedule_of(encoding.closure, steps)
         if isinstance(choices, SpuriousModel):
             if not sum(encoding.count_copies(envelope) for envelope in choices.missing_copies):

@@ -45,7 +45,7 @@ class Smt:
         bounds: Bounds,
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
-        """See `Policy`."""
+        """Check each of `properties` of `scenario` with z3, and return a report."""
         prover = SmtProver(self, scenario.afresh(), bounds)
         return report_of("smt()", scenario, properties, prover, no_handler_raises(scenario))
 

@@ -202,7 +202,7 @@ def tolerance(*systems: Quorums) -> Tolerance:
 
 
 def _blocking(system: Quorums) -> Quorums:
-    """Return the dual of `system`: the sets of nodes that intersect every one of its quorums."""
+    """Return the dual of `system`: the sets of nodes that intersect all of its quorums."""
     parts, votes = [], 0
     for part, vote in system.parts:
         parts.append((_blocking(part) if isinstance(part, Quorums) else part, vote))

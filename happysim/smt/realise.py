@@ -201,7 +201,10 @@ class _Realiser:
     def _result_of_conflict(
         self, formula: ScheduleFormula, clash: tuple[str, ...], *, in_any_order: bool = False
     ) -> Realisation:
-        """Return `Unrealisable`, or `Undecided` if a hidden delivery may reset a timer."""
+        """Return `Unrealisable` for the conflicting constraints `clash`, or `Undecided`.
+
+        It is undecided if a delivery that the schedule omits could reset a timer in `clash`.
+        """
         choices = [step.choice for step in self.steps]
         resets = hidden_timer_resets(self.world, choices, in_any_order=in_any_order)
         for node, timer in sorted(resets):

@@ -67,7 +67,10 @@ def report_of(
     prover: Prover,
     last: Property | None = None,
 ) -> Report:
-    """Check `properties`, and then `last` if at least one holds and none is `Unknown`."""
+    """Check `properties` with `prover`, and return the report of the strategy `name`.
+
+    `last` is checked afterwards, if at least one property holds and none is `Unknown`.
+    """
     began = time.perf_counter()
     tables = next(iter(scenario.worlds.values())).tables
     if tables.joint:

@@ -1,4 +1,4 @@
-"""Finds the objects that have a global name, so that `self.state is IDLE` holds in a copy too."""
+"""Finds objects with a global name. Snapshots share them, so `self.state is IDLE` still holds."""
 
 from __future__ import annotations
 
@@ -18,13 +18,16 @@ _DATA = (int, float, str, bytes, bytearray, tuple, list, dict, set, frozenset, d
 
 
 def constants_near(kind: type) -> dict[int, Constant]:
-    """Return by address the named objects in the modules of `kind` and its bases."""
+    """Map `id` to `Constant` for the global objects in the modules of `kind` and its bases."""
     return _constants_near(kind, len(getattr(sys.modules.get(kind.__module__), "__dict__", ())))
 
 
 @lru_cache(maxsize=1024)
 def _constants_near(kind: type, names: int) -> dict[int, Constant]:
-    """`names`, the module's size, is in the cache key because a module grows during its import."""
+    """Compute `constants_near(kind)`.
+
+    `names` is the module's size. It is part of the cache key because a module grows during import.
+    """
     named: list[tuple[str, Any]] = []
     for base in kind.__mro__:
         module = sys.modules.get(base.__module__)

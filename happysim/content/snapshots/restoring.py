@@ -34,7 +34,7 @@ def lock(is_locked: bool) -> Any:
 
 
 def error(kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
-    """Create an exception of class `kind` with the constructor of its nearest built-in base."""
+    """Recreate an exception of class `kind`, running only its built-in base's `__init__`."""
     base: Any = next(each for each in kind.__mro__ if each.__module__ == "builtins")
     made: BaseException = base.__new__(kind, *arguments)
     base.__init__(made, *arguments)

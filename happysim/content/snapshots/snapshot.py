@@ -1,4 +1,4 @@
-"""Snapshot: the state of an arbitrary object, usable as an atom of a frozen value."""
+"""`Snapshot`: an immutable, hashable copy of the state of an arbitrary object."""
 
 from __future__ import annotations
 
@@ -131,7 +131,7 @@ def _by_path(frozen: Any) -> dict[str, str]:
 
 
 def _any_element_text(element: Any) -> str:
-    """Return the sort key of `element`, which may be any object in a set of a restored copy."""
+    """Return a sort key for the set element `element`, even if `freeze` cannot handle it."""
     try:
         return element_text(element)
     except FreezeError:

@@ -70,9 +70,10 @@ class ExternalResource(Exception):
 
 
 class TreeBuilder:
-    """One walk over an object. `uncopied` lists the tag and class of each uncopyable part.
+    """Walks an object graph once, and builds its snapshot tree.
 
     `own` is copied even if it has a global name. Instances of `leaves` are kept as they are.
+    Afterwards, `uncopied` lists the tag and class of each part that cannot be restored.
     """
 
     def __init__(
@@ -92,7 +93,7 @@ class TreeBuilder:
         self._weakly: list[Any] | None = []
 
     def whole(self, value: Any) -> Tree:
-        """Return the tree of `value`, or raise if it holds an external resource."""
+        """Return the snapshot tree of `value`. Raises `ExternalResource` for a socket, say."""
         found = self.take(value)
         if self._weakly:
             strongly = TreeBuilder(self._own, self._leaves, checks_constants=False)
@@ -177,7 +178,8 @@ class TreeBuilder:
         if len(found) < 2:
             return found
         if self._is_sorting:
-            # Sets of objects that hold each other's sets would be sorted in every order.
+            # Do not recurse: for sets of objects that refer to each other's sets, that would try
+            # every order.
             return sorted(_outline(each) for each in found)
         return sorted(found, key=self._alone)
 
@@ -264,7 +266,7 @@ class TreeBuilder:
 
 
 def _outline(value: Any) -> str:
-    """Return the text of the atoms that `value` holds directly."""
+    """Return a shallow sort key for `value`: the text of its primitive attributes or items."""
     held = value if isinstance(value, tuple) else attributes_of(value).values()
     return ascii([each for each in (value, *held) if type(each) in EXACT_ATOMS])
 

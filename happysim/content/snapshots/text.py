@@ -15,7 +15,11 @@ _REPEATED_MAX = 40
 
 
 class Texts:
-    """The texts of a tree: `whole`, and `by_path` for each attribute, such as `.log.entries`."""
+    """Renders the snapshot tree `root` as text.
+
+    `whole` is the text of the object, and `by_path` has that of each attribute, such as
+    `.log.size`.
+    """
 
     def __init__(self, root: Tree) -> None:
         self.by_path: dict[str, str] = {}
@@ -74,7 +78,7 @@ def _suspended(parts: list[Tree], texts: list[str]) -> str:
         return "<ended>"
     code = parts[0].value
     line = next(line for start, end, line in code.co_lines() if start <= max(parts[1], 0) < end)
-    # Its own names, function and code come in an order that differs between versions of Python.
+    # Omit the frame's own names, function and code, whose order depends on the Python version.
     own = {each for name in (code.co_name, code.co_qualname) for each in (name, ascii(name))}
     held = ", ".join(each for each in texts[3:] if each not in own)
     return f"<{code.co_name} +{(line or code.co_firstlineno) - code.co_firstlineno}: {held}>"

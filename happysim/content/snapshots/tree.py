@@ -1,4 +1,4 @@
-"""The tree of an object: an atom, or a tuple of a tag and parts, most of which are trees.
+"""The format of snapshots: a tree of atoms and of tuples that start with a tag.
 
 Objects that have an identity are numbered in the order of their first visit. A later reference to
 such an object is stored as its number.
@@ -11,13 +11,13 @@ from typing import Any
 
 Tree = Any
 
-AGAIN = "again"  # a number
+AGAIN = "again"  # the number of an object that occurred earlier
 BOOL = "bool"  # 0 or 1
 FLOAT = "float"  # its hexadecimal text
 ADDRESS = "id"  # the object whose `id` it is
 TUPLE = "tuple"  # class, items
 FROZENSET = "frozenset"  # elements
-METHOD = "method"  # owner; function, or the name of one in C
+METHOD = "method"  # the owner, and the function (or its name, if it is written in C)
 WEAK = "weakref"  # target, callback
 LIST = "list"  # items
 DICT = "dict"  # alternating keys and values
@@ -27,14 +27,14 @@ REDUCED = "reduced"  # class, then as from `__reduce__`: maker, arguments, state
 FUNCTION = "function"  # code, globals, cells, defaults, keyword defaults, attributes
 CELL = "cell"  # its content, if it has any
 # These two cannot be copied.
-SUSPENDED = "suspended"  # code, place, names of locals, all that the frame holds
+SUSPENDED = "suspended"  # a generator or coroutine: code, position, names of locals, frame contents
 OPAQUE = "opaque"  # class
 
 NUMBERED = frozenset({LIST, DICT, SET, INSTANCE, REDUCED, FUNCTION, CELL, SUSPENDED, OPAQUE})
 
 
 class Constant:
-    """A leaf that all copies share: a class, a function, a member of an enum, a sentinel."""
+    """A snapshot leaf that is shared, not copied: a class, function, enum member or sentinel."""
 
     __slots__ = ("name", "value")
 

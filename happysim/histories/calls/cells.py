@@ -1,4 +1,4 @@
-"""Gives the keys, arguments and results of calls their types.
+"""Converts the keys, arguments and results of calls from cell text to typed values.
 
 Only the cells of a text table need guessing. Values from EDN and JSON keep their types unless the
 user asks otherwise.
@@ -23,7 +23,7 @@ _JSON_STRING = re.compile(r'"\s*[,:\]}]')
 
 
 def structure_of(text: str, line: int) -> Any:
-    """Return the value of a cell that is written in JSON or EDN, or the text if it is neither."""
+    """Parse the cell `text` as one JSON or EDN value, or return it unchanged if it is neither."""
     is_json = _JSON_STRING.search(text) or "null" in text
     for read in (read_json, read_edn) if is_json else (read_edn,):
         try:
@@ -38,7 +38,7 @@ def structure_of(text: str, line: int) -> Any:
 
 
 def value_of(text: str) -> Any:
-    """Return the value of an option: EDN or JSON if it is that, and otherwise the text itself."""
+    """Parse a command-line value as EDN or JSON, or return `text` unchanged if it is neither."""
     try:
         value = structure_of(text, 1)
     except TooLarge as error:
@@ -47,14 +47,17 @@ def value_of(text: str) -> Any:
 
 
 def has_lookalikes(found: Recording) -> bool:
-    """Return whether a loose reading could make different keys or values equal."""
+    """Return whether `--values loose` could make distinct keys or values of `found` equal.
+
+    That option treats `"4"`, `4.0` and `4` as one value, and likewise `:a` and `"a"`.
+    """
     values = [*(found.keys or ()), *found.values, *found.results]
     is_changed = Simplifier(collections=True, numbers=True).all(values) != values
     return is_changed or float in set(map(type, values))
 
 
 def with_types(found: Recording, records: Records, numbers: Numbers) -> Recording:
-    """Return the calls of a text table with typed keys, arguments and results."""
+    """Return `found`, read from a text table, with its keys, arguments and results parsed."""
     lines, limits = found.lines, records.limits
     keys = found.keys
     if keys is not None:
@@ -87,7 +90,10 @@ def _pair(value: Any) -> Any:
 
 
 def _are_lists(found: Recording) -> bool:
-    """Return whether every read is a list, although no appended text could start one."""
+    """Return whether the appends build lists rather than strings.
+
+    They do if every read result is in brackets and no appended value contains an opening bracket.
+    """
     pairs = [*zip(found.kinds, found.values, found.results, strict=True)]
     read = [str(result) for kind, _, result in pairs if kind == "read" and result]
     if any({"[", "("} & set(str(value)) for kind, value, _ in pairs if kind == "append"):
@@ -96,7 +102,10 @@ def _are_lists(found: Recording) -> bool:
 
 
 def _texts(found: Recording) -> Sequence[Any]:
-    """Return the results of reads as they were before a spreadsheet took them for numbers."""
+    """Return the results, without the `.0` that a spreadsheet adds to strings of digits.
+
+    Raises `FileError` if the spreadsheet may also have removed leading zeros.
+    """
     rows = range(len(found.lines))
     pieces = [str(found.values[row] or "") for row in rows if found.kinds[row] not in READS]
     reads = [row for row in rows if found.kinds[row] in READS and found.results[row]]
@@ -114,10 +123,10 @@ def _texts(found: Recording) -> Sequence[Any]:
 
 
 def simplified(found: Recording, reading: Reading) -> Recording:
-    """Return `found` with plain Python values, as far as `reading` asks for them.
+    """Return `found` with EDN types replaced by plain Python values, if `reading` asks for that.
 
-    Users' models and programs compare keywords with strings, and sets with tuples. Unless the
-    reading is loose, the types are kept if that would make two values of the file equal.
+    User code expects strings for keywords and tuples for sets. If the replacement would make two
+    values of the file equal, `found` is returned unchanged, unless `reading.loose` is set.
     """
     has_own = reading.operations is not None
     if not (reading.loose or reading.plain_names or has_own):

@@ -31,7 +31,10 @@ from happysim.histories.recording import (
 
 
 def calls_of_events(records: Records, numbers: Numbers) -> tuple[Recording, list[int]]:
-    """Return the calls, and for each the row of its last event. May reorder `records`."""
+    """Pair the invocation and completion rows of `records` into calls. May reorder `records`.
+
+    Returns the calls, and the row of the last event of each call.
+    """
     is_ordered = _sort_by_index(records) or records.table.in_order
     types = outcomes_of(records.columns["kind"], records.lines)
     clock = _clock(records, numbers, is_ordered)
@@ -74,9 +77,13 @@ def calls_of_events(records: Records, numbers: Numbers) -> tuple[Recording, list
 def _pair(
     records: Records, clients: Sequence[str], types: Sequence[str]
 ) -> tuple[list[int], list[int], list[int]]:
-    """Return the rows of invocations, of their last events, and of the nemesis."""
+    """Match each invocation with the next completion of the same client.
+
+    Returns three lists of rows: the invocation of each call, its last event (the invocation again
+    if it never completes), and the events of non-clients such as the nemesis.
+    """
     begins, ends, aside = list[int](), list[int](), list[int]()
-    # For each client the number of its open call, or -1. Other processes are missing.
+    # The index of each client's pending call, or -1. Processes that are not clients have no entry.
     current = dict.fromkeys(_callers(records, clients, types), -1)
     given_up = set[str]()
     for row, (client, kind) in enumerate(zip(clients, types, strict=True)):
@@ -103,7 +110,10 @@ def _pair(
 
 
 def _callers(records: Records, clients: Sequence[str], types: Sequence[str]) -> set[str]:
-    """Return the processes that are clients. In Jepsen, a named process that only logs is not."""
+    """Return the names in `clients` that issue calls.
+
+    This excludes the nemesis and, in a Jepsen history, named processes with only `info` events.
+    """
     found = {each for each in set(clients) if not is_fault(each)}
     if "" in found:
         raise FileError.at(records.lines[clients.index("")], "the event has no client (process)")
@@ -132,7 +142,7 @@ def _check_same(
         if column is None or picked(column, begins) == picked(column, ends):
             continue
         if field == "key" and {None, ""}.issuperset(picked(column, begins)):
-            records.drop("key")  # part of the response
+            records.drop("key")  # only completions have a key, so it is part of the response
             continue
         for begin, end in zip(begins, ends, strict=True):
             asked, answered = column[begin], column[end]
@@ -149,14 +159,17 @@ def _check_same(
 def _results(
     records: Records, ends: Sequence[int], kinds: Sequence[str], outcomes: Sequence[str]
 ) -> tuple[list[Any], bool]:
-    """Return the result of each call, and whether a column of results was used."""
+    """Return the result of each call, and whether results came from a `result` column.
+
+    `ends` has the row of the last event of each call.
+    """
     values = picked(records.column("value"), ends)
     if "result" not in records.columns:
         return values, False
     results = picked(records.columns["result"], ends)
     missing = (None, "") if records.table.is_text else (None,)
     if records.is_jepsen and "value" in records.columns and "result" not in records.named:
-        # In Jepsen the value is the result, so another key counts only if no value is.
+        # Jepsen puts results in `value`, so use `result` only if no read has a `value`.
         rows = enumerate(zip(kinds, outcomes, strict=True))
         read = [row for row, (kind, each) in rows if kind in READS and each == OK]
         is_in_value = records.table.in_order or any(values[row] not in missing for row in read)
@@ -168,7 +181,7 @@ def _results(
 
 
 def _sort_by_index(records: Records) -> bool:
-    """Sort the events by `index`, and return True, if each has a different one."""
+    """Sort `records` by their `index` column if it has distinct numbers; return whether it does."""
     numbers: list[Any] = records.column("index")
     if not {int}.issuperset(map(type, numbers)):
         try:
@@ -190,7 +203,11 @@ def _sort_by_index(records: Records) -> bool:
 
 
 def _clock(records: Records, numbers: Numbers, is_ordered: bool) -> Clock | None:
-    """Return the times of the events, if any. If the order is known, they are only drawn."""
+    """Return the timestamps of the events, or None if the file has none.
+
+    If `is_ordered`, the order of events is already known and timestamps are only displayed, so
+    invalid ones are dropped instead of raising `FileError`.
+    """
     if "time" not in records.columns:
         return None
     try:

@@ -20,13 +20,16 @@ def is_fault(client: str) -> bool:
 
 
 def faults_of(entries: Sequence[tuple[int, Any]]) -> tuple[Fault, ...]:
-    """Return the faults of a nemesis, given the place and the function of each of its events."""
+    """Pair the start and stop events of Jepsen's nemesis into fault intervals.
+
+    Each of `entries` is an event's position in the history and its `:f`, such as `start-partition`.
+    """
     made: list[Fault] = []
     since: dict[str, int] = {}
     for place, function in entries:
         name = str(function or "fault").lower().replace("_", "-")
         ends = any(word in name.split("-") for word in _ENDS)
-        ends |= name == "start" and bool(since.keys() - {"start"})  # of what was killed
+        ends |= name == "start" and bool(since.keys() - {"start"})  # restarts killed nodes
         if not ends:
             since.setdefault(name, place)
             continue

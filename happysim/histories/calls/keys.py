@@ -12,7 +12,10 @@ _BARE = ("read", "dequeue", "acquire", "release", "delete", "generate")
 
 
 def with_keys(found: Recording, reading: Reading) -> Recording:
-    """Return `found` with a key for every call, or for none. Raises `FileError`."""
+    """Return `found` with a key for every call or for none, splitting `[key value]` pairs.
+
+    Raises `FileError` if only some calls have a key.
+    """
     if found.keys is not None and None in found.keys:
         if any(key is not None for key in found.keys):
             raise FileError.at(
@@ -40,10 +43,10 @@ def _is_pair(value: Any) -> bool:
 
 
 def _can_be_pairs(found: Recording) -> bool:
-    """Return whether nothing contradicts that the values, which are all pairs, begin with keys."""
+    """Return whether the calls are consistent with reading each 2-tuple as `[key value]`."""
     if found.keys is not None and [*found.keys] != [value[0] for value in found.values]:
         return False
-    # The read of a set is a collection in any case, so only a pair shows that it has a key.
+    # A set's read always returns a collection, so it must have the form `[key elements]`.
     is_set = "add" in found.kinds or "broadcast" in found.kinds
     for kind, value, result, end in zip(
         found.kinds, found.values, found.results, found.returned, strict=True

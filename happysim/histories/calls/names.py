@@ -39,12 +39,15 @@ def plain_operation(name: Any) -> str:
 
 
 def kinds_of(names: Sequence[Any]) -> list[str]:
-    """Return the standard name of each operation, or its plain name if it has none."""
+    """Map operation `names` to standard names, such as `PUT` to `write`.
+
+    An unknown name is only converted to snake case.
+    """
     return mapped(lambda name: KINDS.get(plain := plain_operation(name), plain), names)
 
 
 def clients_of(records: Records) -> list[str]:
-    """Return the client of each row; empty if it has none."""
+    """Return the normalized client name of each row of `records`, or "" if the row has none."""
     return mapped(
         lambda name: "" if name is None else unicodedata.normalize("NFKC", str(name)).strip(),
         records.column("client"),

@@ -28,7 +28,7 @@ _KAFKA = ("send", "poll", "assign", "subscribe")
 
 
 class TimedCall(NamedTuple):
-    """A call as `History.timed` takes it."""
+    """One call with its start and end time, in the tuple form that `History.timed` accepts."""
 
     client: str
     operation: Any
@@ -39,7 +39,7 @@ class TimedCall(NamedTuple):
 
 @dataclass(frozen=True)
 class WorkloadOperation:
-    """An operation of a workload that is checked without a sequential specification."""
+    """An operation, such as a bank transfer, whose workload has its own checker and no model."""
 
     name: str
     key: Any
@@ -47,7 +47,10 @@ class WorkloadOperation:
 
 
 def operations_of(found: Recording, own: Operations | None) -> tuple[list[Any], list[Any]]:
-    """Return the operation and the result of each call. Raises `FileError` for an unknown one."""
+    """Return two lists: the operation object of each call in `found`, and its result.
+
+    `own` maps names to user-defined operation classes. Raises `FileError` for an unknown name.
+    """
     known = {plain_operation(name): make for name, make in (own or {}).items()}
     if not known:
         return _standard(found)
@@ -68,7 +71,10 @@ def operations_of(found: Recording, own: Operations | None) -> tuple[list[Any], 
 
 
 def in_lanes(calls: Sequence[TimedCall]) -> list[TimedCall]:
-    """Return `calls` with a lane in place of each client. Overlapping calls of `c` go to `c/2`."""
+    """Return `calls` with clients renamed so that no client has two overlapping calls.
+
+    A call that overlaps an earlier one of client `c` moves to a new client (a lane) named `c/2`.
+    """
     if not calls:
         return []
     clients, _, invoked, returned, _ = zip(*calls, strict=True)
@@ -114,11 +120,12 @@ def _standard(found: Recording, also: Sequence[str] = ()) -> tuple[list[Any], li
         values = _for_appends(found, results)
     if not present.isdisjoint(ATTEMPTS):
         rows = [row for row, kind in enumerate(kinds) if kind in ATTEMPTS]
-        # 0 and 1 may also repeat the argument, such as the owner of a lock.
+        # A result of 0 or 1 is a success flag only if some integer result differs from its
+        # argument. Otherwise it may echo the argument, such as the owner of a lock.
         has_flags = found.has_results and any(
             type(found.results[row]) is int and found.results[row] != values[row] for row in rows
         )
-        # If no release has a result, then returning is how a release succeeds.
+        # If no release has a result, every release that returned has succeeded.
         is_void = all(found.results[row] is None for row in rows if kinds[row] == "release")
         for row in rows:
             if found.returned[row] is not None:
@@ -130,7 +137,7 @@ def _standard(found: Recording, also: Sequence[str] = ()) -> tuple[list[Any], li
 
 
 def _makers(*, has_keys: bool) -> dict[str, Callable[[Any, Any], Any]]:
-    """Return for each kind the function that makes its operation from a key and a value."""
+    """Return a table from standard operation name to a constructor that takes (key, value)."""
     read = Read()
     return {
         kind: lambda key, value, kind=kind: WorkloadOperation(kind, key, value) for kind in STANDARD
@@ -148,7 +155,10 @@ def _makers(*, has_keys: bool) -> dict[str, Callable[[Any, Any], Any]]:
 
 
 def _for_appends(found: Recording, results: list[Any]) -> list[Any]:
-    """Return the arguments for a map of strings or of lists, and make nil `results` empty."""
+    """Return the calls' arguments for a key-value store whose values are strings or lists.
+
+    Also replaces each nil read in `results` by the empty string or list, in place.
+    """
     pairs = [*zip(found.kinds, found.values, strict=True)]
     are_lists = any(isinstance(each, tuple) for each in results) or any(
         type(value) is not str for kind, value in pairs if kind == "append"
@@ -182,7 +192,7 @@ def _succeeded(found: Recording, row: int, has_flags: bool) -> bool:
 
 
 def _without_results(found: Recording, names: Sequence[str]) -> set[str]:
-    """Return the operations that have no result: Jepsen repeats their argument there."""
+    """Return the operation `names` whose every result only echoes the argument, as in Jepsen."""
     silent = set(names)
     for name, value, result, end in zip(
         names, found.values, found.results, found.returned, strict=True
@@ -193,7 +203,10 @@ def _without_results(found: Recording, names: Sequence[str]) -> set[str]:
 
 
 def _own(found: Recording, row: int, make: Callable[..., Any]) -> Any:
-    """Build a user-defined operation. Its fields are `key` and `value`, or the values in order."""
+    """Build the user-defined operation for call `row` by passing its key and value to `make`.
+
+    A tuple value is unpacked if `make` is a dataclass with several fields.
+    """
     value = found.values[row]
     given: list[Any] = [] if value is None else [value]
     if is_dataclass(make) and len(fields(make)) > 1 and isinstance(value, tuple):

@@ -37,7 +37,7 @@ from happysim.histories.recording import (
     picked,
 )
 
-# If cells disagree, the later one here counts.
+# If the cells of a call disagree, the outcome that is listed later wins.
 _PRECEDENCE = (None, RETURNED, OK, UNCLEAR, FAIL, INFO)
 _ERROR_MESSAGE = re.compile(r"err(?:or)?[:_]|timed?_?out")
 _WRITES = ("write", "append", "delete", "enqueue", "broadcast", "transfer")
@@ -47,10 +47,11 @@ _NO_RESULT = ("", "nil", "null", "none", "nan", "n/a", "_")
 def with_outcomes(
     found: Recording, records: Records, rows: Sequence[int], reading: Reading
 ) -> Recording:
-    """Return `found` with the outcomes that its cells state.
+    """Return `found` with each call's outcome (ok, fail or info) derived from its cells.
 
-    `rows` has the row of `records` in which each call ends. `reading.errors` is the outcome of an
-    unclear error; without it, such a call is indeterminate and `unclear_line` is set.
+    `rows` has the row of `records` in which each call ends. An error that does not say whether the
+    call took effect gets the outcome `reading.errors`. If that is None, the call is indeterminate
+    and `unclear_line` is set.
     """
     if reading.deletes_answer:
         return _with_missing_keys(found, records, rows, reading)
@@ -79,7 +80,7 @@ def with_outcomes(
 def _with_missing_keys(
     found: Recording, records: Records, rows: Sequence[int], reading: Reading
 ) -> Recording:
-    """Return the outcomes if a delete that found no key returned False, and did not fail."""
+    """Like `with_outcomes`, but treat a delete's "not found" as the result False, not a failure."""
     made = with_outcomes(found, records, rows, replace(reading, deletes_answer=False))
     deletes = [row for row, kind in enumerate(found.kinds) if kind == "delete"]
     absent = {row for row, status in _statuses(records, rows) if status == ABSENT}
@@ -98,14 +99,20 @@ def _with_missing_keys(
 
 
 def _is_answer(found: Recording, row: int, status: str | None, errors: str | None) -> bool:
-    """Return whether an error status is the call's result: nothing found, or another value."""
+    """Return whether the error `status` of call `row` is a valid result rather than a failure.
+
+    That is "not found" for a read or dequeue, and a mismatch or conflict for a compare-and-set.
+    """
     if found.kinds[row] == "cas":
         return status == MISMATCH or (status == CONFLICT and errors != FAIL)
     return status == ABSENT and found.kinds[row] in ("read", "dequeue")
 
 
 def _with_ends(found: Recording, outcomes: list[str], errors: str | None) -> Recording:
-    """Return `found` with `outcomes`, in which only successful calls have an end."""
+    """Return `found` with `outcomes`, and with no return time for calls that did not succeed.
+
+    An `UNCLEAR` outcome becomes `errors`, or indeterminate if that is None.
+    """
     returned, unclear_line = [*found.returned], 0
     for row, outcome in enumerate(outcomes):
         if outcome == UNCLEAR:
@@ -122,7 +129,7 @@ def _with_ends(found: Recording, outcomes: list[str], errors: str | None) -> Rec
 
 
 def _statuses(records: Records, rows: Sequence[int]) -> Iterator[tuple[int, str | None]]:
-    """Yield each call with the meaning of its HTTP or gRPC status."""
+    """Yield (call index, outcome) for the HTTP or gRPC status in each of `rows`."""
     fields = [field for field in ("code", "grpc") if field in records.columns]
     for field in fields:
         meanings = statuses_of(records, field)
@@ -133,7 +140,10 @@ def _statuses(records: Records, rows: Sequence[int]) -> Iterator[tuple[int, str 
 
 
 def _of_responses(found: Recording) -> Iterator[tuple[int, str]]:
-    """Yield the writes whose result looks like an HTTP error, although it may be a version."""
+    """Yield (row, `UNCLEAR`) for each write whose result looks like an HTTP 4xx or 5xx status.
+
+    The outcome is unclear because the number could also be a version.
+    """
     calls = enumerate(zip(found.kinds, found.values, found.results, strict=True))
     said = {row: x for row, (kind, value, x) in calls if x and x != value and kind in _WRITES}
     if are_http(set(said.values())):
@@ -141,7 +151,11 @@ def _of_responses(found: Recording) -> Iterator[tuple[int, str]]:
 
 
 def _of_results(found: Recording, results: list[Any], is_whole: bool) -> Iterator[tuple[int, str]]:
-    """Yield the rows whose result is an outcome, with that outcome, and correct `results`."""
+    """Yield (row, outcome) for each result that is a status word such as `ok` or `timeout`.
+
+    If a read's result is only such a word, its entry in `results` is replaced in place by the value
+    read. `is_whole` means that the file has one row per call.
+    """
     texts = {x for x in filter(None, results) if isinstance(x, str) and not x.isdecimal()}
     meanings = {text: outcome_of_result(text) for text in texts}
     if not any(meanings.values()) and not any(map(_is_false, texts)) and False not in results:
@@ -175,7 +189,7 @@ def _is_false(result: Any) -> bool:
 
 
 def _is_error(kind: str, result: str, outcome: str) -> bool:
-    """Return whether the result of an operation that returns data is an error instead."""
+    """Return whether the string `result` of a `kind` operation is an error message, not data."""
     word = word_of(result)
     if kind not in READS:  # a user's own model may answer "failed" or "error"
         return word in ("timeout", "timed_out", "timedout")

@@ -32,7 +32,7 @@ _START = re.compile(r"""[\[(]\s*[\[(]\s*[:"']?(?:append|r|read|w|write)\b""", re
 class FileTransactions(NamedTuple):
     """The transactions of a file, each with its first line and its row in the recording.
 
-    `is_coarse`: their times are whole seconds.
+    `is_coarse` is true if the timestamps are whole seconds, too coarse to order most transactions.
     """
 
     transactions: list[Transaction]
@@ -42,7 +42,7 @@ class FileTransactions(NamedTuple):
 
 
 def has_transactions(records: Records) -> bool:
-    """Return whether some value is a list of micro-operations."""
+    """Return whether any value in `records` is a transaction such as `[[:append x 1]]`."""
     values = records.column("value")
     if records.table.is_text:
         return "value" in records.columns and _START.search("\n".join(values)) is not None
@@ -54,7 +54,7 @@ def has_transactions(records: Records) -> bool:
 
 
 def with_operations(found: Recording, limits: Limits) -> Recording:
-    """Return the calls of a text table with their lists of micro-operations parsed."""
+    """Return `found` with each text cell parsed into the operations of its transaction."""
 
     def parsed(column: Sequence[Any]) -> list[Any]:
         cells = limits.each(zip(column, found.lines, strict=True))
@@ -64,7 +64,7 @@ def with_operations(found: Recording, limits: Limits) -> Recording:
 
 
 def calls_without_clients(records: Records) -> Recording:
-    """Return the completions of a file that records neither clients nor invocations."""
+    """Return one call per completion row, for a transaction file without clients or times."""
     outcomes = outcomes_of(records.columns["kind"], records.lines)
     nothing, values = [None] * len(outcomes), records.columns["value"]
     names = ["txn"] * len(outcomes)

@@ -33,7 +33,10 @@ _UNITS_APART = 1000
 
 
 def calls_of_wholes(records: Records, numbers: Numbers) -> tuple[Recording, Sequence[int]]:
-    """Return the calls, and for each its row in `records`."""
+    """Read `records` that have one row per call, with its start and end time.
+
+    Returns the calls, and the row of each in `records`. Rows of the nemesis become faults.
+    """
     clock, lines = read_times(records, SPAN, numbers), records.lines
     begins, ends = _spans(records, clock.times)
     if "invoked" not in records.units or "returned" not in records.units:
@@ -79,7 +82,7 @@ def calls_of_wholes(records: Records, numbers: Numbers) -> tuple[Recording, Sequ
 
 
 def _outcomes(records: Records, rows: Sequence[int], ends: Sequence[Any]) -> list[str]:
-    """Return the outcome of each row, by its status and its end time."""
+    """Return the outcome that each row's status cell names, or `RETURNED` if it has none."""
     outcomes = [RETURNED] * len(ends)
     if "kind" in records.columns:
         cells = records.columns["kind"]
@@ -94,7 +97,7 @@ def _outcomes(records: Records, rows: Sequence[int], ends: Sequence[Any]) -> lis
 
 
 def _spans(records: Records, times: dict[str, list[Any]]) -> tuple[list[Any], list[Any]]:
-    """Return when each call began, and when it ended, if it did."""
+    """Return the start and end time of each call, deriving a missing one from its duration."""
     begins, ends = (times.get(name) or [None] * len(records.lines) for name in SPAN[:2])
     if "duration" in times:
         begins, ends = [*begins], [*ends]
@@ -118,7 +121,7 @@ def _spans(records: Records, times: dict[str, list[Any]]) -> tuple[list[Any], li
 
 
 def _check_units(lines: Sequence[int], begins: Sequence[Any], ends: Sequence[Any]) -> None:
-    """Raise if all ends make sense only in a smaller unit than the beginnings have."""
+    """Raise `FileError` if `ends` seem to be in a smaller unit than `begins`, such as ms and s."""
     if any(end < begin * _UNITS_APART for begin, end in zip(begins, ends, strict=True) if end):
         return
     ended = [row for row, end in enumerate(ends) if end is not None]

@@ -1,4 +1,4 @@
-"""Adds that return the value of their counter, as Redis's INCR and fetch-and-add do."""
+"""A counter model for increments that return a value, such as Redis's INCR or fetch-and-add."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class BlindAdd(Add):
 
 @dataclass(frozen=True)
 class FetchingCounter(SequentialObject):
-    """A counter whose adds return its new value, or else its old one."""
+    """A counter whose adds return the new value if `returns_new`, and otherwise the old one."""
 
     initial: int
     returns_new: bool
@@ -48,7 +48,7 @@ def has_add_results(found: Recording) -> bool:
 
 
 def adds_of(found: Recording) -> FileHistory:
-    """Return the adds that did not fail, as operations of `FetchingCounter`."""
+    """Return the history of the adds in `found` that did not fail, for `FetchingCounter`."""
     adds = found.only([row for row, x in enumerate(found.kinds) if x == "add"]).without_failed()
     ends = zip(adds.results, adds.returned, strict=True)
     results = [x if type(x) is int and end is not None else None for x, end in ends]

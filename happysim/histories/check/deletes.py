@@ -1,4 +1,4 @@
-"""Deletes that say whether their key existed, as Redis's DEL does."""
+"""A key-value model for deletes that return whether the key existed, such as Redis's DEL."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class RemovingStore(SequentialObject):
 
     @property
     def default(self) -> Any:
-        """What a read of a missing key returns."""
+        """The value that a read of a missing key returns."""
         return self.store.default
 
     def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
@@ -52,7 +52,7 @@ class RemovingStore(SequentialObject):
 
 
 def delete_results(found: Recording) -> dict[int, bool]:
-    """Return whether the key existed, for the row of each delete whose result says so."""
+    """Map the row of each delete with a true or false result to whether its key existed."""
     words = {
         row: word_of(found.results[row])
         for row, kind in enumerate(found.kinds)
@@ -63,7 +63,7 @@ def delete_results(found: Recording) -> dict[int, bool]:
 
 
 def with_removals(found: FileHistory, store: KeyValue) -> tuple[FileHistory, SequentialObject]:
-    """Return the history and the model in which the results of deletes are checked."""
+    """Return `found` and `store`, adapted so that the results of deletes are checked too."""
     operations, results = [*found.operations], [*found.results]
     existed = delete_results(found.unplaced)
     for row, result in existed.items():

@@ -1,4 +1,7 @@
-"""Searches for an order in which some calls are free: they take effect at any time, or never."""
+"""Linearizability of a subset of a history, used to minimize a counterexample.
+
+The calls outside the subset are *free*: each may take effect at any time, or never.
+"""
 
 from __future__ import annotations
 
@@ -25,17 +28,20 @@ from happysim.spec.objects import (
 )
 from happysim.worlds.history import History
 
-# The budget of configurations for all searches on one part, and for a single search.
+# Limits on visited configurations: for all searches of one `FreeCalls`, and for each search.
 _BUDGET, _BUDGET_OF_ONE = 100_000, 5_000
 
 
 class TooMuch(Exception):
-    """A search has exceeded its budget."""
+    """Minimizing a counterexample has exceeded its budget."""
 
 
 @dataclass(frozen=True)
 class _Free:
-    """A free operation, which takes effect only if it gives its recorded result."""
+    """Wraps an operation that may take effect at any time, or never.
+
+    If `is_done`, the call returned `result`, and it takes effect only in a state that gives that.
+    """
 
     operation: Any
     result: Any
@@ -43,7 +49,7 @@ class _Free:
 
 
 class _WithFree(SequentialObject):
-    """A sequential specification that also accepts free operations."""
+    """Wraps the model `object` so that it also accepts `_Free` operations."""
 
     def __init__(self, object: SequentialObject) -> None:
         self.object, self.initial = object, object.initial
@@ -65,7 +71,11 @@ class _WithFree(SequentialObject):
 
 
 class FreeCalls:
-    """The calls on one part of an object. *Held* calls keep their times; the rest are free."""
+    """Checks subsets of `calls`, which all use one key of `object`, for linearizability.
+
+    The calls in the subset are *held*: they keep their times and results. The others are *free*:
+    each may take effect at any time, or never.
+    """
 
     def __init__(self, calls: Sequence[TimedCall], object: SequentialObject) -> None:
         self.calls, self.object = calls, object
@@ -87,10 +97,10 @@ class FreeCalls:
             self._writers[freeze(written[0])].append(at)
 
     def order(self, held: Collection[int]) -> tuple[bool, tuple[int, ...]]:
-        """Return whether the `held` calls are linearizable with any free ones, and the order.
+        """Check whether the calls with indexes `held` are linearizable, with the others optional.
 
-        If they are not, the order is the longest one found. Raises `TooMuch` if the budget runs
-        out.
+        Returns the verdict and a linearization, or the longest partial one if there is none. Raises
+        `TooMuch` if the budget runs out.
         """
         events = [(str(at), *self.calls[at][1:]) for at in held]
         for at in self._helpful(held):
@@ -106,7 +116,7 @@ class FreeCalls:
         return found.holds, tuple(int(call.client) for call in found.order)
 
     def can_join(self, at: int, order: Sequence[int]) -> bool:
-        """Return whether call `at` can be inserted into `order`, given its time and result."""
+        """Return whether call `at` fits into the linearization `order`, by its times and result."""
         first = max((n for n, each in enumerate(order, 1) if self.is_before(each, at)), default=0)
         last = next((n for n, each in enumerate(order) if self.is_before(at, each)), len(order))
         return any(
@@ -130,7 +140,7 @@ class FreeCalls:
         return True
 
     def _helpful(self, held: Collection[int]) -> Iterator[int]:
-        """Yield the free calls that may be needed, because they write values that others read."""
+        """Yield the calls outside `held` that may write a value which a call in `held` needs."""
         if self._writers is None or any(self.calls[at].result is False for at in held):
             read = [self.calls[at].result for at in held if self.calls[at].returned is not None]
             others = (at for at in self._effective if at not in held)
@@ -151,7 +161,7 @@ class FreeCalls:
 
 
 def _may_be_in(operation: Any, read: Sequence[Any]) -> bool:
-    """Return False if `operation` appends a string or list that appears in nothing `read`."""
+    """Return False if `operation` appends a string or list that none of the `read` values has."""
     if not isinstance(operation, Append) or not isinstance(operation.value, str | tuple):
         return True
     if isinstance(operation.value, str):
@@ -170,7 +180,7 @@ def _written(operation: Any, object: SequentialObject) -> tuple[Any] | None:
 
 
 def _needed(call: TimedCall) -> tuple[Hashable, ...]:
-    """Return the values that `call` must find in its register."""
+    """Return the value that `call` read or compared with, as a 1-tuple; () if there is none."""
     match call.operation:
         case Read() | Get() if call.returned is not None:
             return (call.result,)

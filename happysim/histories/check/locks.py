@@ -1,4 +1,4 @@
-"""Locks in history files, which do not say whether only the holder may release one."""
+"""Lock checking for history files, which do not say whether only the holder may release."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class OwnedLock(SequentialObject):
 
 
 def _owners(found: Recording) -> list[Any]:
-    """Return the arguments if every call has one, and otherwise the clients."""
+    """Return the lock owner of each call: its argument if all calls have one, else its client."""
     are_named = all(each is not None and type(each) is not bool for each in found.values)
     return [*(found.values if are_named else found.clients)]
 
@@ -65,7 +65,10 @@ def with_owners(found: FileHistory) -> FileHistory:
 
 
 def without_foreign_refusals(found: FileHistory) -> FileHistory:
-    """Drop the failed releases of callers that hold nothing: the lock may be free or taken."""
+    """Return `found` without the failed releases by clients that did not hold the lock.
+
+    Such a release fails whether the lock is free or taken, so it constrains nothing.
+    """
     calls, kept, held = found.unplaced, [], dict[Any, Any]()
     owners = _owners(calls)
     for row in sorted(range(len(owners)), key=calls.invoked.__getitem__):

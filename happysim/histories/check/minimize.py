@@ -26,16 +26,16 @@ from happysim.spec.nondeterministic import Answered, NondeterministicObject, Sub
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.worlds.history import History
 
-# The maximum number of calls in a part, and of candidates that are tried for each addition.
+# Limits on the calls in a counterexample, and on the candidates tried for each added call.
 _CALLS_MAX, _TRIED_MAX = 40, 500
 
 
 class WrongPart(NamedTuple):
-    """A set of calls that proves a violation, as indexes into the checked calls.
+    """A small set of calls that proves non-linearizability, as indexes into the checked calls.
 
-    `order` is their longest linearizable prefix, including free calls. `last` is the call whose
-    return no order explains. If minimizing ran out of budget, `is_smallest` is False and `calls`
-    has all calls that began before that return.
+    `order` is their longest partial linearization, which may include other calls. `last` is the
+    first call whose result no linearization explains. If minimizing ran out of budget,
+    `is_smallest` is False and `calls` has all calls that began before `last` returned.
     """
 
     calls: tuple[int, ...]
@@ -80,7 +80,7 @@ def smallest_part(
 
 
 def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[int, ...]]:
-    """Return a non-linearizable set of calls that contains `last`, and its longest order."""
+    """Add calls to `{last}` until the set is not linearizable; return it and its longest order."""
     held = {last}
     while len(held) < _CALLS_MAX:
         limits.check()
@@ -92,7 +92,7 @@ def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[
 
 
 def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
-    """Return a free call that does not fit `order`, an order of the `held` calls."""
+    """Choose the next call to add to `held`: one that contradicts their linearization `order`."""
     for number, at in enumerate(order):
         for later in order[number + 1 :]:
             if free.is_before(later, at):
@@ -114,7 +114,10 @@ def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
 def _first_wrong(
     calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits
 ) -> tuple[list[int], list[TimedCall]]:
-    """Return the calls on a failing part of `object`, cut after the first unexplained return."""
+    """Return the shortest non-linearizable prefix of the calls on one key of `object`.
+
+    The result is the indexes of those calls in `calls`, and the calls themselves.
+    """
     numbers = _broken_part(calls, object, found, limits)
     part = [calls[at] for at in numbers]
     returns = sorted(call.returned for call in part if call.returned is not None)
@@ -134,7 +137,7 @@ def _broken_part(
         parts.setdefault(freeze(object.key(call.operation)), []).append(at)
     if found.order:
         return parts[freeze(object.key(found.order[0].operation))]
-    # The failing part is one in which not even one call can come first.
+    # No call was linearized, so `found` does not show which key fails. Check each key.
     return next(
         part
         for part in parts.values()
@@ -161,7 +164,11 @@ def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:
 
 
 def _stuck_at(calls: Sequence[TimedCall], found: Linearization) -> int:
-    """Return the first return missing from the longest order, which is often the wrong one."""
+    """Return the earliest return time of the `calls` missing from the partial order `found.order`.
+
+    The violation is often at that return, so the search for the shortest failing prefix starts
+    there.
+    """
     placed = Counter(call.client for call in found.order)
     left = []
     for call in sorted(calls, key=lambda call: call.invoked):
@@ -172,7 +179,10 @@ def _stuck_at(calls: Sequence[TimedCall], found: Linearization) -> int:
 
 
 def _first(holds: Callable[[int], bool], guess: int, last: int) -> int:
-    """Return the least number for which the monotonic `holds` is true, as it is for `last`."""
+    """Return the least n in [0, `last`] with `holds(n)`, by galloping search from `guess`.
+
+    `holds` must be monotonic, and true for `last`.
+    """
     low, high, step = -1, last, 1
     if guess < last and holds(guess):
         high = guess

@@ -35,7 +35,10 @@ MODELS = tuple(_TAKES)
 
 
 def model_name(name: str | None, found: FileHistory) -> str:
-    """Return `name`, or else the first model that has all operations. Raises `FileError`."""
+    """Return the model `name` or, if None, the first model that supports all calls in `found`.
+
+    Raises `FileError` if the model lacks one of the operations.
+    """
     kinds = set(map(type, found.operations))
     fitting = [each for each, takes in _TAKES.items() if kinds <= set(takes)]
     name = name or next(iter(fitting), "kv")
@@ -50,7 +53,10 @@ def model_name(name: str | None, found: FileHistory) -> str:
 
 
 def model_of(name: str | None, found: FileHistory, initial: Any = None) -> SequentialObject:
-    """Return the object for `model_name`. A register with keys is one register for each key."""
+    """Return the sequential specification called `name`, or infer one from the calls in `found`.
+
+    `initial` is the initial value of a register. Calls with keys get one register per key.
+    """
     name = model_name(name, found)
     _check_reads(found.unplaced, initial)
     if name in ("queue", "lock"):

@@ -21,9 +21,9 @@ from happysim.spec.transactions.transaction import APPEND, READ
 
 @dataclass(frozen=True)
 class Registers(SequentialObject):
-    """Registers that a `Transact` reads and writes at once; each holds `default` at first.
+    """A model of many registers, which one `Transact` operation reads and writes atomically.
 
-    The result is what was read, in order.
+    Each register starts as `default`. A transaction's result is the tuple of the values it read.
     """
 
     default: Any = None
@@ -62,7 +62,10 @@ class Registers(SequentialObject):
 
 
 def calls_of_registers(recording: Recording, limits: Limits) -> FileHistory:
-    """Return the transactions of a file as calls. Raises `FileError` if one cannot be a call."""
+    """Convert each transaction in `recording` to one `Transact` call on the `Registers` model.
+
+    Raises `FileError` if a transaction has an append or no start time.
+    """
     recording = recording.without_failed()
     found = transactions_of(recording, limits)
     operations, results = [], []

@@ -27,10 +27,11 @@ def judge(
     seconds: float | None = None,
     memory_mib: float | None = None,
 ) -> Linearization:
-    """Check the calls `found` for linearizability, within the limits of `linearize`.
+    """Check the history `found` for linearizability against the model `object`.
 
-    Without limits, the default budget is far more than most histories need. If it runs out, the
-    verdict is unknown.
+    The limits are those of `linearize`. If none is given, a default budget applies that is far more
+    than most histories need. The verdict is unknown if a limit is reached, or if timestamps are
+    whole seconds and the verdict depends on how ties are broken.
     """
     limits = limits_for(found, budget, seconds, memory_mib)
     verdict = linearize(found.history, object, **limits)
@@ -45,7 +46,7 @@ def judge(
 def limits_for(
     found: FileHistory, budget: int | None, seconds: float | None, memory_mib: float | None
 ) -> dict[str, Any]:
-    """Return the given limits or, if there are none, a budget for the length of `found`."""
+    """Return keyword arguments for `linearize`: the given limits, or else a default budget."""
     if budget is None and seconds is None and memory_mib is None:
         budget = max(_BUDGET_LEAST, _BUDGET_A_CALL * len(found.operations))
     return {"budget": budget, "seconds": seconds, "memory_mib": memory_mib}

@@ -1,4 +1,4 @@
-"""Rewrites what client libraries log into the standard operations, outcomes and results."""
+"""Translates the terms of client libraries, such as `incr` or `KeyError`, to standard ones."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from happysim.histories.fields.outcomes import (
 from happysim.histories.fields.records import ignored_headings
 from happysim.histories.recording import INVOKE, OK, Reading, Records, mapped
 
-# These are not standard names, because users' own models have operations that are called so.
+# These are not in `calls.names`, because user-defined models may have operations of these names.
 _STEPS = dict.fromkeys(("incr", "increment", "inc", "incrby"), 1)
 _STEPS |= dict.fromkeys(("decr", "decrement", "dec", "decrby"), -1)
 _SYNONYMS = {"push": "enqueue", "pop": "dequeue", "sadd": "add", "smembers": "read"}
@@ -36,7 +36,10 @@ _NO_RESPONSE = re.compile(
 
 
 def use_synonyms(records: Records) -> None:
-    """Replace names such as `incr` and `push`. An increment without an amount adds 1."""
+    """Rewrite operation names such as `incr` and `push` in `records` to `add` and `enqueue`.
+
+    An increment without an amount adds 1, and the amount of a decrement is negated.
+    """
     names = records.column("op")
     if not any(word_of(each) in _SYNONYMS for each in set(names)):
         return
@@ -59,9 +62,10 @@ def use_synonyms(records: Records) -> None:
 
 
 def find_read_results(records: Records, reading: Reading, kinds: list[str]) -> str:
-    """Return the field for the results of reads that have only a value; empty if there are none.
+    """Decide which column has the result of reads whose `value` is filled but `result` is empty.
 
-    It is `value`, which is then copied, if the user says so or if no read has data as its result.
+    Returns "value" or "result", or "" if there is no such read. It is "value" if `reading` says so
+    or no read has data in `result`; the values are then copied to the `result` column of `records`.
     """
     missing = (None, "") if records.table.is_text else (None,)
     values, results = records.columns["value"], [*records.columns["result"]]
@@ -88,7 +92,10 @@ def says_absent(cell: Any) -> bool:
 
 
 def doubt_failures(records: Records) -> None:
-    """Make `failed` an unspecific error if the call only got no response."""
+    """Change the status `failed` to an unspecified error if the call only got no response.
+
+    After a timeout or a lost connection, the call may still have taken effect. Changes `records`.
+    """
     if not {"kind", "error"} <= records.columns.keys():
         return
     kinds, errors = [*records.columns["kind"]], [*records.columns["error"]]
@@ -99,7 +106,11 @@ def doubt_failures(records: Records) -> None:
 
 
 def read_absences(records: Records, reading: Reading, reads: list[bool]) -> tuple[str, ...]:
-    """Make the `reads` that found nothing return nil. Return other texts that may mean so."""
+    """Rewrite "not found" errors and results of reads in `records` to successful reads of nil.
+
+    `reads` says which rows are reads. Returns the ambiguous texts that were left alone but may also
+    mean "not found".
+    """
     result = "result" if "result" in records.columns else "value"
     blank, unclear = "" if records.table.is_text else None, list[str]()
     for field in ("error", result):

@@ -43,7 +43,7 @@ _ONCE = ("op", "key", "value", "result", "kind", "invoked", "returned")
 _KNOWN = {
     name: (field, at) for field, all_ in _NAMES.items() for at, name in enumerate(all_.split())
 }
-# By fields: the redundant words in their headings, as in `client_id`, `start_time` and `ts_end`.
+# The redundant words in the headings of these fields, as in `client_id` and `ts_end`.
 _BESIDE = {
     ("client", "op", "key"): re.compile(r"_(?:id|name|no|type)$"),
     ("invoked", "returned"): re.compile(
@@ -67,14 +67,14 @@ UNITS = {name: unit for unit, names in _UNITS.items() for name in names.split()}
 
 
 class KeptColumns:
-    """Decides which columns a parser keeps: the known and `named` ones, and the first others."""
+    """Chooses the columns that a parser stores: known and `named` ones, and the first 16 others."""
 
     def __init__(self, named: Collection[str]) -> None:
         self._named, self._room = named, _UNKNOWN_KEPT
         self.headings: dict[str, bool] = {}
 
     def keeps(self, heading: str) -> bool:
-        """Note a heading, and return whether its cells are needed."""
+        """Record `heading`, and return whether the parser should store its column."""
         if heading not in self.headings:
             is_known = heading in self._named or field_of(heading) is not None
             is_known = is_known or is_outcome_heading(heading)
@@ -85,7 +85,10 @@ class KeptColumns:
 
 @lru_cache(maxsize=1024)
 def field_of(heading: str) -> tuple[str, int, str] | None:
-    """Return the field for `heading`, the rank of that name, and its unit or ""."""
+    """Return the field that the column `heading` names, such as `client`; None if it is unknown.
+
+    The result is (field, rank, time unit or ""). Of two headings for a field, the lower rank wins.
+    """
     name = plain_name(heading)
     found = _lookup(name)
     if found is not None:
@@ -103,7 +106,7 @@ def is_outcome_heading(heading: str) -> bool:
 
 
 def unit_of(text: str) -> str | None:
-    """Return the unit that `text` names, or None."""
+    """Return the time unit that `text` names, such as "ms" for "(millis)", or None."""
     return UNITS.get(text.strip(" ()[]").lower().replace("µ", "u").replace("μ", "u"))
 
 
@@ -145,7 +148,10 @@ def _in_context(headings: Sequence[str]) -> dict[str, str]:
 
 
 def fields_of(headings: Iterable[str], line: int, without: Collection[str] = ()) -> dict[str, str]:
-    """Return the heading of each field that has one, except for the fields in `without`."""
+    """Map each field of a call, such as `client`, to the one of `headings` that names it.
+
+    The fields in `without` are skipped. Raises `FileError` at `line` if two headings are ambiguous.
+    """
     best: dict[str, tuple[int, str]] = {}
     headings = list(headings)
     meant = _in_context(headings)
@@ -169,7 +175,7 @@ def fields_of(headings: Iterable[str], line: int, without: Collection[str] = ())
 
 
 def _settle(found: dict[str, str], line: int, without: Collection[str]) -> None:
-    """Resolve the headings in `found` whose meaning depends on the others."""
+    """Reassign the `response_time` and `update` fields in `found`, given the other fields."""
     fields = {*found, *without}
     heading = found.pop("response_time", None)
     if heading is not None and fields.isdisjoint(("returned", "duration")):

@@ -32,7 +32,10 @@ Times = dict[str, Decimal]
 
 
 def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
-    """Return `texts` as seconds, or None if the first is neither a date nor a time of day."""
+    """Parse timestamps, given as (line, text) pairs, into a map from text to seconds.
+
+    Returns None if the first text is neither a date nor a time of day.
+    """
     found: dict[str, re.Match[str]] = {}
     for line, text in limits.each(texts):
         match = _WHOLE.fullmatch(text) if text and text not in found else found.get(text)
@@ -66,7 +69,7 @@ def dated(texts: Sequence[tuple[int, str]], limits: Limits) -> Times | None:
 def _check_alike(
     texts: Sequence[tuple[int, str]], found: dict[str, re.Match[str]], limits: Limits
 ) -> None:
-    """Raise if only some of `texts` have a date, a time zone or hours."""
+    """Raise `FileError` if only some of `texts` have a date, a time of day or a time zone."""
     first = found[texts[0][1]]
     for line, text in limits.each(texts):
         each = found[text]

@@ -11,12 +11,12 @@ from happysim.histories.fields.typed import NESTING_MAX, MapValue, SetValue
 
 _STRING = re.compile(r"""'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+\"""")
 _START = re.compile(r"[\[({]|(?:frozen)?set\(")
-# What neither JSON nor EDN writes, once each string is reduced to its opening quote.
+# Syntax that Python has but JSON and EDN lack. Strings are first reduced to their opening quote.
 _PYTHON = re.compile(r"""'|set\(|,\s*\)|True|False|None|\{[^\s,:{}]+[,}]|[\d)]:|\{\(""")
 
 
 def python_collection(text: str) -> Any:
-    """Return the collection that `text` spells in Python, or None if it is not clearly one."""
+    """Parse `text` as a Python collection literal; return None if it is not clearly one."""
     if not _START.match(text):
         return None
     bare = _STRING.sub(lambda match: match[0][0], text)

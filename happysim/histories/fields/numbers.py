@@ -40,14 +40,14 @@ def plain_letters(text: str) -> str:
 
 
 class Numbers:
-    """Reads the numbers of one file, which have `decimal` as their decimal mark."""
+    """Parses the numbers of one file. `decimal` is the file's decimal mark, "." or ","."""
 
     def __init__(self) -> None:
         self.decimal = "."
 
     @classmethod
     def of(cls, records: Records) -> Numbers:
-        """Return the reader for a text table. Raises `FileError` if its decimal mark is unclear."""
+        """Infer the decimal mark from `records`. Raises `FileError` if it is ambiguous."""
         made, unclear = cls(), list[tuple[int, str]]()
         made.decimal = ""
         for names in _COMPARED:
@@ -70,7 +70,10 @@ class Numbers:
         return made
 
     def _grouped(self, records: Records, column: list[str]) -> Iterator[tuple[int, str]]:
-        """Learn the decimal mark from a column, and yield the cells that have two readings."""
+        """Infer the decimal mark from `column`, and yield (line, text) for cells such as `1,200`.
+
+        In those cells the mark could be either a decimal mark or a thousands separator.
+        """
         joined = plain_letters("".join(column))
         has_commas = "," in joined
         if not has_commas and "." not in joined:
@@ -139,7 +142,10 @@ def has_lost_digits(text: str) -> bool:
 
 
 def are_rounded(numbers: Iterable[str]) -> bool:
-    """Return whether all long `numbers` have only zeros beyond a spreadsheet's precision."""
+    """Return whether a spreadsheet seems to have rounded `numbers` to 15 significant digits.
+
+    That is so if some have more digits, and all of those extra digits are zeros.
+    """
     long = [each for each in numbers if len(each) > _DIGITS_KEPT and each.isdecimal()]
     return bool(long) and all(set(each[_DIGITS_KEPT:]) == {"0"} for each in long)
 

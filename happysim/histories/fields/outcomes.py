@@ -16,7 +16,7 @@ _WORDS = {
     INFO: "info unknown timeout timed_out timedout crash crashed error indeterminate",
 }
 OUTCOMES = {word: outcome for outcome, words in _WORDS.items() for word in words.split()}
-# Only in a column of statuses: as a result, these may be the answers of a user's model.
+# The extra words apply only in a status column, because a user's model may return them as data.
 STATUSES = OUTCOMES | {"committed": OK, "rolled_back": FAIL}
 YES = frozenset({"true", "yes", "y", "1", "1.0"})
 NO = frozenset({"false", "no", "n", "0", "0.0"})
@@ -37,7 +37,10 @@ def word_of(cell: Any) -> str:
 
 
 def outcomes_of(cells: Sequence[Any], lines: Sequence[int], blank: str | None = None) -> list[str]:
-    """Return the outcome that each cell names; `blank` for an empty one, if that is allowed."""
+    """Map status `cells` to invoke, ok, fail or info. Raises `FileError` for an unknown word.
+
+    An empty cell maps to `blank`, or is an error if that is None.
+    """
     known = STATUSES if blank is None else STATUSES | {"": blank}
     made = mapped(lambda cell: known.get(word_of(cell)), cells)
     if None in made:

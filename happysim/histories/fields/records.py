@@ -15,14 +15,17 @@ _JEPSEN = {
     "process": "client", "type": "kind", "f": "op", "value": "value", "time": "time",
     "index": "index", "final": "final",
 }  # fmt: skip
-# What other tools add to Jepsen's keys. These are only used for what the value leaves out.
+# Fields that other tools add to Jepsen's. They are used only for data that `value` lacks.
 _BESIDE_JEPSEN = ("key", "expected", "update", "result", "time")
 _STRAY_BYTE = re.compile(r"\\udc[89a-f]")
 _CANDIDATES_MAX = 4
 
 
 def records_of(table: Table, named: Mapping[str, str], limits: Limits) -> Records:
-    """Return the columns of `table` by field. `named` gives the heading of some fields."""
+    """Assign the columns of `table` to the fields of a call, such as `client` and `op`.
+
+    `named` maps fields to the headings that the user chose. The others are inferred.
+    """
     for field, heading in named.items():
         if field not in FIELDS:
             raise FileError(f"there is no field {field!r}; the fields are {', '.join(FIELDS)}")
@@ -52,14 +55,14 @@ def records_of(table: Table, named: Mapping[str, str], limits: Limits) -> Record
 
 
 def _jepsen_fields(table: Table, headings: list[str]) -> dict[str, str]:
-    """Return the heading of each field if the entries are Jepsen's operations; else nothing."""
+    """Map fields to `headings` if `table` follows Jepsen's schema; otherwise return {}."""
     found: dict[str, str] = {}
     for heading in headings:
         field = _JEPSEN.get(plain_name(heading))
         if field and (field not in found or heading in _JEPSEN):
             found[field] = heading
     others = [(*meaning[:2], each) for each in headings if (meaning := field_of(each))]
-    # A field that Jepsen would name, but that has another name here, shows another convention.
+    # If the client, operation or value has a non-Jepsen heading, this is another schema.
     if {"client", "op", "value"} & {field for field, _, _ in others} - found.keys():
         return {}
     types = set(map(word_of, set(table.columns[found["kind"]]))) if "kind" in found else set()
@@ -75,7 +78,7 @@ def _jepsen_fields(table: Table, headings: list[str]) -> dict[str, str]:
 
 
 def _reconsider_kind(records: Records) -> None:
-    """Reassign a column such as `type` or `status` that does not hold outcomes."""
+    """Treat the `type` or `status` column as `ok` if it has booleans, or as `op` if operations."""
     words = set(map(word_of, set(records.columns["kind"]))) - {""}
     if words and words <= {"true", "false", "yes", "no"}:
         records.rename("kind", "ok")
@@ -84,7 +87,7 @@ def _reconsider_kind(records: Records) -> None:
 
 
 def _check_encoding(records: Records) -> None:
-    """Raise if a cell that is compared has bytes that are not UTF-8, like the rest of the file."""
+    """Raise `FileError` if a client, operation, key or value has bytes that are invalid UTF-8."""
     for name in ("client", "op", "key", "value", "expected", "update", "result"):
         for line, cell in zip(records.lines, records.column(name), strict=True):
             if _STRAY_BYTE.search(ascii(cell)):

@@ -66,7 +66,10 @@ def _has_statuses(cells: Collection[Any]) -> bool:
 
 
 def find_statuses(records: Records) -> None:
-    """Assign the field `code` by what the columns hold, because `status` and `code` are vague."""
+    """Find the column of HTTP or gRPC statuses by its cells, and make it the field `code`.
+
+    Headings such as `status` and `code` are too vague to decide this. Changes `records`.
+    """
     columns = records.columns
     if "code" not in records.named and plain_name(records.headings.get("code", "")) == "code":
         cells = set(columns["code"])
@@ -86,7 +89,10 @@ def find_statuses(records: Records) -> None:
 
 
 def statuses_of(records: Records, field: str) -> dict[Any, str | None]:
-    """Return the meaning of each cell of the field `code` or `grpc`. Raises `FileError`."""
+    """Map each distinct HTTP or gRPC status in the column of `field` to the call's outcome.
+
+    Raises `FileError` if the numbers could be either kind of status.
+    """
     cells, heading = set(records.columns[field]), records.headings[field]
     numbers = {_number(each) for each in cells} - {None}
     is_grpc = field == "grpc"
@@ -117,7 +123,10 @@ def _meaning(cell: Any, is_grpc: bool) -> str | None:
 
 
 def possible_outcomes(records: Records) -> dict[str, str | None]:
-    """Return the ignored headings that look like outcomes, each with a field that could read it."""
+    """Find the ignored columns of `records` that may say whether calls succeeded.
+
+    Maps each such heading to the field to suggest for it, to `LOG_LEVEL`, or to None.
+    """
     table, found = records.table, dict[str, str | None]()
     if "" in map(records.named.get, ("code", "grpc", "ok", "error")):
         return found
@@ -153,7 +162,7 @@ def possible_outcomes(records: Records) -> dict[str, str | None]:
 
 
 def ignored_outcome(heading: str, field: str | None) -> str:
-    """Return the warning about one of `possible_outcomes`."""
+    """Return the warning that the ignored column `heading` may hold outcomes, as `field`."""
     if field == LOG_LEVEL:
         return (
             f"the column {heading!r} is ignored as a log level, but has warnings or errors; if "

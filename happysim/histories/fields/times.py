@@ -22,7 +22,7 @@ from happysim.histories.fields.numbers import (
 from happysim.histories.fields.typed import Tagged
 from happysim.histories.recording import FileError, Records, shown
 
-# Powers of ten; minutes have none.
+# The power of ten that converts each unit to seconds. Minutes are handled separately.
 _POWERS = {"": 0, "s": 0, "ms": -3, "us": -6, "ns": -9}
 _EPOCH_SECONDS = 10**9, 10**10  # from the year 2001 to 2286
 _SIMPLE = re.compile(r"\d{1,40}(?:\.\d{1,40})?")
@@ -34,9 +34,9 @@ _FLOAT_DIGITS, _DIGITS_MAX = 15, 40
 
 
 class Clock(NamedTuple):
-    """The times in each column, None for an empty cell. `scale` converts them to `unit`.
+    """The parsed timestamps of a file, by field, with None for an empty cell.
 
-    `unit` is empty if the file does not state one.
+    Multiplying by `scale` converts them to `unit`, which is empty if the file does not state one.
     """
 
     times: dict[str, list[Any]]
@@ -46,7 +46,7 @@ class Clock(NamedTuple):
 
     @property
     def is_coarse(self) -> bool:
-        """Whether these are calendar times in whole seconds, which is longer than most calls."""
+        """Whether these are calendar times in whole seconds, too coarse to order most calls."""
         low, high = _EPOCH_SECONDS
         if self.scale > 1:
             return False
@@ -60,7 +60,7 @@ class Clock(NamedTuple):
 
 
 def read_times(records: Records, names: Sequence[str], numbers: Numbers) -> Clock:
-    """Return the comparable times of the fields `names`. Raises `FileError` for other cells."""
+    """Parse the time columns `names` of `records`. Raises `FileError` for an invalid cell."""
     columns = {name: records.columns[name] for name in names if name in records.columns}
     units = {records.units.get(name, "") for name in columns}
     if len(units) == 1 and (unit := units.pop()) in _POWERS and numbers.decimal == ".":
@@ -72,7 +72,7 @@ def read_times(records: Records, names: Sequence[str], numbers: Numbers) -> Cloc
 
 
 def _of_numbers(columns: dict[str, list[Any]]) -> dict[str, list[Any]] | None:
-    """Return typed columns as they are if they hold numbers that need no rounding."""
+    """Return EDN or JSON `columns` unchanged if they hold only finite numbers; otherwise None."""
     kinds = set(map(type, chain(*columns.values()))) - {type(None)}
     # The sum of a start and a duration would be rounded.
     if kinds <= {int} or (kinds <= {int, float} and "duration" not in columns):
@@ -83,7 +83,10 @@ def _of_numbers(columns: dict[str, list[Any]]) -> dict[str, list[Any]] | None:
 
 
 def _of_digits(columns: dict[str, list[str]]) -> dict[str, list[Any]] | None:
-    """Return columns of plain numerals as ints or floats, if these keep their exact order."""
+    """Parse `columns` of plain numerals as ints or floats (the fast path).
+
+    Returns None if a cell has another form, or if rounding could change the order of two times.
+    """
     digits = "".join(map("".join, columns.values())).encode(errors="replace")
     marks = digits.translate(None, b"0123456789")
     if marks.strip(b".") or (marks and "duration" in columns):
@@ -125,7 +128,7 @@ def _of_texts(texts: dict[str, list[str]], records: Records, numbers: Numbers) -
     moments = [*chain(*(each for name, each in cells.items() if name != "duration"))]
     by_date = dated(moments, records.limits)
     times: dict[str, list[Any]] = {}
-    first: dict[str, tuple[str, int, str]] = {}  # cells with a unit, and without
+    first: dict[str, tuple[str, int, str]] = {}  # the first cell with a unit, and without one
     for name, column in cells.items():
         made: dict[str, Decimal] = {}
         for line, text in records.limits.each(column):

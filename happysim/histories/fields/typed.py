@@ -1,4 +1,4 @@
-"""The values of EDN and JSON that Python has no immutable type for.
+"""Immutable types for the EDN and JSON values that Python lacks: keywords, sets, maps, tags.
 
 **Source**: the EDN specification, github.com/edn-format/edn, section "equality". Values of
 different types are never equal. Lists and vectors are one type, which is read as a tuple.
@@ -28,7 +28,7 @@ def too_deep(line: int) -> Exception:
 
 
 class Word(str):
-    """A name that is not equal to the string with the same characters."""
+    """The base of EDN keywords, symbols and characters, which never equal a plain string."""
 
     __slots__ = ()
     __hash__ = str.__hash__

@@ -28,7 +28,10 @@ _FLAT_LIST = re.compile(r"""\[([^\[\](){}"]*)\]|\(([^\[\](){}"]*)\)""")
 
 
 class Values:
-    """Reads the cells of one table. `structure` parses a cell with nested brackets or quotes."""
+    """Infers typed values from the text cells of one table.
+
+    `structure` is the parser for cells with nested brackets or quotes.
+    """
 
     def __init__(
         self, numbers: Numbers, structure: Callable[[str, int], Any], limits: Limits
@@ -40,7 +43,7 @@ class Values:
         self.long_numbers: list[tuple[int, str]] = []
 
     def read_all(self, lines: Sequence[int], columns: Sequence[Sequence[Any]]) -> list[list[Any]]:
-        """Return the values in columns whose cells are compared with each other."""
+        """Parse `columns` whose values are compared with each other, as writes and reads are."""
         if all(map(_are_integers, columns)):
             return [[int(cell) if cell else None for cell in column] for column in columns]
         made: list[list[Any]] = [[] for _ in columns]
@@ -53,7 +56,7 @@ class Values:
         """Return the value of a cell, or of a tuple of cells."""
         if isinstance(cell, tuple):
             return tuple(self.read(each, line) for each in cell)
-        if isinstance(cell, bool):  # the answer that a status stands for
+        if isinstance(cell, bool):  # a result derived from a status code
             return cell
         if cell is not None and cell not in self._known:
             self._known[cell] = self._text(plain_letters(cell), line)
@@ -78,7 +81,7 @@ class Values:
         return number_of(number)
 
     def _other(self, text: str, line: int) -> Any:
-        """Return the value of `[1 2]`, `(1, 2)`, a set or a map; any other text as it is."""
+        """Parse `text` as a collection such as `[1 2]`; return other text unchanged."""
         if (literal := python_collection(unicodedata.normalize("NFC", text))) is not None:
             return Simplifier(numbers=True).all([literal])[0]
         if match := _FLAT_LIST.fullmatch(text):

@@ -63,7 +63,10 @@ def _long_fields() -> Iterator[None]:
 
 
 def _header(beginning: str, separator: str, named: Collection[str]) -> tuple[int, int, list[str]]:
-    """Return how many known columns the best row names, its line, and its cells."""
+    """Find the row in `beginning` with the most known column names, when split at `separator`.
+
+    Returns the number of known names, the row's line, and its cells.
+    """
     best: tuple[int, int, list[str]] = 0, 0, []
     skips = f'{separator} "' in beginning
     reader = csv.reader(io.StringIO(beginning), delimiter=separator, skipinitialspace=skips)
@@ -97,7 +100,7 @@ class _Rows:
         table.columns = {name: [] for name in self._places}
 
     def read(self, text: str, start: int, line: int, limits: Limits) -> None:
-        """Add the rows from position `start`, which is on `line`."""
+        """Add the rows of `text` from offset `start`, which is on line `line`, to the table."""
         if text.find('"', start) >= 0:
             self._read_quoted(text, start, line, limits)
             return
@@ -142,7 +145,10 @@ class _Rows:
     def _add_columns(
         self, raw: Sequence[Sequence[str]], lines: Sequence[int], is_clean: bool
     ) -> bool:
-        """Add a block of rows if all of them are plainly calls; return whether they are."""
+        """Add a block of rows, given as the columns `raw`, if each is an ordinary call (fast path).
+
+        Returns False, and adds nothing, if the rows must be examined one by one.
+        """
         if self._op is None:
             return False
         columns = raw if is_clean else [[*map(_cell, column)] for column in raw]
@@ -183,7 +189,10 @@ class _Rows:
         table.lines.append(line)
 
     def _is_call(self, cells: Sequence[str]) -> bool:
-        """Return whether a row is a call, and note the units in a row below the header."""
+        """Return whether the row `cells` is a call, and not a rule, comment, total or row of units.
+
+        The units in a row of units are stored in the table.
+        """
         given = {at: cells[at] for at in self._fields if at < len(cells) and cells[at]}
         name = "" if self._op is None else given.get(self._op, "")
         if self._table.lines and name[:1].isalnum():

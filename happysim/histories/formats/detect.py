@@ -24,7 +24,10 @@ _REJOINED_MAX = 1 << 22  # characters; a damaged file is parsed up to six more t
 
 
 def table_of(text: str, named: Collection[str], limits: Limits) -> Table:
-    """Parse `text`, keeping the `named` columns in any case. Raises `FileError`."""
+    """Detect the format of `text` and parse it, always keeping the `named` columns.
+
+    Raises `FileError`.
+    """
     if not text or text.isspace():
         raise FileError("the file is empty")
     try:
@@ -52,7 +55,7 @@ def table_of(text: str, named: Collection[str], limits: Limits) -> Table:
 
 
 def _maps(text: str, named: Collection[str], limits: Limits) -> Table | None:
-    """Return the entries of EDN or JSON, or None if the text starts as neither."""
+    """Parse `text` as EDN maps or JSON objects; return None if it starts like neither."""
     first = _FIRST_KEY.match(text)
     if first is None:
         return None

@@ -119,7 +119,7 @@ class Edn(Syntax):
     def _compound(
         self, text: str, start: int, kind: str, token: str, stack: list[Any], as_entry: bool
     ) -> Any:
-        """Return the value that ends with a token other than an atom."""
+        """Return the string, character or collection that `token` completes."""
         try:
             if kind == "string":
                 return _string(token[1:-1])
@@ -202,7 +202,7 @@ def _collection(opener: str, items: list[Any], is_entry: bool) -> Any:
 
 
 def _prefixed(prefix: str, value: Any) -> Any:
-    """Return `value` as it is read after a tag or `#_`."""
+    """Apply the EDN `prefix` to `value`: a tag such as `#uuid`, or `#_`, which discards it."""
     if prefix == "#_":
         return _DISCARDED
     if isinstance(value, dict):

@@ -47,7 +47,7 @@ _NARROW = (
 
 
 def _token(key: str, entries: Sequence[dict[str, Any]]) -> str:
-    """Return a pattern for the values that `entries` have under `key`."""
+    """Return the narrowest regular expression for the values that `entries` have under `key`."""
     kinds = {type(each[key]) for each in entries if key in each}
     is_escaped = kinds == {str} and any(_ESCAPED.search(each.get(key, "")) for each in entries)
     fitting = (pattern for types, pattern in _NARROW if kinds <= types and not is_escaped)
@@ -55,12 +55,16 @@ def _token(key: str, entries: Sequence[dict[str, Any]]) -> str:
 
 
 def line_at(text: str, at: int) -> int:
-    """Return the number of the line that has position `at`."""
+    """Return the 1-based number of the line of `text` that contains offset `at`."""
     return text.count("\n", 0, at) + 1
 
 
 class Syntax(ABC):
-    """A notation for values. The four patterns describe an entry that is written on one line."""
+    """The parser interface that EDN and JSON implement for `EntryReader`.
+
+    `entry_start`, `key_form` and `between_keys` are regular expressions for the parts of a map on
+    one line. `nil` is the spelling of null.
+    """
 
     name: str
     nil: str
@@ -106,7 +110,10 @@ class Syntax(ABC):
 
 
 class EntryReader:
-    """Reads the entries of one text into `table`. `named` headings are kept in any case."""
+    """Reads the EDN maps or JSON objects in `text` into `table`, one row each.
+
+    Columns with `named` headings are always kept.
+    """
 
     def __init__(self, text: str, syntax: Syntax, named: Collection[str]) -> None:
         self._text, self._syntax, self._kept = text, syntax, KeptColumns(named)
@@ -183,7 +190,7 @@ class EntryReader:
         table.lines += lines
 
     def _learn(self, entries: Sequence[dict[str, Any]]) -> None:
-        """Expect the most common keys of `entries` from now on."""
+        """Compile the fast path's regex for the most common key sequence in `entries`."""
         syntax = self._syntax
         for keys, _ in Counter(map(tuple, entries)).most_common(1):
             if 0 < len(keys) <= 32 and all(map(_SIMPLE_KEY.fullmatch, keys)):
@@ -196,7 +203,10 @@ class EntryReader:
                 self._layout = keys, re.compile(pattern, re.MULTILINE | re.ASCII)
 
     def _add_block(self, block: str, line: int) -> bool:
-        """Add the entries of whole lines by the fast path. Return False if that is not possible."""
+        """Parse `block`, which starts on `line`, with the learned regular expression (fast path).
+
+        Returns False, and adds nothing, if the general parser must read the block.
+        """
         assert self._layout is not None
         keys, pattern = self._layout
         parts, step = pattern.split(block), len(keys) + 1
@@ -220,7 +230,10 @@ class EntryReader:
     def _with_gaps(
         self, columns: dict[str, list[Any]], gaps: list[str], line: int
     ) -> tuple[dict[str, list[Any]], list[int]]:
-        """Merge the entries in the text between matching lines into `columns`."""
+        """Parse the `gaps` that the regular expression skipped, and merge them into `columns`.
+
+        Returns the merged columns and their line numbers, in file order.
+        """
         lines, other_lines, others = list[int](), list[int](), list[Any]()
         for gap in gaps:
             if gap:

@@ -28,7 +28,7 @@ _BYTES_A_CHARACTER = 12  # of parsed short numbers, as a list and as a tuple
 
 
 class _Twice(ValueError):
-    """A key that occurs twice in one object."""
+    """A key occurs twice in one JSON object."""
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -48,7 +48,10 @@ def _float(text: str) -> float | Decimal:
 
 
 def _immutable(value: Any, depth: int) -> Any:
-    """Convert a list or dict. Raises RecursionError beyond the limit on nesting."""
+    """Convert a list to a tuple or a dict to a `MapValue`, recursively.
+
+    Raises RecursionError beyond `NESTING_MAX` levels.
+    """
     if depth > NESTING_MAX:
         raise RecursionError
     items = value if type(value) is list else [*value.values()]
@@ -100,7 +103,7 @@ def read_json(text: str) -> list[Any]:
 
 
 def json_table(text: str, named: Collection[str], limits: Limits) -> Table:
-    """Read JSON lines, an array, or one object that has the array beside a description."""
+    """Parse `text` as JSON lines, an array of entries, or an object with one such array."""
     syntax = Json(limits)
     at, tables = syntax.skip(text, 0), list[Table]()
     while key := _KEY.match(text, at):

@@ -14,7 +14,10 @@ _KEYED = re.compile(r":[\w-]|\"\w+\" *:")
 
 
 def rejoined(text: str) -> Iterator[tuple[str, str]]:
-    """Yield the rejoined text for each separator that fits: as maps, and as a log."""
+    """Yield candidate repairs of EDN, JSON or log `text` that a spreadsheet saved as CSV.
+
+    Each is a pair: the text to try as EDN or JSON, and the text to try as a Jepsen log.
+    """
     for separator in _SEPARATORS:
         try:
             rows = list(csv.reader(io.StringIO(text), delimiter=separator, strict=True))
@@ -22,10 +25,10 @@ def rejoined(text: str) -> Iterator[tuple[str, str]]:
             continue
         log = "\n".join(map("\t".join, rows))
         found = [(_MAPS.search(line), line) for line in map(",".join, rows)]
-        # Dropping a line with keys but no brackets would lose part of an entry.
+        # Skip this repair if it would drop a line with keys but no brackets.
         if not any(match is None and _KEYED.match(line.lstrip()) for match, line in found):
             yield "\n".join(match[0] if match else "" for match, _ in found), log
-        # Or the columns were moved, and the braces with them.
+        # Columns may have been reordered, which misplaces the braces: rebuild them per row.
         cells = [[cell.strip("{} ") for cell in row] for row in rows]
         if all(_KEYED.match(cell) for row in cells for cell in row):
             yield "\n".join(f"{{{','.join(row)}}}" if row else "" for row in cells), log

@@ -56,7 +56,7 @@ def time_at(recording: Recording, place: int | None) -> str:
 
 
 def beginning(recording: Recording) -> float:
-    """Return the origin from which displayed times are counted."""
+    """Return the offset to subtract from displayed times: the first time if it is large, or 0."""
     first = recording.clock[0] if recording.clock else 0.0
     return first if abs(first) > _LONG_AGO else 0.0
 

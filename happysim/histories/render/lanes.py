@@ -55,7 +55,10 @@ def lanes(
 
 
 def marks(part: WrongPart, wrong: str) -> dict[int, str]:
-    """Return the label of each call in `part`: its number in the order, or the mark `wrong`."""
+    """Return the label of each call in the counterexample `part`, by index.
+
+    That is its position in the partial linearization, or `wrong` if it does not fit, or a dot.
+    """
     if not part.is_smallest:
         return {at: wrong if at == part.last else "·" for at in part.calls}
     made = {at: wrong if not part.marked or at in part.marked else "·" for at in part.calls}
@@ -64,7 +67,7 @@ def marks(part: WrongPart, wrong: str) -> dict[int, str]:
 
 
 class _Picture:
-    """The layout of a violation: the column of each event."""
+    """Lays out a counterexample as a text timeline, giving each event a screen column."""
 
     def __init__(self, found: FileHistory, part: WrongPart, width: int, glyphs: _Glyphs) -> None:
         self.found, self.part, self.glyphs = found, part, glyphs
@@ -90,7 +93,7 @@ class _Picture:
         return made
 
     def _place(self, room: int) -> None:
-        """Give each event a column, in order and with room for the labels of calls."""
+        """Assign each event a screen column, with up to `room` characters per call label."""
         self.labels = {
             at: clip(f"{self.marks[at]} {brief(call, self.glyphs.arrow)}", room, self.glyphs.dots)
             if room

@@ -1,4 +1,4 @@
-"""Bounded unrolling: the part of a closure that runs of at most `steps_max` steps can use.
+"""Bounded unrolling: the part of the local state graphs that runs of `steps_max` steps use.
 
 A local step is pruned if the steps required before and after it (`step_bounds.py`) exceed the
 limit. Pruning removes messages, which may put more steps out of reach, so it is repeated to a fixed
@@ -36,9 +36,9 @@ class _ArcWithinReach(NamedTuple):
 def edges_within_reach(
     closure: Closure, ends: Sequence[EndVertices], steps_max: int
 ) -> list[list[Edge]] | None:
-    """Return each process's edges that a run to one of `ends` can take within `steps_max` steps.
+    """Return each process's edges that a run to one of `ends` can take in `steps_max` steps.
 
-    Return None if there is no such run.
+    Each of `ends` gives the allowed final vertices per process. Returns None if there is no run.
     """
     kept = _arcs_within_reach(closure.in_flight, _arcs_of(closure), ends, steps_max)
     return None if kept is None else [[each.arc.edge for each in own] for own in kept]
@@ -128,7 +128,10 @@ def _part_of(unrolled: UnrolledGraph, kept: list[_ArcWithinReach]) -> UnrolledGr
 def _arcs_within_reach(
     in_flight: dict[int, int], arcs: list[list[Arc]], ends: Sequence[EndVertices], steps_max: int
 ) -> list[list[_ArcWithinReach]] | None:
-    """Prune `arcs` to a fixed point. Return None if no end is within reach."""
+    """Repeatedly remove the `arcs` that no run of `steps_max` steps to one of `ends` can take.
+
+    Returns None if none of `ends` is reachable in that many steps.
+    """
     while True:
         bounds = StepBounds(in_flight, arcs, steps_max)
         kept = _arcs_within_bounds(bounds, ends)
@@ -143,7 +146,7 @@ def _arcs_within_reach(
 def _arcs_within_bounds(
     bounds: StepBounds, ends: Sequence[EndVertices]
 ) -> list[list[_ArcWithinReach]] | None:
-    """Return the arcs that `bounds` does not rule out, or None if no end is within reach."""
+    """Return the arcs that the step `bounds` allow, or None if none of `ends` is reachable."""
     # For each process and each set of its end vertices: the step counts needed to end there.
     groups: list[dict[frozenset[int] | None, list[StepCounts]]] = [{} for _ in bounds.arcs]
     for end in ends:

@@ -13,7 +13,10 @@ def with_states(box: Box, slot: int, states: tuple[int, ...]) -> Box:
 
 
 def merge_boxes(boxes: Sequence[Box]) -> list[Box]:
-    """Merge boxes that differ in only one process. The result covers the same combinations."""
+    """Merge `boxes` (products of local state sets) that differ in only one process's set.
+
+    The result covers the same global states.
+    """
     kept = list(boxes)
     for slot in range(len(kept[0]) if kept else 0):
         together: dict[Box, set[int]] = {}

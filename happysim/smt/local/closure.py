@@ -95,7 +95,7 @@ class Graph:
     edges: list[Edge] = field(default_factory=list)
 
     def states(self) -> tuple[int, ...]:
-        """Return the distinct local states, in order of discovery."""
+        """Return the numbers of the distinct local states, in order of discovery."""
         return tuple(dict.fromkeys(vertex.state for vertex in self.vertices))
 
     def is_down(self, tables: Tables, slot: int, vertex: int) -> bool:
@@ -132,7 +132,10 @@ class Closure:
         return self.start.tables
 
     def only_errors(self) -> Closure | None:
-        """Drop the edges to `RAISED` that have no `error`. Return None if no edge has one."""
+        """Return a copy whose only raising edges are those with a happysim `error`; None if none.
+
+        The steps after such an edge are unknown, so a proof must show that no run reaches one.
+        """
         if not any(edge.error for graph in self.graphs for edge in graph.edges):
             return None
         graphs = [
@@ -147,7 +150,7 @@ class Closure:
         return tuple(graph.states() for graph in self.graphs)
 
     def initial_down_vertices(self, slot: int) -> frozenset[int]:
-        """Return the vertices at which process `slot` is down, or none if it starts up."""
+        """Return the vertices at which process `slot` is crashed, if it is crashed initially."""
         graph = self.graphs[slot]
         if not graph.is_down(self.tables, slot, 0):
             return frozenset()
@@ -169,10 +172,10 @@ def build_closure(
     rounds: float = math.inf,
     copies_max: Callable[[int], float] | None = None,
 ) -> Closure:
-    """Compute the closure from the state `start`, exploring at most `rounds` steps deep.
+    """Build the local state graph of each process from `start`, at most `rounds` steps deep.
 
     `within` returns None for a state inside the bound. `copies_max` limits how many copies of each
-    envelope a process may receive.
+    message a process may receive.
 
     Raises `TooLargeError` after `effects_max` local steps or at `deadline` (a `time.perf_counter`
     value), and `NotCoveredError` if `within` reads more than local states.
@@ -299,7 +302,10 @@ class _ClosureBuilder:
         return Edge(source, RAISED, envelope, tuple(sends), effect.cost, effect.choice)
 
     def _effects(self, slot: int, state: int, envelope: int) -> Iterator[Effect | Edge]:
-        """Yield the effects of one event. A `HappysimError` becomes an edge to `RAISED`."""
+        """Yield the steps of process `slot` from `state` that receive `envelope` (-1: none).
+
+        A `HappysimError` from a handler becomes an edge to `RAISED`.
+        """
         tables = self.tables
         try:
             if envelope < 0:
@@ -315,7 +321,7 @@ class _ClosureBuilder:
             yield Edge(0, RAISED, envelope, (), 0, choice, str(error))
 
     def _add_edge(self, slot: int, edge: Edge, target: Vertex) -> None:
-        """Add `edge` if its target is inside the bound, and otherwise defer it."""
+        """Add `edge` if its `target` satisfies the state constraint `within`; else defer it."""
         if self.within is not None and not self._is_inside(slot, target.state):
             self.held[slot].append((slot, edge, target))
             return
@@ -364,7 +370,7 @@ class _ClosureBuilder:
         return False
 
     def _add_held(self) -> None:
-        """Add the deferred steps whose targets are now inside the bound."""
+        """Add the deferred steps whose targets now satisfy the state constraint `within`."""
         self.left_out = [set() for _ in self.held]
         for slot, held in enumerate(self.held):
             waiting, self.held[slot] = held, []

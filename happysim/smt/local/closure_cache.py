@@ -1,4 +1,4 @@
-"""A cache of the closures of a scenario's initial states."""
+"""A cache of the local state graphs (`Closure`) for each initial state of a scenario."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from happysim.worlds.world import World
 
 
 class ClosureCache:
-    """Closures by the name of their initial state, bounded by `within` and `max_depth`.
+    """Caches the local state graphs (`Closure`) by the name of their initial state.
 
-    `too_large` maps a name to the reason why its closure could not be computed.
+    The graphs are bounded by `within` and `max_depth`. `too_large` maps a name to the reason why
+    its graphs could not be computed.
     """
 
     def __init__(self, within: Callable[[World], str | None] | None, max_depth: int | None) -> None:
@@ -27,13 +28,14 @@ class ClosureCache:
 
     @property
     def are_cut(self) -> bool:
-        """Whether the bound `within` excluded a step from any of the closures."""
+        """Whether the state constraint `within` excluded a step from any cached graph."""
         return any(closure.is_cut for closure in self._made.values())
 
     def find(self, name: str, start: World, effects_max: int, deadline: float) -> Closure | None:
-        """Return the plain closure from `start` or, if that is too large, one with copy bounds.
+        """Return the local state graphs from the initial state `start`, cached under `name`.
 
-        Return None if neither is complete within `effects_max` local steps.
+        If they are too large, try again with limits on how often each message is received. Returns
+        None if neither attempt finishes within `effects_max` local steps.
         """
         if name in self._made:
             return self._made[name]

@@ -1,4 +1,4 @@
-"""Closures in which no message is received more often than it can be sent.
+"""Local state graphs in which no message is received more often than it can be sent.
 
 A plain closure lets a message arrive any number of times. That is too generous for a network that
 does not duplicate, and the closure is infinite if each arrival leads to a new local state, as in a
@@ -39,7 +39,7 @@ def build_closure_with_copy_bounds(
     effects_max: int = 200_000,
     deadline: float = math.inf,
 ) -> Closure:
-    """Compute the closure from `start` with limits on message copies; see `build_closure`.
+    """Like `build_closure`, but receive no message more often than it can be sent.
 
     Requires `are_copies_bounded(start)`. Also raises `TooLargeError` if the limits keep growing.
     """

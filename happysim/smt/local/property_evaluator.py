@@ -1,9 +1,9 @@
 """Evaluates a property on all combinations of local states, with few calls.
 
 The property is called on one combination while its reads are recorded. The result also applies to
-every combination that agrees on the values read, and those form a box. Splitting the space at each
-read leaves smaller boxes, which are evaluated in turn. Each call yields one box, and the boxes
-partition the space.
+every combination that agrees on the values read. Those form a box: a product of one set of local
+states per process. Splitting the space at each read leaves smaller boxes, which are evaluated in
+turn. Each call yields one box, and the boxes partition the space.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _LOCAL = frozenset({"field", "status", "timers", "state", "past"})
 
 
 class BoxResult(NamedTuple):
-    """A property's result, and the box of local states to which it applies."""
+    """A property's result, and the set of global states (`box`) that all give that result."""
 
     box: Box
     wrong: str | None
@@ -105,7 +105,10 @@ class PropertyEvaluator:
         self._again.ask_at_end()
 
     def evaluate_around(self, space: Box, states: Sequence[int]) -> BoxResult:
-        """Evaluate the combination `states`, and return the result with its box within `space`."""
+        """Evaluate the property on the local `states`, one per process.
+
+        The result's box has all states in `space` that agree on the values that the property read.
+        """
         first = [
             (state, *(other for other in every if other != state))
             for state, every in zip(states, space, strict=True)
@@ -115,7 +118,10 @@ class PropertyEvaluator:
     def _evaluate_first(
         self, box: Box, before: tuple[int, int] | None
     ) -> tuple[BoxResult, list[Box]]:
-        """Evaluate the first combination of `box`. Return the result and the uncovered boxes."""
+        """Evaluate the property on the first global state in `box`.
+
+        Returns the result with the part of `box` that it applies to, and the rest as boxes.
+        """
         states = [each[0] for each in box]
         combinations = [states]
         if before is not None:
@@ -131,7 +137,10 @@ class PropertyEvaluator:
         return BoxResult(box, wrong, raised), others
 
     def _cut(self, box: Box, key: tuple[Any, ...]) -> tuple[Box, list[Box]]:
-        """Split `box` by whether a state agrees with the first combination on `key`."""
+        """Split `box` into the states that agree with its first state on `key`, and the rest.
+
+        `key` identifies a value that the property read, such as one field of one node.
+        """
         slot = key[1]
         values = [self._value(slot, state, key) for state in box[slot]]
         agree = tuple(s for s, value in zip(box[slot], values, strict=True) if value == values[0])

@@ -1,4 +1,4 @@
-"""Shrinks the graphs of a closure by slicing and bisimulation.
+"""Shrinks the local state graphs by slicing and bisimulation.
 
 Both reductions are exact for the given query:
 
@@ -28,7 +28,10 @@ Predicates = Sequence[Sequence[frozenset[int]]]
 
 @dataclass
 class ReducedClosure:
-    """A reduced closure. `classes[slot][vertex]` is the reduced vertex for a vertex of `full`."""
+    """Local state graphs after slicing and bisimulation (`closure`), with the `full` originals.
+
+    `classes[slot][vertex]` is the reduced vertex that represents `vertex` of process `slot`.
+    """
 
     closure: Closure
     full: Closure
@@ -76,9 +79,10 @@ class ReducedClosure:
 def reduce_closure(
     closure: Closure, predicates: Predicates, *, raising: bool = False
 ) -> ReducedClosure:
-    """Reduce `closure`, preserving whether a run can satisfy the `predicates`.
+    """Shrink the local state graphs in `closure` by slicing and bisimulation.
 
-    With `raising`, also preserve whether a handler can raise.
+    This preserves whether a run can satisfy the `predicates` and, with `raising`, whether a handler
+    can raise.
     """
     kept = [list(graph.edges) for graph in closure.graphs]
     before = -1
@@ -106,9 +110,10 @@ def _pruned(
     raising: bool,
     is_down: bool,
 ) -> list[Edge]:
-    """Return the edges that can lead to a useful message or to a state that is queried.
+    """Slice `edges`: keep those that lead to a `useful` send or to a state in `predicates`.
 
-    If the process starts down (`is_down`), its restart matters too: it may allow others to crash.
+    A message is useful if some step receives it. If the process is crashed initially (`is_down`),
+    its restart is kept too, because it may allow others to crash.
     """
     into: dict[int, list[int]] = {}
     for edge in edges:

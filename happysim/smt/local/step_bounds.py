@@ -36,7 +36,7 @@ def _is_below(one: StepCounts, other: StepCounts) -> bool:
 
 
 def lower_bound(vectors: Iterable[StepCounts]) -> list[StepCounts]:
-    """Return the minimal `vectors`, merged down to at most `_VECTORS_MAX`."""
+    """Return the Pareto-minimal `vectors` of step counts, merged to at most `_VECTORS_MAX`."""
     bound = LowerBound()
     for vector in sorted(set(vectors), key=lambda each: (sum(each), each)):
         bound.add(vector)
@@ -44,7 +44,10 @@ def lower_bound(vectors: Iterable[StepCounts]) -> list[StepCounts]:
 
 
 class LowerBound:
-    """A set of vectors such that every run has taken at least the counts of one of them."""
+    """A lower bound on the number of steps per process, as a set of alternative vectors.
+
+    In every run, each process has taken at least as many steps as one of the vectors says.
+    """
 
     def __init__(self) -> None:
         self.vectors: list[StepCounts] = []
@@ -108,7 +111,10 @@ class StepBounds:
     def _needed(
         self, slot: int, arc: Arc, place: tuple[int, int], new: StepCounts
     ) -> Iterator[StepCounts]:
-        """Yield the counts after `arc`, given the `new` vector of its source vertex or message."""
+        """Yield the step counts after taking `arc`, given a `new` lower bound for `place`.
+
+        `place` is the arc's source vertex, or the message that it receives.
+        """
         others = [new]
         if arc.edge.receives >= 0:
             message = -1, arc.edge.receives
@@ -120,7 +126,7 @@ class StepBounds:
                 yield needed
 
     def steps_to_end(self, ends: EndVertices) -> list[StepCounts]:
-        """Return the counts needed for all processes to reach `ends`, or [] if they cannot."""
+        """Return lower bounds on each process's steps to reach `ends`; [] if unreachable."""
         needed = [self.zeros]
         for slot, own in enumerate(ends):
             if own is None:
@@ -139,10 +145,11 @@ class StepBounds:
     def floors(
         self, slot: int, own: frozenset[int] | None, ends: list[StepCounts]
     ) -> Iterator[tuple[int, int, StepCounts]]:
-        """Yield `(arc index, rest, floor)` for each arc of process `slot` on a path to `own`.
+        """Yield lower bounds on the length of runs in which process `slot` ends in `own`.
 
-        `floor` is the minimum step count of each process in a run that takes the arc and ends
-        there. `rest` is its total without the process's own steps up to and including the arc.
+        There is an `(arc index, rest, floor)` for each arc on a path to a vertex in `own`. `floor`
+        is the minimum step count of each process in a run that takes the arc and ends there. `rest`
+        is its total without the process's own steps up to and including the arc.
 
         For the other processes, `floor` is the maximum of three bounds: the steps before the arc,
         those for the messages received after it, and those for `ends`. The last also bounds the

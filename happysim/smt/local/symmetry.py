@@ -1,4 +1,4 @@
-"""Symmetry reduction: of the boxes that differ only by a renaming of nodes, query just one.
+"""Symmetry reduction: of the state sets that differ only by renaming nodes, query just one.
 
 Two nodes are symmetric if swapping their names in every local state and message maps each edge of
 the closure to an edge. This is verified edge by edge, so nothing is assumed about the nodes' class
@@ -26,7 +26,7 @@ Swap = tuple[list[int], list[dict[int, int]]]
 
 
 def swaps(closure: Closure) -> list[Swap]:
-    """Return every swap of two nodes that maps `closure` to itself."""
+    """Return the symmetries of the local state graphs in `closure` that swap two nodes."""
     processes = closure.tables.processes
     found = []
     for one, other in combinations(range(len(processes)), 2):
@@ -41,7 +41,10 @@ def swaps(closure: Closure) -> list[Swap]:
 
 
 def representatives(boxes: Sequence[Box], swapping: Sequence[Swap]) -> list[Box]:
-    """Return boxes whose images under `swapping` contain each of `boxes`."""
+    """Reduce the state sets `boxes` by symmetry, under the node swaps in `swapping`.
+
+    Each of `boxes` is contained in some image of a returned box.
+    """
     kept: list[Box] = []
     left = list(boxes)
     while left:
@@ -74,7 +77,7 @@ def _images(box: Box, swapping: Sequence[Swap]) -> list[Box]:
 
 
 def _swap(closure: Closure, one: int, other: int) -> Swap | None:
-    """Return the swap of slots `one` and `other`, or None if it is not a symmetry."""
+    """Return the swap of processes `one` and `other`, or None if it is not a symmetry."""
     tables = closure.tables
     names = {tables.names[one]: tables.names[other], tables.names[other]: tables.names[one]}
     places = list(range(len(tables.names)))
@@ -119,7 +122,7 @@ def _image(vertex: Vertex, states: dict[int, int], envelopes: dict[int, int]) ->
 def _states(
     closure: Closure, places: list[int], names: dict[str, str]
 ) -> list[dict[int, int]] | None:
-    """Map each slot's local states to their renamed forms. Return None if not a bijection."""
+    """Map each local state to the one with node `names` swapped; None if not a bijection."""
     tables = closure.tables
     keys: list[dict[Any, int]] = []
     for slot, states in enumerate(closure.space):
@@ -140,7 +143,7 @@ def _states(
 
 
 def _envelopes(closure: Closure, places: list[int], names: dict[str, str]) -> dict[int, int] | None:
-    """Map each envelope to its renamed form. Return None if that is not a bijection."""
+    """Map each message to the one with node `names` swapped; None if not a bijection."""
     values = closure.tables.envelopes.values
     used = dict.fromkeys(closure.in_flight)
     for graph in closure.graphs:

@@ -31,7 +31,10 @@ _BEFORE = -1
 
 
 class Arc(NamedTuple):
-    """An edge between two vertex copies. `target` may be `RAISED`, or equal `source` in a loop."""
+    """An edge of an unrolled graph: a copy of `edge` between two copies of vertices.
+
+    `target` may be `RAISED`, or equal `source` in a self-loop.
+    """
 
     edge: Edge
     source: int
@@ -64,16 +67,16 @@ class UnrolledGraph:
 def unroll(
     graph: Graph, useful: frozenset[int], layers: int, down: frozenset[int] = frozenset()
 ) -> UnrolledGraph:
-    """Unroll `graph` into at most `layers` layers.
+    """Unroll the cycles of `graph`, with at most `layers` copies of each vertex.
 
-    `useful` holds the envelopes that some step receives. `down` holds the vertices at which the
-    process is down, if it starts down.
+    `useful` holds the messages that some step receives. `down` holds the vertices at which the
+    process is crashed, if it is crashed initially.
     """
     return _Unroller(graph, useful, layers, down).run()
 
 
 def layers_needed(graphs: Sequence[Graph]) -> int:
-    """Return the number of layers that preserves every walk of all `graphs`."""
+    """Return how many copies of each vertex an unrolling of `graphs` needs to lose no run."""
     useful = frozenset(edge.receives for graph in graphs for edge in graph.edges) - {-1}
     return max(unroll(graph, useful, 1).layers_needed for graph in graphs)
 
@@ -123,7 +126,7 @@ class _Unroller:
         return found
 
     def _heights(self) -> dict[int, int]:
-        """Return the number of layers that each component needs."""
+        """Return how many unrolled layers each strongly connected component needs."""
         inner: dict[int, list[Edge]] = {}
         for edge in self.graph.edges:
             if self._stays(edge):

@@ -23,7 +23,7 @@ class ViolatingStep(NamedTuple):
 
 
 def violating_boxes(results: Iterator[BoxResult]) -> list[Box] | None:
-    """Return the boxes that violate the property, or None if there are too many to evaluate."""
+    """Return the state sets in `results` that violate the property; None if too many results."""
     wrong = []
     for number, result in enumerate(results):
         if number >= _EVALUATIONS_MAX:

@@ -9,10 +9,11 @@ from happysim.search.schedule import Run
 
 @dataclass
 class Answer:
-    """A run, a reason why the result is `unknown`, or neither, which means that no run exists.
+    """The result of searching for a run: the `run`, or why the result is `unknown`.
 
-    `shortest` means that the run is proved minimal. `faults` says whether fewer faults could be
-    enough, and `start` names the run's initial state.
+    If neither is set, it is proved that no such run exists. `shortest` means that the run is proved
+    minimal. `faults` says whether fewer faults could be enough, and `start` names the run's initial
+    state.
     """
 
     run: Run | None = None
@@ -25,7 +26,7 @@ class Answer:
 
     @property
     def is_proof(self) -> bool:
-        """Whether it is proved that no such run exists."""
+        """Whether it is proved that no run satisfies the query."""
         return self.run is None and not self.unknown
 
 

@@ -1,4 +1,4 @@
-"""Searches one closure for a run that violates or reaches a property."""
+"""Uses z3 to search the local state graphs for a run that violates or reaches a property."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ def _query_of_steps(closure: Closure, wrong: list[ViolatingStep]) -> Query:
 
 
 def _with_ends(closure: Closure, wrong: list[ViolatingStep]) -> Closure:
-    """Return a closure in which a walk can end with a step of `wrong` that it has taken before.
+    """Return a copy of the graphs in which a walk can end by repeating a step of `wrong`.
 
     Unrolling only preserves the final state and the messages of a walk, which never requires
     returning to a vertex. So each violating step on a cycle gets an extra edge, to a copy of its
@@ -156,11 +156,11 @@ def _find_run_by_proposals(
     limits: Limits,
     best: Answer | None,
 ) -> Answer:
-    """Check lazily: the solver proposes a run to a new combination, and `prop` is evaluated there.
+    """Check `prop` lazily: z3 proposes a run to a new global state, where `prop` is evaluated.
 
-    Each evaluation excludes every combination that agrees on the values read. This needs a formula
-    in which each process ends in exactly one state, so the relaxed formula cannot be used. After
-    the first counterexample, only shorter runs are proposed.
+    Each evaluation excludes every state that agrees on the values read. This needs a formula in
+    which each process ends in exactly one state, so the relaxed formula cannot be used. After the
+    first counterexample, only shorter runs are proposed.
     """
     if (searched := limits.search.find(MANY_WORLDS)) is not None:
         return searched

@@ -43,7 +43,7 @@ CLOCKS = ("integers", "reals", "bits")
 
 
 class ModelStep(NamedTuple):
-    """A step in a model: its time, its process and its edge."""
+    """A step of the run that z3 found: its time, its process (`slot`) and its graph edge."""
 
     time: float
     slot: int
@@ -60,7 +60,7 @@ class PossibleStep(NamedTuple):
 
 
 def pairs_to_count(arcs: Iterable[Arc], envelope: int) -> int:
-    """Return the number of pairs of `arcs` that counting the copies of `envelope` constrains."""
+    """Estimate the cost of `count_copies(envelope)`: the pairs of `arcs` that it constrains."""
     receivers = senders = 0
     for arc in arcs:
         receivers += arc.edge.receives == envelope
@@ -69,13 +69,14 @@ def pairs_to_count(arcs: Iterable[Arc], envelope: int) -> int:
 
 
 class Encoding:
-    """The formula of a closure, unrolled to at most `layers` layers, with its own solver.
+    """The z3 formula for the runs of the local state graphs in `closure`, with its own solver.
+
+    Cycles are unrolled to at most `layers` copies of each vertex. With `layers=0` the formula is
+    *relaxed*: inside a cycle, a process may take any step whose source it has visited. This
+    over-approximates any number of iterations of the cycle.
 
     With `bounded` graphs (`local/bounded_unrolling.py`), it covers only runs of bounded length. For
     those it is complete and counts message copies exactly.
-
-    With `layers=0` it is *relaxed*: inside a cycle, a process may take any step whose source it has
-    visited. This over-approximates any number of iterations of the cycle.
     """
 
     def __init__(
@@ -256,10 +257,10 @@ class Encoding:
     # -- numbers of copies -----------------------------------------------------------------------
 
     def count_copies(self, envelope: int) -> bool:
-        """Require each receipt of `envelope` to have its own copy. Return whether that is new.
+        """Add constraints that the message `envelope` is received at most as often as it is sent.
 
-        A duplicating network does not need this. The count is exact unless a repeatable step sends
-        the message.
+        Returns False if the formula already ensures that. A duplicating network does not need this.
+        The count is exact unless a step on a cycle sends the message.
         """
         if envelope in self._counted or envelope in self._received_once:
             return False
@@ -294,13 +295,13 @@ class Encoding:
 
     @property
     def counts_exactly(self) -> bool:
-        """Whether no counted message is sent by a repeatable step."""
+        """Whether `count_copies` lost no runs: no step on a cycle sends a counted message."""
         return not self._counted & self.repeatable
 
     # -- queries ---------------------------------------------------------------------------------
 
     def ends_in(self, box: Box) -> Any:
-        """Return the constraint that the run ends in `box`."""
+        """Return the constraint that each process ends in one of its local states in `box`."""
         return self.z3.And([self._end(slot, states) for slot, states in enumerate(box)])
 
     def _end(self, slot: int, states: tuple[int, ...]) -> Any:
@@ -346,7 +347,7 @@ class Encoding:
         return self.z3.And([self.before(end, last.at) for end in ends])
 
     def _end_of(self, slot: int, *, loops: bool) -> Any:
-        """Return a time after which process `slot` takes no step, or with `loops`, no loop."""
+        """Return a time after the last step of process `slot`; with `loops`, its last self-loop."""
         if (slot, loops) not in self._latest:
             latest = self._latest[slot, loops] = self._variable(f"z{slot}.{int(loops)}")
             for step in self.steps:

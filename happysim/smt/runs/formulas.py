@@ -27,7 +27,7 @@ _EFFORT_PAIR, _EFFORT_SECOND = 300, 10_000_000
 
 
 class Formula(NamedTuple):
-    """An encoding, the reduced closure that it encodes, and the goal as a term."""
+    """A z3 encoding of runs, the reduced graphs that it encodes, and the goal as a z3 term."""
 
     encoding: Encoding
     reduced: ReducedClosure
@@ -35,7 +35,10 @@ class Formula(NamedTuple):
 
 
 class Formulas:
-    """Builds the formulas of one query, and caches the latest of each kind."""
+    """Builds the z3 formulas for `query`: of all runs, and of runs of bounded length.
+
+    The latest formula of each kind is cached.
+    """
 
     def __init__(self, closure: Closure, query: Query, limits: Limits) -> None:
         self.query, self.limits = query, limits
@@ -53,16 +56,19 @@ class Formulas:
 
     @property
     def layers_max(self) -> int:
-        """The number of layers needed, capped by the limit."""
+        """How many layers to unroll cycles to: as many as needed, up to the user's limit."""
         return min(self.layers_needed, self.limits.layers_max)
 
     @property
     def edges(self) -> int:
-        """How many edges the reduced closure has."""
+        """The total number of edges in the reduced local state graphs."""
         return sum(len(graph.edges) for graph in self.reduced.closure.graphs)
 
     def of_all_runs(self, layers: int) -> Formula:
-        """Return the formula of all runs within the step limit, in `layers` layers (0: relaxed)."""
+        """Return the formula of all runs within the step limit, with cycles unrolled to `layers`.
+
+        With `layers=0`, cycles are over-approximated instead.
+        """
         known = self._in_layers
         if known is not None and known.encoding.layers == layers:
             return known
@@ -100,7 +106,7 @@ class Formulas:
         return formula
 
     def _within_reach(self, steps_max: int) -> ReducedClosure | None:
-        """Prune the closure to runs of at most `steps_max` steps. Return None if there is none."""
+        """Prune the graphs to runs of at most `steps_max` steps; None if there is no such run."""
         query, reduced = self.query, self.reduced
         edges = math.inf
         while (left := sum(len(graph.edges) for graph in reduced.closure.graphs)) < edges:
@@ -115,9 +121,10 @@ class Formulas:
     def count_copies(
         self, encoding: Encoding, envelopes: Iterable[int], effort: Effort, known: str
     ) -> str:
-        """Count the copies of `envelopes` in `encoding`. Return "", or the reason for failure.
+        """Refine `encoding` so that no message in `envelopes` is received more often than sent.
 
-        If they were all counted already, the reason is `known`.
+        Returns "" on success, `known` if the constraints were all present already, or the reason
+        why `effort` or the time does not allow adding them.
         """
         counted = False
         arcs = [step.arc for step in encoding.steps]

@@ -29,7 +29,7 @@ class SpuriousModel:
 
 
 def lifted(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> list[ModelStep]:
-    """Map `steps` of a reduced closure to steps of the full one."""
+    """Map `steps` of the `reduced` graphs to the corresponding steps of the full graphs."""
     at = [0] * len(reduced.classes)
     made = []
     for step in steps:
@@ -40,7 +40,10 @@ def lifted(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> list[ModelSte
 
 
 def is_walk(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> bool:
-    """Return whether each process's `steps` form a path, which a relaxed model need not."""
+    """Return whether each process's `steps` form a connected path from its initial vertex.
+
+    A model of the relaxed formula, which over-approximates cycles, may not.
+    """
     at = [0] * len(reduced.classes)
     for step in steps:
         if at[step.slot] != step.edge.source:
@@ -50,7 +53,10 @@ def is_walk(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> bool:
 
 
 def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | SpuriousModel:
-    """Convert `steps` of the full closure to choices, inserting duplicates as needed."""
+    """Convert the solver's `steps` to a schedule, inserting duplications as needed.
+
+    Returns `SpuriousModel` if a message is received more often than the fault budget allows.
+    """
     copies = Counter(closure.in_flight)
     left = closure.ledger.budgets[1]
     duplicates = closure.tables.network.kind == "duplicating"

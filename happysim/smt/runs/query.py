@@ -1,4 +1,4 @@
-"""A query about one closure, and the limits on the search for its answer."""
+"""A reachability query on the local state graphs, and the limits on answering it."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Query(NamedTuple):
     raising: bool = False
 
     def ends_of(self, closure: Closure) -> list[EndVertices]:
-        """Translate `ends` to vertices of `closure`."""
+        """Translate `ends` to the allowed final vertices of each graph in `closure`."""
         if self.raising:
             slots = range(len(closure.graphs))
             raised = frozenset({RAISED})

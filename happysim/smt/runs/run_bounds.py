@@ -53,9 +53,10 @@ def _bound_down(encoding: Encoding, down_max: int) -> None:
 
 
 def _outages(encoding: Encoding, slot: int) -> list[tuple[Any, Any, list[PossibleStep]]]:
-    """Return `(visited, entry time, outgoing steps)` for each copy at which `slot` is down.
+    """Return `(visited, entry time, outgoing steps)` for each vertex where `slot` is crashed.
 
-    An outgoing step restarts the process, or frees its disk and leaves it down in another state.
+    The vertices are those of the unrolled graph of process `slot`. An outgoing step restarts the
+    process, or frees its disk and leaves it down in another state.
     """
     closure, vertices = encoding.closure, encoding.graphs[slot].vertex
     leaving = [step for step in encoding.steps if step.slot == slot]
@@ -69,8 +70,8 @@ def _outages(encoding: Encoding, slot: int) -> list[tuple[Any, Any, list[Possibl
 def step_counters(encoding: Encoding) -> list[Any]:
     """Return unary step counters: for each process and n, whether it takes at least n steps.
 
-    Taking an arc implies its `floor`: the steps on its own process's path, and the steps that it
-    requires of the other processes.
+    Taking an arc implies its minimum counts in `floors`: the steps on its own process's path, and
+    the steps that it requires of the other processes.
     """
     z3, add = encoding.z3, encoding.solver.add
     floors = [floor for graph in encoding.graphs for floor in graph.floors]

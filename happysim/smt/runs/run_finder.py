@@ -30,10 +30,11 @@ _EFFORT_AFTER = 20_000_000
 
 
 class RunFinder:
-    """Answers one query by alternating between the formula of all runs and iterative deepening.
+    """Searches for a run that satisfies `query`, or proves that there is none.
 
-    The formula of all runs is tried relaxed first, then with more and more layers. If `best` holds
-    a known run, only shorter ones are searched for.
+    It alternates between the formula of all runs and iterative deepening. The former first
+    over-approximates cycles, and then unrolls them further and further. If `best` holds a known
+    run, only shorter ones are searched for.
     """
 
     def __init__(
@@ -55,7 +56,7 @@ class RunFinder:
 
     @property
     def is_whole(self) -> bool:
-        """Whether the closure contains every run within the step limit."""
+        """Whether the local state graphs contain every run within the step limit."""
         steps_max = self.limits.steps_max
         return self.reduced.full.rounds >= (math.inf if steps_max is None else steps_max)
 
@@ -98,7 +99,10 @@ class RunFinder:
     # -- all runs, and short ones ----------------------------------------------------------------
 
     def solve_all_runs(self, effort: Effort) -> Answer:
-        """Solve the formulas of all runs, resuming where the previous turn ran out of effort."""
+        """Query z3 about runs of any length, unrolling cycles further until it is decided.
+
+        If `effort` runs out, the next call resumes the query.
+        """
         for layers in list(self.layers):
             formula = self.formulas.of_all_runs(layers)
             encoding = formula.encoding
@@ -159,10 +163,11 @@ class RunFinder:
         most: int = 0,
         *more: Any,
     ) -> Answer:
-        """Solve `formula`, replay the model, and refine by counting copies until it is a real run.
+        """Solve `formula` and replay the model, refining the formula until the run is real (CEGAR).
 
-        If `measure` is given, the run may have at most `most` steps or faults. A duplicate counts
-        as both. `more` holds additional constraints.
+        Each refinement counts the copies of a message that the model received too often. If
+        `measure` is given, the run may have at most `most` steps or faults. A duplicate counts as
+        both. `more` holds additional constraints.
         """
         encoding = formula.encoding
         measures = [(measure, most)] if measure is not None else []

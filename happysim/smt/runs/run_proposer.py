@@ -14,7 +14,10 @@ from happysim.smt.runs.formulas import Formula, Formulas
 
 
 class RunProposer:
-    """Holds the formula of runs to unevaluated boxes, and the shortest counterexample so far."""
+    """Asks z3 for runs to global states on which the property has not been evaluated yet.
+
+    `best` is the shortest counterexample so far.
+    """
 
     def __init__(self, formulas: Formulas, best: Answer | None = None) -> None:
         self.formulas, self.best = formulas, best
@@ -48,7 +51,7 @@ class RunProposer:
         return encoding.solve(shorter, limits.seconds, limits.effort)
 
     def exclude(self, box: Box) -> None:
-        """Stop proposing runs that end in `box`, which has been evaluated."""
+        """Stop proposing runs that end in the state set `box`, which has been evaluated."""
         self.evaluated.append(box)
         self._exclude(box)
 
@@ -56,7 +59,7 @@ class RunProposer:
         self.encoding.solver.add(self.encoding.z3.Not(self.encoding.ends_in(box)))
 
     def add_answer(self, answer: Answer) -> None:
-        """Record the result of the search for a run into one violating box."""
+        """Record `answer`, the result of searching for a run into one set of violating states."""
         if answer.run is None:
             return
         self.all_shortest &= answer.shortest

@@ -1,8 +1,8 @@
 """The algorithm of `smt()`, which alternates between an explicit search and the solver.
 
-For each initial state: compute the closure, evaluate the property on every combination of local
-states, and ask the solver for a run that ends in a violating one. `unsat` proves that there is
-none. A model is only trusted after it has been replayed.
+For each initial state: compute the local state graphs (the closure), evaluate the property on every
+combination of local states, and ask the solver for a run that ends in a violating one. `unsat`
+proves that there is none. A model is only trusted after it has been replayed.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _FIRST_ATTEMPT_ROUNDS = (3, 5)
 
 
 class SmtProver:
-    """Proves or refutes the properties of one scenario, and caches its closures."""
+    """Proves or refutes the properties of one scenario, caching its local state graphs."""
 
     def __init__(self, policy: Smt, scenario: Scenario, bounds: Bounds) -> None:
         self.policy, self.scenario, self.bounds = policy, scenario, bounds
@@ -52,7 +52,7 @@ class SmtProver:
         self.evaluations = 0
 
     def prove(self, prop: Property) -> Verdict:
-        """See `Prover`. If the solver cannot decide, use the verdict of an exhaustive search."""
+        """Return the verdict on `prop`, from z3 or else from a completed explicit search."""
         limits = self._limits(prop)
         try:
             verdict = self._verdict(prop, limits)
@@ -171,9 +171,9 @@ class SmtProver:
         *,
         has_closure: bool = False,
     ) -> Answer:
-        """Search partial closures for a run, with each of the lengths in `every`.
+        """Search for a run in local state graphs that are cut off at each depth in `every`.
 
-        With `has_closure`, minimizing the run is left to the complete closure.
+        If the complete graphs are available (`has_closure`), the run is left to be minimized there.
         """
         steps = 0
         for rounds in every:
@@ -193,7 +193,7 @@ class SmtProver:
     def _answer_of_rounds(
         self, start: World, prop: Property, limits: Limits, rounds: int
     ) -> Answer | None:
-        """Search the closure of `rounds` steps. Return None if even that is too large."""
+        """Search the local state graphs cut off at depth `rounds`; None if they are too large."""
         most = min(_PARTIAL_EFFECTS_MAX, self.policy.steps_max)
         try:
             closure = build_closure(
@@ -206,7 +206,7 @@ class SmtProver:
     def _shortened(
         self, start: World, prop: Property, limits: Limits, found: Answer, rounds: int
     ) -> Answer:
-        """Minimize `found`, if the closure of all shorter runs is small enough to compute."""
+        """Minimize the run `found`, if the graphs of all shorter runs are small enough to build."""
         assert found.run is not None
         steps = len(found.run.schedule) - 1
         if steps <= rounds:

@@ -39,7 +39,11 @@ def precedence(world: World, steps: Sequence[ScheduleStep]) -> list[tuple[int, i
 
 
 class _Precedence:
-    """Collects the pairs. No step crosses `fence`; `newest` has each process's last step since."""
+    """Collects the pairs of steps that must stay in order.
+
+    `fence` is the latest step that is ordered with all others. `newest` has each process's last
+    step since then.
+    """
 
     def __init__(self, links_keep_order: bool) -> None:
         self.links_keep_order = links_keep_order

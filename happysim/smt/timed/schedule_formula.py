@@ -104,7 +104,7 @@ class ScheduleFormula:
         self._own.append((rule, text))
 
     def _before(self, name: str) -> Any:
-        """Return the time at which a message or timer of the initial state was sent or set."""
+        """Return the z3 time at which `name`, a message or timer of the initial state, began."""
         if self.start.is_fresh:
             return self.at[0]
         moment = self.z3.Real(f"before {name}")
@@ -147,7 +147,7 @@ class ScheduleFormula:
         self._rule(z3.Or(ways) if len(ways) > 1 else ways[0], rule)
 
     def _no_copy_twice(self, copied: dict[MessageContent, int]) -> None:
-        """Require that no copy arrives twice, except for the duplicates in `copied`."""
+        """Require that each sent message arrives at most once, plus its duplicates in `copied`."""
         z3 = self.z3
         taken: dict[tuple[MessageContent, int], list[Any]] = {}
         for arrival in self.arrivals:
@@ -216,7 +216,7 @@ class ScheduleFormula:
                 )
 
     def _ahead(self, node: str) -> Any:
-        """Return the initial offset of the clock of `node`, times the length of its second."""
+        """Return a z3 variable for the initial offset of the clock of `node`, in real seconds."""
         if node not in self.offsets:
             ahead = self.offsets[node] = self.z3.Real(f"{node} is ahead")
             low, high = self.terms.timing.offsets

@@ -37,9 +37,10 @@ class MessageContent(NamedTuple):
 
 
 class ScheduleStep(NamedTuple):
-    """One step. `delays` holds the timers that it sets, and `timers` those pending after it.
+    """The effects of one step of a schedule that matter for timing.
 
-    `records` is true if the step adds to the history.
+    `delays` holds the timers that it sets, and `timers` those pending after it. `records` is true
+    if the step adds to the client history.
     """
 
     choice: Choice
@@ -218,7 +219,7 @@ def script_delays(process: ScriptProcess, state: ScriptState) -> dict[str, tuple
 
 
 def outcome_of(outcomes: list[Outcome], choice: Choice) -> Outcome:
-    """Return the outcome that `choice` selects."""
+    """Return the one of a handler's possible `outcomes` that `choice` selects."""
     return next(each for each in outcomes if each.choosing == choice.choosing)
 
 

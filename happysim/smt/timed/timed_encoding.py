@@ -1,4 +1,4 @@
-"""Encodes all runs of a closure with a real time for each step.
+"""Encodes all runs of the local state graphs with a real time for each step.
 
 Each logical time of `runs/encoding.py` is paired with a real time that is consistent with it.
 
@@ -37,7 +37,7 @@ Delays = dict[str, tuple[Any, Any]]
 
 
 class NotTimedError(Exception):
-    """The closure cannot be encoded with real times. The message says why."""
+    """The local state graphs cannot be encoded with real times. The message says why."""
 
 
 class _Moment(NamedTuple):
@@ -48,7 +48,10 @@ class _Moment(NamedTuple):
 
 
 class TimedEncoding(Encoding):
-    """The timed formula of a closure without cycles. Raises `NotTimedError`."""
+    """The z3 formula for the runs of acyclic local state graphs, with latencies and timers.
+
+    Raises `NotTimedError` if a graph has a cycle, or a step that only changes timers.
+    """
 
     def __init__(self, closure: Closure, terms: TimingTerms, start: ScheduleStart) -> None:
         check_acyclic(closure)

@@ -84,7 +84,7 @@ class Realised:
 
 
 class ModelReader:
-    """Reads the times of a run from a model of z3."""
+    """Reads the step times, latencies and timer delays of a run from a z3 `model`."""
 
     def __init__(self, model: Any, formula: ScheduleFormula, whole: Sequence[Any]) -> None:
         self.model, self.formula = model, formula

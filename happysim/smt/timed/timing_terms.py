@@ -98,10 +98,10 @@ class TimingTerms:
         return self.number(low) * second, most, _range_text(low, high)
 
     def _open_timer(self, node: str) -> Any:
-        """Return a variable for the real duration of `open` seconds on the clock of `node`.
+        """Return a variable for the real duration of the timer parameter on the clock of `node`.
 
-        This avoids a product of two variables. It is exact if no other timer of the node depends on
-        the clock, and an over-approximation otherwise.
+        This avoids multiplying the variable `open` by the clock's variable rate. It is exact if no
+        other timer of the node depends on the clock, and an over-approximation otherwise.
         """
         if node not in self._open_timers:
             lasting = self._open_timers[node] = self.z3.Real(f"timer of {node}")

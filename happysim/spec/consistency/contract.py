@@ -59,10 +59,11 @@ class Reason(NamedTuple):
 
 
 class Finding(NamedTuple):
-    """A checker's result, with calls as rows of the events. `holds` is None at a limit.
+    """The result of a consistency check, with calls given as rows of the history.
 
-    If the model holds, `order` is a witness. Otherwise `calls` violate it, `order` is the longest
-    valid order of them, and `wrong` lists the ones to highlight.
+    `holds` is None if a limit was reached. If the model holds, `order` is a witness. Otherwise
+    `calls` violate it, `order` is the longest valid order of them, and `wrong` lists the ones to
+    highlight.
     """
 
     holds: bool | None
@@ -73,7 +74,7 @@ class Finding(NamedTuple):
 
 
 def sessions_of(events: Events) -> list[str]:
-    """Return the client of each call. One client's calls may be spread over several lanes."""
+    """Return the client of each call in `events`, mapping lanes such as `c/2` back to `c`."""
     lanes, clients = {*events.clients}, dict[str, str]()
     for lane in lanes:
         client, (is_beside, number) = client_of(lane)

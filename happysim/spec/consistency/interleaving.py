@@ -34,7 +34,11 @@ _SLICE = 256  # configurations between two checks of the limits
 
 
 class Entry(NamedTuple):
-    """An encoded call. `place` is its index in its partition. An open call has no `result`."""
+    """One call, encoded as numbers for the sequential consistency search.
+
+    `part` identifies its key, and `place` is its index among that key's calls. `needs` and `gives`
+    are the values that it reads and writes, if known. An open call has no `result`.
+    """
 
     part: int
     place: int
@@ -46,7 +50,7 @@ class Entry(NamedTuple):
 
 
 class Entries:
-    """The encoded calls of a history (`by_row`), and their partitions (`parts`)."""
+    """A history encoded for the sequential consistency search: `by_row`, and by key in `parts`."""
 
     def __init__(self, events: Events, object: SequentialObject) -> None:
         self.events, self.clients = events, sessions_of(events)
@@ -80,11 +84,12 @@ class Entries:
 
 
 class Interleaving:
-    """A resumable search. `holds` is True, False, or None while it is undecided.
+    """A resumable depth-first search for a sequentially consistent order of calls.
 
-    The `held` calls keep the order of their clients. Open calls may be left out, and `free` calls
-    may also come anywhere. With `gives_up` false, it does not prune foreseeable dead ends, which
-    makes `longest` longer.
+    `holds` is True, False, or None while it is undecided. The `held` calls keep the order of their
+    clients. Open calls may be left out, and `free` calls may also come anywhere. With `gives_up`
+    false, it does not prune foreseeable dead ends, so that the partial order in `longest` gets
+    longer.
     """
 
     def __init__(
@@ -177,7 +182,7 @@ class Interleaving:
             self._stack.append((length, [*self._choices(due)][::-1]))
 
     def _is_due(self, row: int) -> bool:
-        """Return whether all calls that this client completed before invoking `row` are placed."""
+        """Return whether call `row` may come next: its client's earlier calls are all placed."""
         invoked = self.entries.events.invoked[row]
         for rows in self._of_client[self.entries.clients[row]]:
             if rows and self._returned[rows[-1]] < invoked:
@@ -185,7 +190,7 @@ class Interleaving:
         return True
 
     def _after_harmless(self, row: int) -> int | None:
-        """Return the state after `row` if it is always safe to place it now, and else None."""
+        """Return the state after call `row` if placing it now loses no solution; else None."""
         entry, needs = self._by_row[row], self._needs
         state = self._states[entry.part]
         is_harmless = entry.observes or (
@@ -228,7 +233,7 @@ class Interleaving:
         return bool(self._needs.get(value)) and not self._gives.get(value)
 
     def _is_overwritten(self, part: int) -> bool:
-        """Return whether a write to `part` must precede one of the reads of its current value."""
+        """Return whether the key `part` must be overwritten before a read of its current value."""
         is_plain, clients = self.entries.is_plain, self.entries.events.clients
         pending, waiting = [*self._last_readers[part, self._states[part]].values()], {part}
         # For each lane: how many remaining calls are not yet known to precede those reads.

@@ -46,7 +46,7 @@ def check_sequential(events: Events, object: SequentialObject, limits: Limits) -
 
 
 class SubsetChecker:
-    """Checks subsets of the calls of a history."""
+    """Refutes sequential consistency from small subsets of the calls, and shrinks those subsets."""
 
     def __init__(self, entries: Entries, limits: Limits) -> None:
         self.entries, self.limits = entries, limits
@@ -66,7 +66,10 @@ class SubsetChecker:
                 self._changers[entry.part].append(row)
 
     def around(self, order: list[int]) -> Iterator[set[int]]:
-        """Yield growing sets of calls near the end of `order`, with those that share a value."""
+        """Yield growing sets of calls near the end of the partial `order`, as suspects.
+
+        Each also has the writer and the last readers of the values that its calls use.
+        """
         events, by_row = self.entries.events, self.entries.by_row
         placed = {events.clients[row]: events.indexes[row] + 1 for row in order}
         for width in _WIDTHS:
@@ -92,7 +95,10 @@ class SubsetChecker:
         return [row for row in free if row not in held]
 
     def are_refuted(self, calls: Collection[int], turn: int = _QUESTION) -> bool:
-        """Return whether a search of `turn` configurations refutes `calls` on their own."""
+        """Return whether `calls` have no valid order, whatever the other calls did.
+
+        Returns False if a search of `turn` configurations does not decide it.
+        """
         if self.limits.over():
             return False
         free = self._free(calls)

@@ -51,16 +51,17 @@ def check_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
 
 
 def against_sequential(sources: Sources) -> Finding:
-    """Try to refute sequential consistency by the session guarantees, which it implies."""
+    """Check the session guarantees, as a fast test that can refute sequential consistency."""
     return _of_sure_reads(sources, GUARANTEES, sees_future=True)[0]
 
 
 def _of_sure_reads(
     sources: Sources, guarantees: Sequence[str], *, sees_future: bool
 ) -> tuple[Finding, dict[int, Source], dict[int, Source]]:
-    """Check only the reads that have a single possible source.
+    """Check `guarantees` on only the reads whose result identifies the writes that they saw.
 
-    Returns the result, the sources of those reads, and the first source of each other read.
+    Returns the result, the writes that each of those reads saw, and a first guess for each other
+    read. With `sees_future`, a write that began after a read returned is a candidate too.
     """
     seen, unsure, events = dict[int, Source](), dict[int, Source](), sources.events
     for write in sources.writes:

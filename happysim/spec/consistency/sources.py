@@ -35,7 +35,10 @@ def spend(limits: Limits, work: int) -> None:
 
 
 def obstacle(events: Events, object: SequentialObject) -> str:
-    """Describe the first thing that is not a plain read or write, or return "" if there is none."""
+    """Describe why session guarantees do not apply to `events` and `object`; "" if they do.
+
+    They apply only to plain reads and writes of a built-in register or map.
+    """
     takes = STEPS.get(type(object))
     if takes is None:
         return f"a {kind_of(object).__name__}"
@@ -47,7 +50,10 @@ def obstacle(events: Events, object: SequentialObject) -> str:
 
 
 class Sources:
-    """The rows of a history's completed `reads` and its `writes`, and the `keys` of all calls."""
+    """Finds the writes that could have produced the result of each read in `events`.
+
+    `reads` and `writes` list the rows of completed reads and of writes. `keys` has each row's key.
+    """
 
     def __init__(self, events: Events, object: SequentialObject, limits: Limits) -> None:
         self.events, self.limits = events, limits
@@ -81,7 +87,10 @@ class Sources:
         return bisect_left(self.events.invoked, self.events.returned[read] or 0)
 
     def of(self, read: int, before: int) -> Iterator[Source]:
-        """Yield each possible source of `read` among the rows below `before`, likely first."""
+        """Yield each sequence of writes that explains the result of `read`, the likeliest first.
+
+        A sequence is one write of a whole value and then any appends, all from rows below `before`.
+        """
         key, result = self.keys[read], self.events.results[read]
         if key not in self._lengths or type(result) not in _SEQUENCES:
             puts = self._puts.get((key, self.events.result_contents[read]), [])

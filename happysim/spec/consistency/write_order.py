@@ -45,7 +45,10 @@ Clock = dict["_Log", int]
 
 
 class _Log:
-    """Distinct writes, each with the call that added it, and the vector `clock` of all of them."""
+    """The writes that one client has made, or has seen, in order and without repeats.
+
+    Each entry is a write and the call that added it. `clock` is the vector clock of all of them.
+    """
 
     def __init__(self) -> None:
         self.entries: list[tuple[int, int]] = []
@@ -66,7 +69,10 @@ def _joined(clocks: Sequence[Clock]) -> Clock:
 
 
 class WriteOrder:
-    """The order constraints from `seen`, which maps reads to sources. Raises `LimitReached`."""
+    """The graph of constraints that session `guarantees` put on the order of writes.
+
+    `seen` maps each read to the writes that produced its result. Raises `LimitReached`.
+    """
 
     def __init__(
         self, sources: Sources, seen: Mapping[int, Source], guarantees: Sequence[str]
@@ -126,7 +132,10 @@ class WriteOrder:
         log.clock = _joined([log.clock, self._clocks[write], {log: len(log.entries)}])
 
     def _overwritten(self, read: int, log: _Log, length: int) -> Iterator[int]:
-        """Yield nodes for the writes to the key of `read`, in `log[:length]`, that it misses."""
+        """Yield graph nodes for the writes in `log[:length]` that `read` must see but lacks.
+
+        They are writes to its key, so they must have been overwritten.
+        """
         source, (places, nodes) = self.seen[read], log.by_key[self.sources.keys[read]]
         shown = {log.places[each] for each in source if each in log.places}
         whole, end = bisect_left(places, min([length, *shown])), bisect_left(places, length)
@@ -138,7 +147,7 @@ class WriteOrder:
             yield from (log.entries[at][0] for at in places[begin:end] if at not in shown)
 
     def finding(self) -> Finding:
-        """Return an order of the writes, or the reasons why there is none."""
+        """Return a topological order of the writes, or an explanation of why there is none."""
         for node, read in self._before[INITIAL].items():
             write = node if node < self._rows else next(iter(self._before[node]))
             missed = Reason("But {0} does not show {1}.", (read, write))

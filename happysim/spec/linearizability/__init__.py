@@ -63,7 +63,7 @@ class Outcome(Enum):
 
 
 class _Rows:
-    """Holds the data from which `order` is computed on demand."""
+    """Private slots of `Linearization`, from which its `order` is computed on demand."""
 
     __slots__ = ("_events", "_history", "_rows")
     _history: History
@@ -212,7 +212,11 @@ def events_in(history: History) -> Events:
 def witness_within(
     events: Events, object: SequentialObject, limits: Limits, budget: int
 ) -> list[int] | None:
-    """Return the rows of a linearization found within `budget` and half of `limits`, or None."""
+    """Search briefly for a linearization of `events`; return its calls as rows, or None.
+
+    The search uses at most `budget` configurations and half of `limits`, and is charged to
+    `limits`.
+    """
     seconds = limits.seconds and limits.seconds / 2
     own = Limits(limits.room(2 * budget) // 2, seconds, limits.memory_mib)
     parts = _first_turns(parts_of(events, object), own)
@@ -222,7 +226,7 @@ def witness_within(
 
 
 def _first_turns(parts: Iterable[Part], limits: Limits) -> list[Part]:
-    """Give each partition one turn, and return them up to the first that is refuted."""
+    """Search each per-key partition briefly; return `parts` up to the first that is refuted."""
     made = []
     for part in parts:
         made.append(part)
@@ -248,7 +252,7 @@ def _search(parts: Sequence[Part], limits: Limits) -> None:
 
 
 def _merged(parts: Sequence[Part]) -> Callable[[], Iterable[int]]:
-    """Return a function that merges the witnesses of all partitions into one order."""
+    """Return a function that merges the per-key linearizations of `parts` into one order."""
     # Of the next calls of all parts, the one invoked first can always come next: if a call left
     # over had returned by then, the next call of its part would have been invoked earlier still.
     # Rows are in order of invocation.

@@ -22,10 +22,10 @@ Step = tuple[int, int, int]
 
 
 class Calls(NamedTuple):
-    """The calls on one partition of an object, as columns of numbers.
+    """The calls on one key of an object, as columns of numbers for the linearizability search.
 
-    The first columns have a row for each completed call, in order of return; the `open_` ones a row
-    for each open call, in order of invocation.
+    The first columns have a row for each completed call, in order of return. The `open_` columns
+    have a row for each call that never returned, in order of invocation.
     """
 
     invoked: Sequence[int]
@@ -60,20 +60,23 @@ class Evaluator(Protocol):
         """Return the next state and the result of `operation` in `state`."""
 
     def grows(self, value: int, into: int) -> bool:
-        """Return whether appends could turn `value` into `into`."""
+        """Return whether appends could turn `value` into `into`, both given by number."""
 
     def rules_out(self, state: int, call: int, others: list[int]) -> bool:
-        """Return whether `call` stays wrong, whichever of the operations `others` precede it."""
+        """Return whether `call` can never return its recorded result, starting from `state`.
+
+        Any of the operations `others` may run before it.
+        """
 
     def refuse_observer(self, state: int, call: int) -> None:
         """Raise an error because `call` is declared read-only, but changes `state`."""
 
 
 class DeadEnd(NamedTuple):
-    """A configuration that no call can follow, or in which the call `ruled_out` stays wrong.
+    """A point at which the search for a linearization had to backtrack.
 
     `trail` is the order that leads to it: completed calls, and ~i for the open call i. `ruled_out`
-    is -1 if there is no such call.
+    is a call that can no longer return its recorded result, or -1 if simply no call can come next.
     """
 
     trail: list[int]

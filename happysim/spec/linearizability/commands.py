@@ -32,7 +32,7 @@ from happysim.worlds.history import History
 
 @dataclass(frozen=True)
 class _AnyRejection:
-    """Replaces each `Rejected`, because a model need not word its errors as the machine does."""
+    """Stands for any `Rejected` result, because a model may word its errors differently."""
 
     def __repr__(self) -> str:
         return "rejected"
@@ -40,7 +40,7 @@ class _AnyRejection:
 
 @dataclass(frozen=True)
 class DifferentResults:
-    """The results of a command whose retries were answered differently. No model gives it."""
+    """The conflicting results of one command's retries. No model returns this value."""
 
     results: tuple[Any, ...]
 
@@ -65,10 +65,13 @@ class _Command:
 def as_commands(
     events: Events, model: SequentialObject, *, drop_rejected: bool = False
 ) -> tuple[History, SequentialObject] | None:
-    """Return the history of the commands in `events`, and `model` with its exceptions as results.
+    """Convert the client requests in `events` to a history of state machine commands.
+
+    Retries are merged into one call. Also returns `model`, wrapped so that its exceptions are
+    results. With `drop_rejected`, rejected commands are left out and `model` is unchanged.
 
     Returns None if there are no requests or rejections, or if `model` was written for the requests
-    themselves. With `drop_rejected`, rejected commands are left out and `model` is unchanged.
+    themselves.
     """
     if not _has(events.operations, CommandRequest) and not _has(events.results, Rejected):
         return None
@@ -108,7 +111,7 @@ def _commands(events: Events) -> list[_Command]:
 
 
 def _may_matter(call: _Command, model: SequentialObject) -> bool:
-    """Return False for a call that did not succeed and belongs to no part of the model."""
+    """Return False if `call` did not succeed and `model.key` raises for its command."""
     if call.returned is not None and call.result is not _REJECTED:
         return True
     return not isinstance(attempt(model.key, call.command), Rejected)
@@ -122,7 +125,7 @@ def _apply_at_start(model: SequentialObject, operation: Any) -> Any:
 
 
 def _takes_requests(model: SequentialObject, operations: Sequence[Any]) -> bool:
-    """Return whether `model` takes some kind of request, and none of the commands in them."""
+    """Return whether `model` accepts the request wrappers in `operations`, not their commands."""
     samples = {
         (type(each), type(each.command)): each
         for each in operations
@@ -136,7 +139,7 @@ def _takes_requests(model: SequentialObject, operations: Sequence[Any]) -> bool:
 
 
 def _check_kinds(model: SequentialObject, calls: Sequence[_Command]) -> None:
-    """Raise `UnknownOperation` if a command succeeded whose class a built-in model never takes."""
+    """Raise `UnknownOperation` if a built-in `model` lacks a command that succeeded in `calls`."""
     if not kind_of(model).__module__.startswith("happysim."):
         return
     done = (each for each in calls if each.returned is not None and each.result is not _REJECTED)
@@ -150,7 +153,7 @@ def _check_kinds(model: SequentialObject, calls: Sequence[_Command]) -> None:
 
 
 class _Rejecting(WrappedObject):
-    """A model whose exceptions are results that leave the state unchanged."""
+    """Wraps `model` so that an exception becomes the result "rejected", with no state change."""
 
     def __init__(self, model: SequentialObject) -> None:
         self._model, self.initial = model, model.initial

@@ -121,7 +121,7 @@ def call_text(events: Events, row: int) -> str:
 
 
 def call_name(events: Events, row: int) -> str:
-    """Return `c[0]` for the first call of client c. A timed-out call has a lane of its own."""
+    """Return a label for the call in `row`: `c[0]` for client c's first, or `c[timed out #1]`."""
     client, mark, number = events.clients[row].rpartition("~")
     if mark and number.isdecimal() and events.returned[row] is None:
         return f"{client}[timed out #{number}]"

@@ -47,7 +47,10 @@ STEPS: dict[type, dict[object, Step]] = {
 
 
 class ModelEvaluator:
-    """Evaluates any model on one partition, given its `operations` and completed `calls`."""
+    """Applies a user's model for the search, on numbered states and operations, with a cache.
+
+    `operations` maps numbers to one key's operations. `calls` has its (operation, result) pairs.
+    """
 
     def __init__(
         self,
@@ -77,7 +80,10 @@ class ModelEvaluator:
         return known
 
     def rules_out(self, state: int, call: int, others: list[int]) -> bool:
-        """Return whether `call` stays wrong, whichever of the operations `others` precede it."""
+        """Return whether `call` can never return its recorded result, starting from `state`.
+
+        Any of the operations `others` may run before it. This asks the model's `unreachable`.
+        """
         given = [self.operations[other] for other in others]
         return bool(self.object.unreachable(self.contents.value(state), *self.calls[call], given))
 
@@ -100,7 +106,10 @@ class ModelEvaluator:
 
 
 class ValueEvaluator:
-    """Evaluates a register, or one key of a map. `operations` are a partition's, frozen."""
+    """The search's evaluator for a built-in register, or one `key` of a built-in map.
+
+    `operations` are the distinct operations on that key, in frozen form.
+    """
 
     can_rule_out = True
 
@@ -119,19 +128,18 @@ class ValueEvaluator:
         return self.contents.keep(value, freeze(value, "the state")), search.NONE
 
     def texts(self) -> tuple[list[Frozen], list[Frozen]]:
-        """Return the numbered values and the operations, in frozen form.
+        """Return the interned values and the operations, frozen, for the native search.
 
-        If they are strings, the native search concatenates them itself, and numbers them by
-        `learn`.
+        If they are strings, it performs appends itself, and interns the results by calling `learn`.
         """
         return [*self.contents.numbers], self._operations
 
     def learn(self, text: str) -> int:
-        """Return the number of the string `text`."""
+        """Intern the string `text`, and return its number."""
         return self.contents.keep(text, text)
 
     def grows(self, value: int, into: int) -> bool:
-        """Return whether appends could turn `value` into `into`."""
+        """Return whether appends could turn `value` into `into`, both given by number."""
         return may_grow(self.contents.value(value), self.contents.value(into))
 
     def rules_out(self, state: int, call: int, others: list[int]) -> bool:

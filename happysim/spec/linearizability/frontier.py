@@ -41,7 +41,10 @@ _NONE = 0
 
 
 class Frontiers:
-    """A cache of the frontiers of histories, for one sequential specification."""
+    """An incremental linearizability check against `object`, for many similar short histories.
+
+    It caches the possible model states (the frontier) after each prefix of events.
+    """
 
     def __init__(self, object: SequentialObject) -> None:
         self.object = object
@@ -64,7 +67,11 @@ class Frontiers:
 
 
 class _Automaton:
-    """Numbered frontiers. Each has its open calls, by client and operation, and its ways."""
+    """A lazily built automaton that reads the events of a history and checks linearizability.
+
+    Each state, a frontier, is the open calls and every way in which the calls so far can be
+    linearized. States are numbered, and `_NONE` is the rejecting one.
+    """
 
     def __init__(self, object: SequentialObject) -> None:
         self.kept = 0
@@ -81,7 +88,7 @@ class _Automaton:
         self._known = {History(): self.first}
 
     def of(self, history: History) -> int:
-        """Return the frontier of `history`, starting from its longest cached prefix."""
+        """Return the automaton's state after `history`, resuming from its longest cached prefix."""
         known, longer, shorter = self._known, list[tuple[History, Record]](), history
         while (at := known.get(shorter)) is None:
             before = _without_last(shorter)
@@ -95,7 +102,7 @@ class _Automaton:
         return at
 
     def after(self, frontier: int, record: Record) -> int:
-        """Return the frontier that follows `frontier` after the event `record`."""
+        """Return the automaton's state that follows `frontier` on the history event `record`."""
         self.kept += 1
         if frontier == _NONE:
             return _NONE
@@ -132,7 +139,10 @@ class _Automaton:
     def _return(
         self, operations: tuple[int, ...], ways: frozenset[_Way], returning: int
     ) -> dict[int, frozenset[_Way]]:
-        """Return the ways after the call `returning` returns, by result; none if too many."""
+        """Extend the partial linearizations `ways` until the open call `returning` takes effect.
+
+        Returns the new ones grouped by that call's result, or {} if there are too many.
+        """
         tried, pending, found = set(ways), sorted(ways), dict[int, set[_Way]]()
         while pending:
             way = pending.pop()

@@ -17,7 +17,7 @@ class Interner:
         self._kept: dict[int, tuple[Any, Frozen]] = {}
 
     def keep(self, value: Any, content: Frozen) -> int:
-        """Return the number of `value`, whose frozen form is `content`. Keep it if it is new."""
+        """Intern `value`, whose frozen form is `content`, and return its number."""
         number = self.numbers.setdefault(content, len(self.numbers))
         self._kept.setdefault(number, (value, content))
         return number

@@ -18,7 +18,11 @@ class LimitReached(Exception):
 
 
 class Limits:
-    """Counts the configurations that are `entered`. Raises ValueError for a negative limit."""
+    """Limits on search configurations, wall-clock time and memory for checking a history.
+
+    Callers add the configurations that they visit to `entered`. Raises ValueError for a negative
+    limit.
+    """
 
     def __init__(
         self,
@@ -52,7 +56,7 @@ class Limits:
         return max(0.0, self.seconds - (time.perf_counter() - self._began))
 
     def over(self, needed_bytes: int = 0) -> str:
-        """Say which limit was reached, or would be by `needed_bytes` more. Empty if none."""
+        """Describe the limit that was reached, or would be by `needed_bytes` more; "" if none."""
         self._reached = self._reached or self._over(needed_bytes / 2**20)
         return self._reached
 
@@ -62,7 +66,7 @@ class Limits:
             raise LimitReached
 
     def each(self, items: Iterable[_T]) -> Iterator[_T]:
-        """Iterate over `items`, checking the limits now and then."""
+        """Iterate over `items`, calling `check` before each batch of them."""
         return chain.from_iterable(self._batches(iter(items)))
 
     def _batches(self, items: Iterator[_T]) -> Iterator[list[_T]]:

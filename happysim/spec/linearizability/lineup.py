@@ -1,4 +1,4 @@
-"""Indexes for the search: which calls are enabled next, and which remain."""
+"""Indexes for the linearizability search: which calls may come next, and which remain."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from happysim.spec.linearizability.calls import AHEAD, APPEND, CAS, CAS_BLIND, R
 
 
 class Configuration(NamedTuple):
-    """A point in the search. Completed calls are numbered in order of return.
+    """A node of the linearizability search: the calls linearized so far, and the model's state.
 
-    `first` is the first call that is not placed yet. Any later call that is placed was open when
-    `first` returned, and at that moment each client had at most one open call. So those calls need
-    only one bit for each *slot*, which holds one call at a time.
+    Completed calls are numbered in order of return, and `first` is the first that is not linearized
+    yet. Any later linearized call was in progress when `first` returned. Only a few calls overlap
+    at once, so the bit set `slots` identifies them, with bits reused by calls that do not overlap.
     """
 
     first: int
@@ -25,7 +25,7 @@ class Configuration(NamedTuple):
 
 
 class Lineup:
-    """The calls on one partition, with indexes derived from their times."""
+    """Indexes the `calls` on one key by time and by written value, for the search."""
 
     def __init__(self, calls: Calls) -> None:
         self.calls = calls
@@ -52,7 +52,7 @@ class Lineup:
         return b if step in (CAS, CAS_BLIND) else ~step
 
     def placed(self, here: Configuration, call: int) -> Configuration:
-        """Return the configuration `here` with the completed `call` placed next."""
+        """Return the configuration that follows `here` if the completed `call` is linearized."""
         first, slots, used, state = here
         bits = self.bits
         if call != first:
@@ -64,7 +64,7 @@ class Lineup:
         return Configuration(first, slots, used, state)
 
     def is_placed(self, here: Configuration, call: int) -> bool:
-        """Return whether the completed `call` is placed in `here`."""
+        """Return whether the completed `call` is already linearized in the configuration `here`."""
         first = here.first
         if call <= first:
             return call < first
@@ -73,7 +73,7 @@ class Lineup:
         return in_time and here.slots & self.bits[call] != 0
 
     def left(self, here: Configuration, call: int) -> list[int]:
-        """Return the operations of the unplaced calls that may precede the completed `call`."""
+        """Return the operations of the calls not yet linearized `here` that may precede `call`."""
         calls = self.calls
         others = [*range(here.first, call), *self.ready[call]]
         made = [
@@ -87,7 +87,10 @@ class Lineup:
         return made
 
     def is_left(self, here: Configuration, call: int, value: int) -> bool:
-        """Return whether an unplaced call that may precede `call` writes `value` (or APPENDED)."""
+        """Return whether a call not yet linearized `here` can write `value` before `call`.
+
+        If `value` is `APPENDED`, look for any append instead.
+        """
         writers = self.writers.get(value, [])
         for index in range(bisect_left(writers, here.first), len(writers)):
             if writers[index] >= call:
@@ -103,7 +106,10 @@ class Lineup:
         return any(other < self.open_ready[call] and not here.used >> other & 1 for other in opened)
 
     def is_too_late(self, here: Configuration, call: int) -> bool:
-        """Return whether a call that the open `call` must precede is already placed."""
+        """Return whether the timed-out `call` has missed its deadline in configuration `here`.
+
+        It has if a call that it must precede is already linearized.
+        """
         completed, opened = self.calls.ends[call]
         return any(self.is_placed(here, other) for other in completed) or any(
             here.used >> other & 1 for other in opened
@@ -124,7 +130,7 @@ def _ready(calls: Calls) -> list[tuple[int, ...]]:
 
 
 def _next_reads(calls: Calls) -> list[int]:
-    """Return for each completed call the first read to return of those invoked after it, or -1."""
+    """For each completed call, find the first-returning read that began after it; -1 if none."""
     found, read, count = list[int](), 0, len(calls.returned)
     for call, end in enumerate(calls.returned):
         while read < count and (

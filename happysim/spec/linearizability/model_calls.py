@@ -14,7 +14,7 @@ from happysim.spec.objects import ObjectError, SequentialObject, answer, kind_of
 
 
 class Answer(NamedTuple):
-    """The next state and the result, as values and in frozen form."""
+    """The outcome of one model call: the next state and the result, as values and frozen."""
 
     state: Any
     result: Any
@@ -23,7 +23,7 @@ class Answer(NamedTuple):
 
 
 class ModelCalls:
-    """Calls one model. Raises `ObjectError` if it is not a pure function."""
+    """Applies operations to the model `object`, and raises `ObjectError` if it is not pure."""
 
     def __init__(self, object: SequentialObject) -> None:
         self.object = object

@@ -20,7 +20,7 @@ from happysim.worlds.events import Events
 
 
 class Numbered(NamedTuple):
-    """One partition: the rows of its completed and open calls, and their numeric encoding."""
+    """The calls on one key, encoded as numbers for the search, with their rows in the history."""
 
     completed: Sequence[int]
     opened: Sequence[int]
@@ -56,7 +56,7 @@ def _group_rows(
 
 
 def numbered(events: Events, object: SequentialObject, key: Any, rows: Sequence[int]) -> Numbered:
-    """Encode the calls in `rows`, which are the partition of `key`."""
+    """Encode the calls on `key`, which are `rows` of `events`, as numbers for the search."""
     contents = Interner()
     default = freeze(object.default) if isinstance(object, KeyValue) else None
     number_calls = native_part("number_calls") or _number_calls
@@ -88,9 +88,10 @@ def _number_calls(
     table: Mapping[Any, Step],
     default: Frozen,
 ) -> tuple[list[list[int]], list[Frozen], list[Step] | None, bytes]:
-    """Return the columns, the operations by number, and their opcodes and read-only flags.
+    """Encode the calls in `rows` as columns of numbers, interning their values in `numbers`.
 
-    The opcodes are None unless `table` covers every operation.
+    Returns the columns, the distinct operations, their opcodes, and a read-only flag per call. The
+    opcodes are None unless `table` covers every operation.
     """
     returned: Sequence[Any] = events.returned
     completed = sorted([row for row in rows if returned[row] is not None], key=returned.__getitem__)

@@ -26,15 +26,16 @@ _EXPLAINED = 50_000
 
 
 def parts_of(events: Events, object: SequentialObject, ends: Ends | None = None) -> Iterator[Part]:
-    """Yield the partitions of `events`, creating each one lazily."""
+    """Partition `events` by `object.key`, and lazily yield a search for each key."""
     return (Part(object, key, events, rows, ends) for key, rows in rows_by_key(events, object))
 
 
 class Part:
-    """The calls on one partition. `completed` and `opened` are rows of the history's events.
+    """The linearizability search for the calls on one key (P-compositionality).
 
-    The former are in order of return and the latter in order of invocation. The search refers to
-    calls by their indexes in these lists. A partition ends up `done`, with a witness, or `refuted`.
+    `completed` has the history's rows of the calls that returned, in order of return, and `opened`
+    those of the others, in order of invocation. The search refers to calls by their indexes in
+    these lists. It ends up `done`, with a linearization, or `refuted`.
     """
 
     def __init__(
@@ -76,17 +77,17 @@ class Part:
             self.done, self.refuted = self.search.done, self.search.refuted
 
     def witness(self) -> Callable[[], list[int]]:
-        """Return a function that gives the rows of the witness. The partition must be `done`."""
+        """Return a function that lists the linearization as rows. The search must be `done`."""
         trail = self._order or self.search.trail
         # The function must not keep the whole search alive.
         return partial(_rows, trail, self.completed, self.opened)
 
     def dead_end(self) -> Callable[[], list[int]]:
-        """Return a function that gives the rows of the longest order that ended in a dead end."""
+        """Return a function that lists, as rows, the longest order that could not be extended."""
         return partial(_rows, array("i", self.search.dead_end()[0]), self.completed, self.opened)
 
     def longest(self) -> list[int]:
-        """Return the rows of the longest order so far."""
+        """Return the longest partial linearization found so far, as rows of the history."""
         ended = self.dead_end()()
         return max(ended, self.rows(self.search.trail), key=self.count)
 
@@ -96,11 +97,11 @@ class Part:
         return sum(returned[row] is not None for row in rows)
 
     def left(self) -> int:
-        """Return how many completed calls the longest order so far lacks."""
+        """Return how many completed calls the longest partial linearization so far lacks."""
         return len(self.completed) - self.count(self.longest())
 
     def of(self, calls: Sequence[int]) -> Part:
-        """Return a searched partition of only `calls`, which are known to have no valid order."""
+        """Run a new search on only `calls`, a non-linearizable subset, to explain the violation."""
         made = Part(self.object, self.key, self.events, sorted(self.rows(calls)))
         made.advance(_EXPLAINED, Limits(None, None, None))
         return made

@@ -20,7 +20,7 @@ from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
 
 
 class _Value(NamedTuple):
-    """A value's life: its enqueue ran from `begun` to `added`, and it stayed until `taken`."""
+    """The times at which one value was enqueued (`begun` to `added`) and dequeued."""
 
     begun: float
     added: float

@@ -22,7 +22,7 @@ from happysim.spec.linearizability.calls import (
 from happysim.spec.linearizability.lineup import APPENDED, Configuration, Lineup
 from happysim.spec.linearizability.unique_values import unique_values
 
-# Stands for every value except the current one.
+# A pseudo-value that means "any value except the current one".
 TO_ANY = -1
 # A call that may come next (~i for the open call i), and the state after it.
 Choice = tuple[int, int]
@@ -58,7 +58,7 @@ class OrderSearch:
         self._backtrack()
 
     def dead_end(self) -> DeadEnd:
-        """Return the dead end with the most placed calls."""
+        """Return the longest partial linearization that could not be extended."""
         return self._best
 
     def unique_values(self) -> tuple[list[int], list[int]] | None:
@@ -115,7 +115,11 @@ class OrderSearch:
             self._stack.append((here, choices, len(self.trail)))
 
     def _look(self, here: Configuration) -> tuple[list[Choice], list[int], list[int]]:
-        """Split the candidate calls into correct ones, correct read-only ones, and wrong ones."""
+        """Apply each call that may come next to the state in `here`, and classify it by result.
+
+        Returns the matching calls with their next states, the matching read-only calls, and the
+        calls whose recorded result does not match.
+        """
         calls, evaluator, bits = self.calls, self.evaluator, self.lineup.bits
         fits, observed, wrong = list[Choice](), list[int](), list[int]()
         for call in self.lineup.ready[here.first]:
@@ -135,7 +139,10 @@ class OrderSearch:
         return fits, observed, wrong
 
     def _visit(self, here: Configuration) -> bool:
-        """Mark `here` as visited. Return False if one at least as good was visited before."""
+        """Mark `here` as visited, or return False if a visited configuration subsumes it.
+
+        That is one with the same completed calls and state, and a subset of the open calls.
+        """
         key, used = (here.first, here.slots, here.state), here.used
         seen = self._visited.get(key, ())
         for less in seen:
@@ -145,7 +152,7 @@ class OrderSearch:
         return True
 
     def _choices(self, here: Configuration, fits: list[Choice], wrong: list[int]) -> list[Choice]:
-        """Return the calls to try next, with their states. Of equal calls only the first counts."""
+        """Return the (call, next state) pairs to try from `here`, one per set of equal calls."""
         calls, lineup = self.calls, self.lineup
         tried, choices = set[int](), list[Choice]()
         for call, after in fits:
@@ -173,9 +180,9 @@ class OrderSearch:
         return choices
 
     def _values_that_help(self, here: Configuration, wrong: list[int]) -> set[int]:
-        """Return the values that would make a `wrong` call correct, or an open CAS succeed.
+        """Return the register values that would fix a `wrong` result or let an open CAS succeed.
 
-        The set holds `TO_ANY` if any other value would do.
+        The set contains `TO_ANY` if any value but the current one would do.
         """
         calls, values = self.calls, set[int]()
         for call in wrong:
@@ -199,7 +206,10 @@ class OrderSearch:
             self._best_placed, self._shared = placed, len(trail)
 
     def _ruled_out(self, here: Configuration, wrong: list[int]) -> int:
-        """Return a call that must stay wrong, among `wrong` and the next read, or else -1."""
+        """Return a call that can no longer return its recorded result after `here`, or -1.
+
+        The candidates are the `wrong` calls and the next read.
+        """
         calls = self.calls
         for call in wrong:
             step, value, _ = calls.steps[calls.operations[call]]
@@ -218,7 +228,7 @@ class OrderSearch:
         return -1
 
     def _can_be_found(self, here: Configuration, call: int, value: int) -> bool:
-        """Return whether calls that may precede `call` can produce `value`."""
+        """Return whether calls not yet linearized `here` can produce `value` before `call`."""
         lineup, grows = self.lineup, self.evaluator.grows
         if lineup.is_left(here, call, value):
             return True

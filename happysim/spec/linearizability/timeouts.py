@@ -40,7 +40,7 @@ class Deadlines:
     def ends(
         self, spans: Sequence[Span]
     ) -> Callable[[int, Sequence[int], Sequence[int]], tuple[list[int], list[int]]]:
-        """Return `too_late` as a function that takes indexes into `spans`."""
+        """Return a version of `too_late` that takes indexes into `spans`, for the search."""
 
         def ends(call: int, *others: Sequence[int]) -> Any:
             span = spans[call]
@@ -49,7 +49,7 @@ class Deadlines:
         return ends
 
     def too_late(self, span: Span, others: Sequence[Span]) -> list[int]:
-        """Return the indexes of the `others` that cannot precede the open call `span`."""
+        """Return the indexes of the calls in `others` that the timed-out `span` must precede."""
         known = self._next.get((span.call.client, span.index))
         return [] if known is None else [*_after(others, *known)]
 
@@ -62,15 +62,16 @@ def _after(spans: Sequence[Span], returned: int, later: Collection[Key]) -> Iter
 
 
 def _returned_before(call: Call, index: int) -> int:
-    """Return how many calls had returned when `call`, number `index` in its lane, was invoked."""
+    """Return how many calls had returned when `call`, its client's `index`th, was invoked."""
     return index + sum(last + 1 for _, last in call.after)
 
 
 def client_of(lane: str) -> tuple[str, tuple[int, int]]:
-    """Return the client of `lane`, and a sort key for its lanes if no return orders them.
+    """Split a `lane` name such as `c~1` or `c/2` into its client and a sort key.
 
-    A search moves a timed-out call to a lane `c~1`. A recorded history instead puts the next call
-    in a lane `c/2`.
+    A lane is a sequence of calls that do not overlap. A search moves a timed-out call to a lane
+    `c~1`. A recorded history instead puts the next call in a lane `c/2`. The key orders a client's
+    lanes if no return does.
     """
     for place, mark in enumerate("~/"):
         client, _, number = lane.rpartition(mark)

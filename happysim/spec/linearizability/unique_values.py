@@ -22,7 +22,10 @@ _BEFORE_ALL = -1
 
 
 class _Cluster(NamedTuple):
-    """A value's first return and last invocation, and the calls that determine them."""
+    """The write of one value and its reads, summarized by first return and last invocation.
+
+    `calls` has the write and the calls with those two times.
+    """
 
     returned: int
     invoked: int
@@ -30,10 +33,11 @@ class _Cluster(NamedTuple):
 
 
 class _UniqueValues:
-    """The result: `wrong` holds a few violating calls. If it is empty, `order` is a witness.
+    """Decides linearizability of a register history with unique writes (Gibbons and Korach).
 
-    Completed calls are named by their numbers, and the open call i as ~i. `writers` has the call
-    that writes each value.
+    Afterwards `wrong` holds a few violating calls. If it is empty, `order()` is a linearization.
+    Completed calls are named by their numbers, and the open call i as ~i. `writers` maps each value
+    to the call that writes it.
     """
 
     def __init__(self, calls: Calls, writers: dict[int, int]) -> None:
@@ -77,7 +81,10 @@ class _UniqueValues:
         return _Cluster(self.calls.returned[first], self._invoked(last), own)
 
     def _place(self) -> tuple[int, ...]:
-        """Give each cluster a time, or return the calls of two clusters that conflict."""
+        """Choose a linearization time for each value's write and reads.
+
+        Returns () on success, or else the calls of two values whose intervals conflict.
+        """
         clusters = {value: self._cluster(value) for value in self._firsts}
         zones = [(each.returned, value) for value, each in clusters.items() if each[0] < each[1]]
         zones.sort()
@@ -98,7 +105,7 @@ class _UniqueValues:
         return ()
 
     def order(self) -> list[int]:
-        """Return the completed calls and the open writes that were read, cluster by cluster."""
+        """Return the linearization: value by value, each write followed by its reads."""
         places, writers = self._places, self._writers
         calls = [
             (places[value], value, writers.get(value) != call, call)
@@ -111,9 +118,10 @@ class _UniqueValues:
 
 
 def unique_values(calls: Calls) -> tuple[list[int], list[int]] | None:
-    """Return a few violating calls, or else a valid order of all calls.
+    """Decide linearizability of register `calls` by sorting, if no value is written twice.
 
-    Returns None if a value is written twice, or if there are operations besides reads and writes.
+    Returns (a few violating calls, []) or ([], a linearization). Returns None if a value is written
+    twice, or if there are operations besides reads and writes.
     """
     if calls.ends or any(step[0] not in (READ, WRITE) for step in calls.steps):
         return None

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 
 class Interval(NamedTuple):
-    """A call with its place among all events. `returned` is None if the call is still open."""
+    """A call with the positions of its invocation and return, None if it never returned."""
 
     operation: Any
     invoked: int
@@ -16,12 +16,12 @@ class Interval(NamedTuple):
 
     @property
     def end(self) -> float:
-        """The place of its return, or infinity."""
+        """The position of the call's return among all events, or infinity if it has none."""
         return inf if self.returned is None else self.returned
 
 
 class Violation(NamedTuple):
-    """Calls that no order of the history can explain, with the offending one last, and why."""
+    """Evidence of non-linearizability: `calls`, with the offending one last, and the `reason`."""
 
     calls: tuple[int, ...]
     reason: str

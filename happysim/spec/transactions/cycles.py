@@ -34,7 +34,7 @@ class Times:
     """The start and end time of each transaction, by number."""
 
     def __init__(self, transactions: Sequence[Transaction], counts: bool) -> None:
-        """`counts` says whether real-time order constrains the transactions."""
+        """Index the times of `transactions`. If `counts`, real-time order is a dependency."""
         self.counts = counts
         self.began = [-math.inf if each.invoked is None else each.invoked for each in transactions]
         self.ended = [math.inf if each.returned is None else each.returned for each in transactions]
@@ -43,7 +43,11 @@ class Times:
 
 
 class Graph:
-    """The dependency graph. Transactions are its first nodes, followed by junction nodes."""
+    """The dependency graph of transactions, for topological sorting and finding cycles.
+
+    Transactions are its first nodes. The others are junctions, each of which replaces the edges
+    from all of one set of transactions to all of another.
+    """
 
     def __init__(self, edges: Edges, times: Times, is_snapshot: bool) -> None:
         self.transactions, self.times = len(times.began), times

@@ -45,7 +45,11 @@ def key_of(edge: int) -> int:
 
 
 class Dependencies:
-    """The edges that hold in every order of the writes, and the blocks whose order is open."""
+    """Builds the dependency edges between the transactions in `seen`, for isolation `level`.
+
+    `edges` hold in every order of the writes. `blocks` has, per key, the runs of consecutive
+    writers whose relative order the reads leave open.
+    """
 
     def __init__(self, seen: Observed, level: Level) -> None:
         self.seen, self.level = seen, level
@@ -83,7 +87,7 @@ class Dependencies:
                     self._add_real_time(key, versions, others)
 
     def _add_real_time(self, key: int, versions: Versions, blocks: list[list[int]]) -> None:
-        """Order the `blocks` of `key` by real time.
+        """Add real-time edges between the `blocks` (runs of consecutive writers) of `key`.
 
         If a writer or reader of one block ended before one of another block began, its block comes
         first. The junctions are chained by each block's earliest end, which omits some edges if
@@ -113,7 +117,7 @@ class Dependencies:
         ]
 
     def _follow(self, edges: Edges, key: int, writer: int, following: int, chosen: int = 0) -> None:
-        """Add edges to `following` from `writer`, and from the readers of its version."""
+        """Add the ww and rw edges for `following` overwriting the version of `key` by `writer`."""
         edge = following << _TARGET | key << _KEY | chosen
         if writer not in (INITIAL, following):
             edges[writer].append(edge | WW)
@@ -123,7 +127,10 @@ class Dependencies:
                     edges[reader].append(edge | RW)
 
     def _blocks(self, versions: Versions) -> list[list[int]]:
-        """Group the writers into blocks of known order. The first starts at the initial version."""
+        """Group the writers of one key into runs that are known to be consecutive.
+
+        The first run starts at the initial version.
+        """
         first = [INITIAL, *versions.order]
         if self.level.rules < Rules.SNAPSHOT:
             return [first, *([each] for each in versions.later)]
@@ -179,7 +186,10 @@ class Dependencies:
                 recent = [*last, *(each for each in recent if each[1] > span[0]), span]
 
     def with_order(self, choices: Sequence[Choice], places: Sequence[int] | None = None) -> Edges:
-        """Return the edges with those of `choices`. With `places`, also order all blocks by it."""
+        """Return the edges plus those implied by `choices`, each an order of two runs of writes.
+
+        If `places`, a position for each transaction, is given, all other runs are ordered by it.
+        """
         edges = [[*each] for each in self.edges]
         for key, before, after in choices:
             self._follow(edges, key, self.blocks[key][before][-1], after, _CHOSEN)
@@ -194,7 +204,10 @@ class Dependencies:
         return edges
 
     def choices_of(self, cycle: Sequence[tuple[int, int]]) -> Iterator[Choice]:
-        """Yield the choices behind the edges of `cycle`, a list of transactions with edges."""
+        """Yield the assumed write orders that gave rise to edges of `cycle`.
+
+        `cycle` is a list of (transaction, outgoing edge) pairs.
+        """
         for at, (source, edge) in enumerate(cycle):
             if edge & _CHOSEN:
                 key, after = key_of(edge), cycle[(at + 1) % len(cycle)][0]

@@ -27,7 +27,10 @@ Readers = dict[int, list[int]]  # by the writer of the version that they read
 
 
 class _Copy:
-    """One copy of the data. A version is identified by its writer."""
+    """A simulated single-copy database on which transactions run serially, with undo.
+
+    A version is identified by the transaction that wrote it.
+    """
 
     def __init__(self, seen: Observed, readers: list[Readers]) -> None:
         count = len(seen.transactions)
@@ -89,7 +92,7 @@ class _Copy:
 
 
 class _Run:
-    """Replays transactions one by one, in an order that respects real time."""
+    """Greedily builds a serial order of transactions that respects real time, with backtracking."""
 
     def __init__(self, seen: Observed) -> None:
         given = seen.transactions

@@ -1,4 +1,4 @@
-"""Transactions in the worlds of a scenario, and the property that they are isolated."""
+"""`Transact` requests for scenarios, and `isolated`, the property of an isolation level."""
 
 from __future__ import annotations
 

@@ -114,7 +114,7 @@ def isolation(
 
 
 def _between(name: str, stronger: Isolation, weaker: Isolation) -> Isolation:
-    """Return the verdict on a level from those on a stronger and a weaker one."""
+    """Decide the level `name` from the results for a `stronger` and a `weaker` level."""
     if stronger.holds:
         text = f"{name}, because {stronger.level} holds"
         return Isolation(name, (), (*stronger.levels, name), stronger.order, text)
@@ -189,7 +189,7 @@ class _Found:
 
 
 def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) -> _Found:
-    """Look for an order of all writes in which dependencies form no cycle."""
+    """Search for an order of the writes in `seen` under which no cycle violates `level`."""
     if seen.unrepeatable is not None and level.rules >= Rules.SNAPSHOT:
         return _Found(False, anomaly=seen.unrepeatable)
     limits.check()

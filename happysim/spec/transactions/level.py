@@ -25,7 +25,7 @@ class Rules(enum.IntEnum):
 
 
 class Order(enum.IntEnum):
-    """The temporal order that counts as a dependency."""
+    """The order in time that also counts as a dependency: none, per client, or real time."""
 
     NONE = 0
     CLIENT = 1  # among the transactions of one client
@@ -34,7 +34,7 @@ class Order(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Level:
-    """An isolation level."""
+    """An isolation level, defined by the dependency edges that may not form a cycle."""
 
     name: str
     rules: Rules

@@ -68,7 +68,7 @@ class _Key:
 
 
 class _Held:
-    """A key's expected value within one transaction: its last read, and its writes since."""
+    """What one transaction has read from and written to one key so far, to check its reads."""
 
     __slots__ = ("found", "is_known", "own", "since")
 
@@ -80,7 +80,7 @@ class _Held:
 
 
 class Observed:
-    """All keys of a history.
+    """Infers the version order, writers and readers of each key from `transactions`, as Elle does.
 
     `anomalies` has the first anomaly of each name, and each violates every isolation level. An
     `unrepeatable` read violates only the levels in which a transaction reads from one snapshot.
@@ -90,7 +90,7 @@ class Observed:
     def __init__(
         self, transactions: Sequence[Transaction], limits: Limits, *, dirty: bool = False
     ) -> None:
-        """With `dirty`, reads may show uncommitted writes, so they only order committed ones."""
+        """Analyse `transactions`. With `dirty`, reads of uncommitted writes are allowed."""
         self._dirty = dirty
         self.transactions, self.names = transactions, names(transactions)
         self.happened = [each.status == COMMITTED for each in transactions]

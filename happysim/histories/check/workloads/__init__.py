@@ -23,7 +23,7 @@ from happysim.histories.fields.typed import MapValue, SetValue
 from happysim.histories.recording import FileError, Recording, shown
 
 Check = Callable[[Recording, Settings], Finding]
-# For each workload, its checker and its operations.
+# The checker and the allowed operations of each workload.
 _WORKLOADS: dict[str, tuple[Check, tuple[str, ...]]] = {
     "set": (check_final_set, ("add", "read")),
     "set-full": (check_full_set, ("add", "read")),
@@ -38,7 +38,10 @@ _BY_OPERATION = {"broadcast": "broadcast", "transfer": "bank", "generate": "uniq
 
 
 def workload_of(found: Recording) -> str | None:
-    """Return the workload that the calls belong to, or None. Raises `FileError` if unclear."""
+    """Infer the Jepsen workload of `found`, such as `set` or `bank`, from its operations.
+
+    Returns None if it is none of `WORKLOADS`. Raises `FileError` if it could be a set or a counter.
+    """
     kinds = set(found.kinds)
     for kind, name in _BY_OPERATION.items():
         if kind in kinds:
@@ -66,7 +69,10 @@ def workload_of(found: Recording) -> str | None:
 
 
 def check_workload(name: str, found: Recording, settings: Settings) -> Finding:
-    """Check each key on its own. Raises `FileError` or `LimitReached`."""
+    """Run the checker of workload `name` on each key of `found`, and return the worst result.
+
+    Raises `FileError` or `LimitReached`.
+    """
     check, takes = _WORKLOADS[name]
     check_operations(found)
     if others := set(found.kinds).difference(takes):

@@ -25,7 +25,7 @@ from happysim.histories.recording import FileError, Recording, shown
 
 
 def check_bank(found: Recording, settings: Settings) -> Finding:
-    """Check the balances of every successful read."""
+    """Check that each successful read has the right accounts and total, and no overdraft."""
     reads = {row: _balances(found, row) for row in settings.limits.each(completed(found, "read"))}
     if not reads:
         return NOTHING_CHECKED
@@ -68,7 +68,7 @@ def _is_amount(value: Any) -> bool:
 
 
 def _malformed(found: Recording, reads: dict[int, dict[str, Any]]) -> Finding | None:
-    """Return the first read with an unknown account, or with a balance that is not a number."""
+    """Return a violation for the first read with an unknown account or a non-numeric balance."""
     accounts = set(next(iter(reads.values())))
     for kind, value in zip(found.kinds, found.values, strict=True):
         if kind == "transfer" and isinstance(value, MapValue):
@@ -104,7 +104,7 @@ def _wrong_total(found: Recording, reads: dict[int, dict[str, Any]], given: Any)
 
 
 def _exact(amount: Any) -> int | Fraction:
-    """Return an amount as it was written, so that 0.1 + 0.2 is 0.3."""
+    """Convert `amount` to an exact number from its decimal digits, so that 0.1 + 0.2 is 0.3."""
     return amount if type(amount) is int else Fraction(str(amount))
 
 

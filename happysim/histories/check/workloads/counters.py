@@ -36,7 +36,7 @@ def _adds(found: Recording) -> list[int]:
 
 
 def _value(found: Recording, read: int) -> int:
-    """Return the number that a read returned. Nil is a counter that does not exist."""
+    """Return the number that the call in row `read` returned, counting nil as 0."""
     result = found.results[read]
     if result is not None and type(result) is not int:
         raise FileError.at(
@@ -48,7 +48,11 @@ def _value(found: Recording, read: int) -> int:
 
 
 def _sums(found: Recording, rows: Sequence[int], is_certain: bool) -> Callable[[int], int]:
-    """Return the function from a read to the sum of the adds that it must see, or may see."""
+    """Return a function that maps a read's row to the sum of the adds in `rows` visible to it.
+
+    If `is_certain`, it counts the adds that returned before the read began. Otherwise it counts all
+    adds that began before the read returned.
+    """
     times = found.returned if is_certain else found.invoked
     ordered = sorted((row for row in rows if times[row] is not None), key=times.__getitem__)
     moments = [times[row] for row in ordered]
@@ -59,7 +63,7 @@ def _sums(found: Recording, rows: Sequence[int], is_certain: bool) -> Callable[[
 
 
 def check_bounds(found: Recording, settings: Settings) -> Finding:
-    """Check that each read lies between the adds that it must see and those that it may see."""
+    """Check that each counter read is within the bounds set by completed and concurrent adds."""
     adds, reads, initial = _adds(found), completed(found, "read"), settings.total or 0
     ups = [row for row in adds if found.values[row] > 0]
     downs = [row for row in adds if found.values[row] < 0]
@@ -93,7 +97,7 @@ def check_bounds(found: Recording, settings: Settings) -> Finding:
 def check_final_reads(found: Recording, settings: Settings) -> Finding:
     """Check that each final read is the sum of the acknowledged and some indeterminate adds.
 
-    If no read is marked, the last read of each client counts if it began after all adds.
+    If the file marks no read as final, each client's last read counts if it began after all adds.
     """
     adds, reads = _adds(found), completed(found, "read")
     values = {read: _value(found, read) for read in reads}

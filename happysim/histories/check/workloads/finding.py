@@ -14,7 +14,7 @@ _LISTED = 5
 
 @dataclass(frozen=True)
 class Settings:
-    """What a history does not say about its test.
+    """The parameters of a Jepsen test that its history does not record.
 
     Attributes:
         no_stale_reads: Whether every read of a set must see all that was known before it began.

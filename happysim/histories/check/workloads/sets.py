@@ -29,7 +29,10 @@ _NEVER_READ = Finding(None, "the set was never read")
 
 
 class _Set:
-    """The adds and reads of one set. `known` has the first call that proves each element."""
+    """An index of the adds and reads of one set.
+
+    `known` maps each element to the row of the earliest completed call that shows it is in the set.
+    """
 
     def __init__(self, found: Recording, settings: Settings) -> None:
         self.found, self.limits = found, settings.limits
@@ -45,7 +48,7 @@ class _Set:
             self.known.setdefault(content(found.values[row]), row)
 
     def elements(self, read: int) -> list[Frozen]:
-        """Return the elements that a read returned."""
+        """Return the elements that the call in row `read` returned, in hashable form."""
         self.limits.check()
         return contents(self.found.results[read] or ())
 
@@ -66,16 +69,16 @@ class _Set:
                 )
 
     def is_before(self, first: int, second: int) -> bool:
-        """Return whether one call returned before another was invoked."""
+        """Return whether the call in row `first` returned before that in `second` was invoked."""
         return bool(self.found.returned[first] < self.found.invoked[second])
 
     def missing(self, read: int, present: set[Frozen]) -> list[Frozen]:
-        """Return the elements that were known before a read began, and are not `present`."""
+        """Return the elements that were in the set before `read` began but are not `present`."""
         rows = self.known.items()
         return [each for each, row in rows if each not in present and self.is_before(row, read)]
 
     def absence(self, kind: str, read: int, missing: Sequence[Frozen]) -> Finding:
-        """Return the violation that a read lacks known elements, which are `kind`."""
+        """Return the violation that `read` lacks the `missing` elements, `kind` lost or stale."""
         lines, proof = self.found.lines, self.known[missing[0]]
         verb = "read" if self.found.kinds[proof] == "read" else "added"
         why = (
@@ -128,7 +131,10 @@ def check_final_set(found: Recording, settings: Settings) -> Finding:
 def check_full_set(
     found: Recording, settings: Settings, *, allows_duplicates: bool = False
 ) -> Finding:
-    """Check that no known element is lost, and optionally that no read is stale."""
+    """Run Jepsen's `set-full` check: no element is lost, duplicated or never added.
+
+    Stale reads are violations only with `settings.no_stale_reads`.
+    """
     calls = _Set(found, settings)
     if not calls.reads:
         return _NEVER_READ
@@ -169,7 +175,7 @@ def _duplicates(found: Recording, read: int, elements: Sequence[Frozen]) -> Find
 
 
 def _note_known(calls: _Set, read: int, new: Sequence[Frozen]) -> None:
-    """Note that a read is the first to return some elements."""
+    """Record `read` as the proof that each `new` element exists, unless an add returned first."""
     returned = calls.found.returned
     for each in filter(calls.attempted.__contains__, new):
         if each not in calls.known or returned[read] < returned[calls.known[each]]:
@@ -177,7 +183,7 @@ def _note_known(calls: _Set, read: int, new: Sequence[Frozen]) -> None:
 
 
 def _lost(calls: _Set) -> Iterator[Finding]:
-    """Yield a violation if the last read lacks a known element."""
+    """Yield a violation if the last read lacks an element that was added or read before it."""
     invoked = calls.found.invoked
     latest = max(invoked[read] for read in calls.reads)
     last = [read for read in calls.reads if invoked[read] == latest]
@@ -186,7 +192,7 @@ def _lost(calls: _Set) -> Iterator[Finding]:
 
 
 def _stale(calls: _Set) -> Finding | None:
-    """Return the first read that lacks an element which was known before it began."""
+    """Return a violation for the first read that lacks an element added or read before it began."""
     returned = calls.found.returned
     waiting = sorted(calls.known, key=lambda each: -returned[calls.known[each]])
     required = set[Frozen]()
