@@ -1,4 +1,4 @@
-"""One history in many forms: a stale read, which no form of a file may hide."""
+"""A history with a stale read, which the tests write in many formats."""
 
 from __future__ import annotations
 

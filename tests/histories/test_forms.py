@@ -1,4 +1,4 @@
-"""Sample files from beside the project: however one is saved, it holds the same calls."""
+"""Sample files outside the repository give the same calls in every format."""
 
 from __future__ import annotations
 

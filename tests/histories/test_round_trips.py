@@ -48,7 +48,7 @@ FORMATS: dict[Writer, list[Any]] = {
 
 @pytest.fixture(autouse=True)
 def small_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let short files take the paths of long ones."""
+    """Shrink the parser's blocks, so that short files exercise the fast path."""
     for name in ("entries.BLOCK", "entries.SAMPLE", "encoding.BLOCK"):
         monkeypatch.setattr(f"happysim.histories.formats.{name}", 200)
     monkeypatch.setattr("happysim.histories.formats.delimited._ROWS", 4)

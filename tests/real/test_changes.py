@@ -39,7 +39,7 @@ def applied(value: Any, path: Any, edit: Edit) -> Any:
 
 
 class Followed:
-    """One durable field, and the copy that its edits have built."""
+    """A tracked durable field, and a copy that is rebuilt from its edits."""
 
     def __init__(self, value: Any) -> None:
         self.values = {"field": value}

@@ -34,7 +34,7 @@ class Poke: ...
 
 
 class Planned(Node):
-    """Runs its action once in each life. It sends only from there, so every run ends."""
+    """Runs its action once per start. It sends only from there, so every run ends."""
 
     plan: Plan = ((), ())
     has_acted: bool = False

@@ -9,5 +9,5 @@ from happysim.smt.runs.bounded_search import BoundedSearch
 
 @pytest.fixture(autouse=True)
 def no_search(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A test of the search itself begins with `monkeypatch.undo()`."""
+    """Disable the explicit search. A test of that search begins with `monkeypatch.undo()`."""
     monkeypatch.setattr(BoundedSearch, "find", lambda *_: None)

@@ -62,7 +62,7 @@ def node(random: Random, name: str, states: int, scripted: bool) -> Tabled:
 
 
 def protocol(seed: int, network: str) -> World:
-    """The protocol of a seed: two or three nodes, sometimes a client, sometimes crashes."""
+    """Generate the protocol of `seed`: two or three nodes, maybe a client, maybe crashes."""
     random = Random(seed)
     states, scripted = 2 + random.below(3), not random.below(3)
     nodes = [node(random, f"n{i}", states, scripted) for i in range(1, (2 + random.below(2)) + 1)]

@@ -33,7 +33,7 @@ def test_solver_and_search_agree_on_disk_faults(prop: Property) -> None:
 
 
 class Machine(Node):
-    """Records durably that a record of its disk has rotted."""
+    """Records durably that a record on its disk is corrupt."""
 
     record: int = durable(0)
     is_hurt: bool = durable(False)

@@ -336,7 +336,7 @@ def test_a_repeatable_send_does_not_cause_a_false_proof() -> None:
 
 
 class Handed(Node):
-    """Goes through the same three states as another one, in an order that its name decides."""
+    """Goes through three states, in an order that depends on its name."""
 
     state: int = 0
 

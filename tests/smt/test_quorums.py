@@ -50,7 +50,7 @@ def least_common(one: Quorums, other: Quorums) -> int:
 
 
 def drawn(random: Random, depth: int = 2) -> Quorums:
-    """A monotone expression over some of the nodes."""
+    """Return a random quorum system: a monotone expression over some of the nodes."""
     parts: list[tuple[str | Quorums, int]] = []
     for _ in range(2 + random.below(3)):
         part = drawn(random, depth - 1) if depth and not random.below(3) else random.choice(NODES)

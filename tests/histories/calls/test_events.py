@@ -185,7 +185,7 @@ def test_a_log_whose_operation_is_damaged_is_rejected(tmp_path: Path) -> None:
 
 
 def test_lines_that_are_out_of_order_are_rejected(tmp_path: Path) -> None:
-    """Otherwise the verdict would be that of another history."""
+    """Accepting them would give the verdict on a different history."""
     rows = "1,invoke,write,1,1\n1,ok,write,1,2\n1,invoke,write,2,5\n1,ok,write,2,6\n"
     rows += "2,invoke,read,,3\n2,ok,read,1,4\n"
     with pytest.raises(FileError, match="line 6: its time 3 is before that of line 5"):

@@ -64,7 +64,7 @@ def completed(order: Sequence[Call]) -> int:
 
 
 def record(*events: tuple[str, Any]) -> History:
-    """A client's events alternate between an operation invoked and the result of it."""
+    """Build a history from `events`, in which each client alternates operations and results."""
     history = History()
     for client, value in events:
         step = history.complete if client in history.open else history.invoke
@@ -363,7 +363,7 @@ class NoStart(SequentialObject):
 
 
 class Forgetful(Queue):
-    """Says that a take changes nothing."""
+    """A queue model that wrongly declares a take read-only."""
 
     def observes(self, operation: Any, result: Any) -> bool:
         return True

@@ -9,7 +9,7 @@ from happysim import Transaction
 
 
 def transactions(*texts: str) -> list[Transaction]:
-    """One transaction for each text, of a client each: T1, T2 and so on.
+    """Parse each of `texts` as a transaction of its own client: T1, T2 and so on.
 
     `r x 1 2` reads a list of two values and `r x` an empty one; `r x = 1` reads a register, and `r
     x =` one that was never written. A text that ends in `!` was aborted, one in `?` is unknown.

@@ -54,7 +54,7 @@ def test_a_history_without_transactions_is_rejected() -> None:
 
 
 class Store(Node):
-    """Does a transaction at once, on a list of its own for each client if it `forgets`."""
+    """Runs each transaction atomically. If it `forgets`, each client has its own list."""
 
     forgets: bool = False
     values: dict[str, tuple[int, ...]] = {}
