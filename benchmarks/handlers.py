@@ -17,7 +17,7 @@ from typing import Any
 from kernels import measured
 
 from happysim import Faults, World, Write, bfs, bounded
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 from properties.raft import safety as raft
 
 

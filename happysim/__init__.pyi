@@ -56,9 +56,9 @@ from happysim.model.script import Operation, Script, TimedOut, call, post, sleep
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
 from happysim.model.topology import Network
 from happysim.programs.errors import ProgramError, Stuck
-from happysim.programs.net.mail import Received, receive
+from happysim.programs.net.node_messages import Received, receive
 from happysim.programs.program import program, recorded
-from happysim.programs.schedulers.single_run import run_programs
+from happysim.programs.schedulers.runs.single_run import run_programs
 from happysim.programs.server import postgres_server, redis_server
 from happysim.protocols.chain import ChainMaster, ChainServer
 from happysim.protocols.client import ClientNode, ClusterClient
@@ -185,9 +185,9 @@ from happysim.spec.transactions.transaction import Transaction
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.trace.file.format import TraceError
 from happysim.trace.timed.shrink import shrink_in_time
-from happysim.worlds.events import HistoryError
-from happysim.worlds.history import Call, History
-from happysim.worlds.view import NodeView
+from happysim.worlds.client_history.events import HistoryError
+from happysim.worlds.client_history.history import Call, History
+from happysim.worlds.views.view import NodeView
 from happysim.worlds.world import World
 
 __version__: str

@@ -16,28 +16,34 @@ from types import ModuleType
 _MOVES = {
     ("content", ""): ("errors public_names>_lazy"),
     ("content", "sandbox"): (
-        "outside>intercept refusal determinism hidden_state running>current_handler watch>watchdog"
+        "outside>intercept refusal>rejecting_sandbox determinism hidden_state "
+        "running>current_handler watch>watchdog"
     ),
     ("content", "spec.coverage"): ("branches"),
     ("programs", "programs"): ("start>config"),
     ("programs", "programs.net"): (
-        "sockets wires>transports tls connections network_loop asgi exchange mail"
+        "sockets>network wires>transports tls connections network_loop exchange mail>node_messages"
     ),
+    ("programs", "programs.net.asgi"): "asgi>server",
     ("programs", "sandbox"): ("held_early>early_bindings"),
     ("programs", "programs.heap"): (
         "content>fingerprint parts>fingerprint_rules places reachable patches"
     ),
-    ("programs", "programs.shims"): (
-        "surroundings>time_and_random stand_in files file_calls databases>sqlite sql_functions "
-        "captures libraries"
-    ),
+    ("programs", "programs.shims"): "surroundings>time_and_random stand_in>install captures",
+    ("programs", "programs.shims.files"): "files>virtual_disk file_calls>install",
+    ("programs", "programs.shims.sqlite"): "databases>connection sql_functions",
     ("programs", "programs.states"): (
         "running>instance isolation local>local_state spare_runs>instance_pool shown>task_text view"
     ),
-    ("programs", "programs.schedulers"): (
-        "zone moment>global_state change>transition system>search unending>nontermination "
-        "joint>search_with_nodes timed>simulation channel once>single_run member members node"
+    ("programs", "programs.schedulers"): "member members node",
+    ("programs", "programs.schedulers.search"): (
+        "zone moment>global_state change>transition system>program_search "
+        "unending>nontermination joint>with_nodes"
     ),
+    ("programs", "programs.schedulers.simulation"): "timed>timed_program channel",
+    ("programs", "programs.schedulers.runs"): "once>single_run",
+    ("worlds", "worlds.client_history"): "events history",
+    ("worlds", "worlds.views"): "view",
     ("sim", "sim.runtime"): (
         "agenda>event_queue clock timers route streams>random_streams values stable_fields "
         "changed_fields live_node>node live_host>host live_disk>disk live_client>client "
@@ -48,8 +54,8 @@ _MOVES = {
         "guide guided scripted_client scripted_cluster scripted_node scripted_route scripted_steps"
     ),
     ("trace", "trace.file"): (
-        "format reading>parser saved_lines spelling content_texts files>storage first_world "
-        "record class_names imports stated_in resolve"
+        "format reading>parser saved_lines spelling content_texts files>storage record "
+        "first_world>initial_state class_names imports stated_in>project_text resolve"
     ),
     ("trace", "trace.divergence"): (
         "another_order>set_order never_taken>impossible_steps new_fields stale_names "

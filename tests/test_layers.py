@@ -76,7 +76,8 @@ ORDERS = {
         "clock_log cpython determinism elf_imports log_text ownership",
         "intercept",
         "debugger finalizers",
-        "current_handler early_bindings hidden_state reachable_code refusal stacks virtual",
+        "current_handler early_bindings hidden_state reachable_code stacks",
+        "rejecting_sandbox virtual_system",
         "type_calls watchdog",
     ],
     "programs": [
@@ -129,7 +130,7 @@ OFFERED = {
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenarios"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
-    ("happysim.worlds.history", "happysim.histories.files"),
+    ("happysim.worlds.client_history.history", "happysim.histories.files"),
 }
 # Only `front` may import these: the test runner, command line, terminal and browser.
 FRONT_ONLY = {

@@ -12,7 +12,7 @@ from happysim.content.freeze import thaw
 from happysim.model.choice import Faults
 from happysim.model.node import Node
 from happysim.model.script import Operation, Post, Request, Script, Sleep
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"
 _ATOMS = frozenset({int, str, bytes, type(None)})

@@ -27,7 +27,7 @@ from happysim.errors import DiskFull
 from happysim.model.host import Chance
 from happysim.model.node import Node
 from happysim.model.script import Operation, Post, Request, Response, Script, Sleep, TimedOut
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 # -- running a handler -----------------------------------------------------------------------------
 

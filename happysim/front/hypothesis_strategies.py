@@ -14,7 +14,7 @@ from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.spec.scenario import scenario_of
-from happysim.worlds.view import NodeView
+from happysim.worlds.views.view import NodeView
 from happysim.worlds.world import World
 
 if TYPE_CHECKING:

@@ -47,8 +47,8 @@ from happysim.histories.recording import (
 )
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.transaction import Transaction
-from happysim.worlds.events import Events, without_collecting
-from happysim.worlds.history import History
+from happysim.worlds.client_history.events import Events, without_collecting
+from happysim.worlds.client_history.history import History
 
 
 class Contents(NamedTuple):

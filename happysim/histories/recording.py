@@ -12,7 +12,7 @@ from itertools import accumulate
 from typing import Any, NamedTuple
 
 from happysim.spec.linearizability.limits import Limits
-from happysim.worlds.events import HistoryError
+from happysim.worlds.client_history.events import HistoryError
 
 INVOKE, OK, FAIL, INFO = "invoke", "ok", "fail", "info"
 RETURNED = "returned"  # the call has an end time, and the file does not state an outcome

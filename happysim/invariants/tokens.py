@@ -13,7 +13,7 @@ from happysim.invariants.shipped import is_shipped_grant
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import Witness
-from happysim.worlds.history import History, Span
+from happysim.worlds.client_history.history import History, Span
 from happysim.worlds.world import World
 
 

@@ -20,7 +20,7 @@ VERSION = 20
 
 
 class Move(Protocol):
-    """One step of one process from one cell; see `happysim.worlds.tables.Move`."""
+    """One step of one process from one cell; see `happysim.worlds.tables.tables.Move`."""
 
     @property
     def cell(self) -> int: ...
@@ -74,7 +74,7 @@ class Model(Protocol):
 
 
 class Effect(Protocol):
-    """One local step, independent of the inbox; see `happysim.worlds.rows.Effect`."""
+    """One local step, independent of the inbox; see `happysim.worlds.tables.rows.Effect`."""
 
     @property
     def state(self) -> int: ...

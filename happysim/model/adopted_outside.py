@@ -15,8 +15,8 @@ from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import unexplored
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
-from happysim.sandbox.refusal import is_free
-from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
+from happysim.sandbox.rejecting_sandbox import is_free
+from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
 CLOCK_ASSUMED = "the clocks of adopted objects moved only when a handler advanced them"
 CHANCE_ASSUMED = unexplored("only one outcome was tried for some random draws of adopted objects")

@@ -23,7 +23,7 @@ from happysim.programs.config import (
 from happysim.programs.frames import package_of
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.sandbox.stacks import variables_of
-from happysim.sandbox.virtual import UPTIME_NS
+from happysim.sandbox.virtual_system import UPTIME_NS
 
 # How a program has read its clock: never; in a way that the earliest possible time satisfies; or
 # so that the time is a choice.

@@ -13,7 +13,7 @@ from typing import Any
 
 from happysim.model.raised import Line, Place, Stack
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.refusal import is_free, is_free_module
+from happysim.sandbox.rejecting_sandbox import is_free, is_free_module
 
 # Python 3.11 is slow to look up a member of an enum.
 _USER, _LIBRARY = Owner.USER, Owner.LIBRARY

@@ -8,7 +8,7 @@ import re
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from happysim.programs.net.asgi import parser
+from happysim.programs.net.asgi.server import parser
 
 APP = "app"
 NO_ANSWER = "no answer"

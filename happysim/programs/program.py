@@ -20,9 +20,9 @@ from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, RealClocks, Start
 from happysim.programs.heap.fingerprint_rules import tell_parts
 from happysim.programs.heap.reachable import is_followed
-from happysim.programs.net import asgi
+from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
-from happysim.programs.shims.file_calls import lead_files
+from happysim.programs.shims.files.install import lead_files
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.sandbox.cpython import dict_of

@@ -14,7 +14,7 @@ from happysim.programs.config import US_PER_S, Start, in_one_world
 from happysim.programs.engine import Engine
 from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
-from happysim.programs.schedulers.served_run import ServedRun
+from happysim.programs.schedulers.runs.server_run import ServedRun
 from happysim.programs.servers.machine import Machine, State
 from happysim.programs.servers.outside import guard_drivers, relay_of
 from happysim.programs.servers.postgres.engine import Postgres

@@ -20,7 +20,7 @@ from happysim.real.real_client import RealClient
 from happysim.real.real_node import NodeContext, RealNode
 from happysim.sim.runtime.client_history import ClientHistory
 from happysim.step.process import NodeProcess
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 _T = TypeVar("_T")
 _POLL_SECONDS = 0.005

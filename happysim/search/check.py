@@ -23,11 +23,11 @@ from happysim.kernel.memory import machine_mib
 from happysim.model.external_control import children_stopped
 from happysim.model.program_control import WrongMerge
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog
-from happysim.search.covered import coverage_of, handlers_run, tracing_handlers
+from happysim.search.checked_search import Progress
+from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.initial_states import with_initial_states
-from happysim.search.judged_search import Progress
 from happysim.search.liveness.policies import with_runs
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.portfolio import Portfolio
@@ -44,7 +44,7 @@ from happysim.spec.stopped import INTERRUPTED, stop_in
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.program_forms import confirm
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 

@@ -49,9 +49,9 @@ from typing import Any
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Numbers
 from happysim.model.network import Inbox
-from happysim.worlds.kernel_view import KernelView
-from happysim.worlds.rows import NOWHERE, Cell, Effect, Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.kernel_view import KernelView
+from happysim.worlds.tables.rows import NOWHERE, Cell, Effect, Move
+from happysim.worlds.tables.tables import Tables
 
 # A local state of one process, and a message to it.
 _Pair = tuple[int, int]

@@ -10,7 +10,7 @@ from happysim.content.freeze import Frozen
 from happysim.model.note import Note, NoteKind
 from happysim.step.local_step import NEW, NodeState
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 
 # The first local states of each node are compared. Too few of them are not worth a hint.
 _STATES_MIN, _STATES_MAX = 200, 2_000

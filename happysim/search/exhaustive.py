@@ -22,12 +22,12 @@ from happysim.model.note import info
 from happysim.sandbox.watchdog import interruptible
 from happysim.search import cut_off
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
+from happysim.search.checked_search import JudgedSearch, Progress
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.dict_order import dict_order_hint
-from happysim.search.endless import places_round, way_round
-from happysim.search.judge import Finding, PropertyJudge
-from happysim.search.judged_search import JudgedSearch, Progress
-from happysim.search.path import choices_along, raising_here
+from happysim.search.kernel_path import choices_along, raising_here
+from happysim.search.nontermination import places_round, way_round
+from happysim.search.property_checker import Finding, PropertyJudge
 from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report

@@ -10,11 +10,11 @@ from typing import Any
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
-from happysim.search.run_judge import RunJudge, judge_of
+from happysim.search.run_checker import RunJudge, judge_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.lookup import find, not_enabled
-from happysim.worlds.rows import Move, is_ignored
+from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.timed_world import at_time
 from happysim.worlds.world import World
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.sandbox.debugger import PROMPT
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 
 
 class Traversal:

@@ -26,7 +26,7 @@ from happysim.spec.coverage.goals import (
     traced_files,
 )
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 
 
 @dataclass

@@ -28,7 +28,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.network import reject_causal
 from happysim.model.script import Response
-from happysim.sandbox.refusal import RejectingSandbox
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.controls import Controls
 from happysim.sim.nemesis import At, Nemesis, Randomly, plans_of
 from happysim.sim.runtime.cluster import Cluster

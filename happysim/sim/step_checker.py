@@ -14,7 +14,7 @@ from typing import Any
 from happysim.model.choice import Kind
 from happysim.sandbox.cpython import attributes_of
 from happysim.sandbox.intercept import here
-from happysim.sandbox.refusal import installs_sandbox, property_sandbox
+from happysim.sandbox.rejecting_sandbox import installs_sandbox, property_sandbox
 from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts

@@ -22,7 +22,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.note import info
-from happysim.search.judge import bound
+from happysim.search.property_checker import bound
 from happysim.smt.induction_solver import InductionCounterexample, InductionSolver
 from happysim.smt.local.box import Box, merge_boxes
 from happysim.smt.local.closure import Closure, build_closure

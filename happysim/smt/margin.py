@@ -22,7 +22,7 @@ from typing import Any
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
 from happysim.model.timer import name_of
-from happysim.search.judge import bound
+from happysim.search.property_checker import bound
 from happysim.search.schedule import Run, follow
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.box import merge_boxes

@@ -7,7 +7,7 @@ from itertools import permutations
 
 from happysim.model.note import Note, NoteKind
 from happysim.spec.property import Property, Sort
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 
 
 def assumption(

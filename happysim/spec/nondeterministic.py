@@ -14,7 +14,7 @@ from typing import Any
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.spec.objects import ObjectError, SequentialObject, WrappedObject
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 
 class NondeterministicObject(SequentialObject):

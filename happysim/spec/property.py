@@ -19,7 +19,7 @@ from typing import Any, NoReturn
 
 from happysim.errors import HappysimError
 from happysim.model.raised import Raised
-from happysim.sandbox.refusal import property_sandbox
+from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import is_failed_assertion, may_return_none, only_asserts
 from happysim.spec.assertions.explanation import explain
@@ -28,8 +28,8 @@ from happysim.spec.declarations.records import Declaration, declare_property, us
 from happysim.spec.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.spec.witness import witnesses_of
-from happysim.worlds.nodes_by_name import NodesByName
 from happysim.worlds.past import pasts_of
+from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
 NO_RAISE = "no_handler_raises"

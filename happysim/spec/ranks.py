@@ -13,8 +13,8 @@ from happysim.content.codec import field_names
 from happysim.errors import ScenarioError
 from happysim.spec.fairness import View
 from happysim.step.process import NodeProcess
-from happysim.worlds.rows import Numbering
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Numbering
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # Code adds 1 to a counter, so a gap of 1 must stay distinct from larger gaps.

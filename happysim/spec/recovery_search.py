@@ -10,8 +10,8 @@ from weakref import WeakKeyDictionary
 
 from happysim.model.choice import Choice, Kind
 from happysim.spec.property import Property, PropertyError
-from happysim.worlds.rows import FAIL, Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import FAIL, Move
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _Numbers = tuple[int, ...]

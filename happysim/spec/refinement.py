@@ -23,7 +23,7 @@ from happysim.spec.witness import Witness
 from happysim.step.local_step import UP, NodeState
 from happysim.step.node_fields import freeze_fields
 from happysim.step.process import NodeProcess
-from happysim.worlds.view_class import NodeView
+from happysim.worlds.views.view_class import NodeView
 from happysim.worlds.world import World
 
 Mapping = Callable[[World], Node | Iterable[Node]]

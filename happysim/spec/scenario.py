@@ -17,7 +17,7 @@ from happysim.sandbox.intercept import watch
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
 from happysim.worlds.program_forms import in_form
-from happysim.worlds.renumber import loosened, renumber, with_faults, with_pasts
+from happysim.worlds.tables.renumber import loosened, renumber, with_faults, with_pasts
 from happysim.worlds.world import World
 
 _F = TypeVar("_F", bound=Callable[..., Any])

@@ -130,10 +130,10 @@ _RUNNERS = {
     "happysim.step.script_process",
     "happysim.sim.runtime.node",
     "happysim.sandbox.intercept",
-    "happysim.sandbox.refusal",
+    "happysim.sandbox.rejecting_sandbox",
 }
 # Once there are programs, calls such as `open` pass through this module.
-_STAND_IN = "happysim.programs.shims.stand_in"
+_STAND_IN = "happysim.programs.shims.install"
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:

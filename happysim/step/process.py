@@ -37,7 +37,7 @@ from happysim.model.timer import DataTimer
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
-from happysim.sandbox.refusal import RejectingSandbox
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,

@@ -27,7 +27,7 @@ from happysim.model.site import Site
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
-from happysim.sandbox.refusal import RejectingSandbox
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
 
 _TIMED_OUT = freeze(TimedOut())

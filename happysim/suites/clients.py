@@ -17,7 +17,7 @@ from happysim.protocols.primary_backup import NotPrimary
 from happysim.protocols.requests import NotLeader, Overwritten
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from happysim.worlds.world import World
 
 # After these responses the command may still take effect, at any time or never: they say so, or

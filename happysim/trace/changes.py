@@ -20,7 +20,7 @@ from happysim.step.local_step import NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.lookup import event_of, find
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 # A message in flight to a process: its sender and its text.

@@ -20,8 +20,8 @@ from happysim.trace.divergence.impossible_steps import impossible, is_recorded, 
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.set_order import ADVICE, advice_on, advice_on_first
 from happysim.trace.divergence.stale_names import missing_process, stale_name
-from happysim.trace.file.first_world import difference
 from happysim.trace.file.format import Step, Trace, TraceError
+from happysim.trace.file.initial_state import difference
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.searches import Effort, Searched, Searches, SharedResults
 from happysim.worlds.world import World

@@ -20,9 +20,9 @@ from happysim.sandbox.intercept import KINDS
 from happysim.step.node_fields import freeze_fields
 from happysim.step.process import NodeProcess, Process
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.causal import CausalTables
-from happysim.worlds.joint import JointProcess, JointTables
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.causal_tables import CausalTables
+from happysim.worlds.tables.joint_tables import JointProcess, JointTables
+from happysim.worlds.tables.tables import Tables
 
 _NO_FAULTS = Faults()
 _SYMMETRIC_MAX = 20

@@ -18,8 +18,8 @@ from happysim.model.network import Inbox
 from happysim.model.raised import Misused
 from happysim.step.local_step import Event, NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
-from happysim.worlds.rows import FREE, NOWHERE, Effect, Envelope, Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import FREE, NOWHERE, Effect, Envelope, Move
+from happysim.worlds.tables.tables import Tables
 
 if TYPE_CHECKING:
     from happysim.worlds.world import World

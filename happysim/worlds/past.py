@@ -13,8 +13,8 @@ from typing import Any, Generic, TypeVar
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import Node
-from happysim.sandbox.refusal import without_randomness
-from happysim.worlds.nodes_by_name import NodesByName
+from happysim.sandbox.rejecting_sandbox import without_randomness
+from happysim.worlds.views.nodes_by_name import NodesByName
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])

@@ -11,7 +11,7 @@ from happysim.model.disk import BadRecord, Image
 from happysim.model.script import Operation
 from happysim.step.local_step import NodeState, is_response, response_parts
 from happysim.step.process import NodeProcess, Process
-from happysim.worlds.rows import DAMAGE, DISK, STATUS, SYNCED
+from happysim.worlds.tables.rows import DAMAGE, DISK, STATUS, SYNCED
 
 
 def message_text(message: Frozen, operation: Operation | None) -> str:

@@ -39,12 +39,12 @@ from happysim.step.local_step import NEW, NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.assembly import tables_of
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from happysim.worlds.lookup import find, find_by_prefix, not_enabled
-from happysim.worlds.nodes_by_name import NodesByName
-from happysim.worlds.rows import Cell, Envelope, Ledger, Move, is_ignored
-from happysim.worlds.tables import Tables
-from happysim.worlds.view import Message, NodeView, views_of
+from happysim.worlds.tables.rows import Cell, Envelope, Ledger, Move, is_ignored
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.views.nodes_by_name import NodesByName
+from happysim.worlds.views.view import Message, NodeView, views_of
 from happysim.worlds.world_lines import lines_of
 from happysim.worlds.world_parts import Log, WorldParts
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS
-from happysim.worlds.rows import Cell, Ledger
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Cell, Ledger
+from happysim.worlds.tables.tables import Tables
 
 IN_FLIGHT, FAULTS_LEFT = "in flight", "faults left"
 

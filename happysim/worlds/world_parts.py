@@ -10,9 +10,9 @@ from typing import Any, Protocol
 
 from happysim.step.local_step import NodeState
 from happysim.worlds.past import Past, index_of, not_kept
-from happysim.worlds.past_keeper import PastKeeper
-from happysim.worlds.rows import Cell
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.past_keeper import PastKeeper
+from happysim.worlds.tables.rows import Cell
+from happysim.worlds.tables.tables import Tables
 
 
 class IgnoredNotUsedUp(BaseException):

@@ -12,7 +12,7 @@ from typing import Any
 
 from happysim import World
 from happysim.spec.scenario import Scenario
-from happysim.worlds.renumber import renumber, with_faults
+from happysim.worlds.tables.renumber import renumber, with_faults
 from properties.support.sizes import sized
 
 

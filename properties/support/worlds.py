@@ -15,7 +15,7 @@ from happysim import (
     ordered,
     unordered,
 )
-from happysim.worlds.rows import is_ignored
+from happysim.worlds.tables.rows import is_ignored
 
 # Keyed by the names that scenario arguments have in traces.
 NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicating}

@@ -17,7 +17,7 @@ from happysim.histories.recording import FileError
 from happysim.spec.linearizability import linearize
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import Read, Register, Write
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from properties.support.sizes import sized
 from tests.histories.calls.test_events import FORMS
 from tests.histories.recorded import table

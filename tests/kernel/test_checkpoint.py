@@ -19,9 +19,9 @@ from happysim.errors import CheckpointError, HappysimError
 from happysim.front.cli import main
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from happysim.search.strategies.bfs import Bfs
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 from properties.support.sizes import sized, thinned
 from tests.kernel.test_kernels_agree import (
     BOUNDS,

@@ -14,7 +14,7 @@ from happysim import Host, Node, ScenarioError, World, action, always, bfs, chec
 from happysim.kernel.switch import VARIABLE
 from happysim.search.exhaustive import Memory
 from happysim.search.strategies.bfs import Bfs
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 from tests.kernel.test_native import ROOT, dials
 from tests.oracles.models import two_phase
 from tests.support.kernels import needs_native

@@ -33,7 +33,7 @@ from happysim import (
 from happysim.kernel import contract, reference
 from happysim.kernel.contract import Exploration, Numbers, Plan
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from happysim.search.strategies.delays import delays
 from happysim.search.strategies.pct import pct
 from happysim.spec.policy import Policy

@@ -9,7 +9,7 @@ import pytest
 from happysim import ScenarioError, World, always, bfs, check, dfs, explore, reachable
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.exhaustive import Memory
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from happysim.spec.policy import Policy
 from tests.kernel.test_kernels_agree import Plan, kernel_named
 from tests.oracles.models import paxos, two_phase

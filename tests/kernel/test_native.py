@@ -17,7 +17,7 @@ from happysim import Host, Node, World, action, always, explore
 from happysim.kernel import contract, reference, switch
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.model.choice import Choice, Kind
-from happysim.worlds.rows import Effect
+from happysim.worlds.tables.rows import Effect
 from properties.support.sizes import sized
 from tests.support.kernels import needs_native
 

@@ -27,7 +27,7 @@ from happysim import (
 )
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import kernel_for
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from happysim.search.schedule import follow
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property

@@ -28,7 +28,7 @@ from happysim import (
     unordered,
 )
 from happysim.model.byzantine import byzantine
-from happysim.worlds.rows import is_ignored
+from happysim.worlds.tables.rows import is_ignored
 from properties.support.sizes import thinned
 
 

@@ -28,7 +28,7 @@ from happysim import (
 from happysim.kernel import reference
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from properties.support.sizes import sized, thinned
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native

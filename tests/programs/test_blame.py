@@ -12,7 +12,7 @@ import pytest
 from happysim import program, run_programs
 from happysim.programs.clock import Clock
 from happysim.programs.errors import ProgramError
-from happysim.programs.schedulers.transition import Change
+from happysim.programs.schedulers.search.transition import Change
 from happysim.programs.states.local_state import Content
 from tests.support.programs import verdict_on
 

@@ -22,7 +22,7 @@ from happysim.programs.fidelity.behavior import Status
 from happysim.programs.net import limits
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.fidelity import features_of
-from happysim.programs.shims import files
+from happysim.programs.shims.files import virtual_disk as files
 from tests.support.approximations import approximations_in, searched
 from tests.support.postgres import URL, WALLETS, needs_postgres
 from tests.support.redis import connect, needs_redis

@@ -37,7 +37,7 @@ from happysim.protocols.chain import first_chain
 from happysim.protocols.cluster import nearest_quorum, with_key
 from happysim.protocols.crdt import store
 from happysim.protocols.primary_backup import first_view
-from happysim.trace.file.first_world import fields_of, is_of_engine
+from happysim.trace.file.initial_state import fields_of, is_of_engine
 
 EAST, WEST = ("east1", "east2", "east3"), ("west1", "west2", "west3")
 AGREEING = [RaftNode, MultiPaxosNode, PaxosNode, LeaderElection]

@@ -30,7 +30,7 @@ from happysim import (
 from happysim.sandbox import watchdog as watch
 from happysim.spec.policy import Policy
 from happysim.spec.verdict import Verdict
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from properties.support.sizes import thinned
 from tests.support.kernels import one_kernel
 

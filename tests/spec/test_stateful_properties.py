@@ -28,7 +28,7 @@ from happysim import (
 )
 from happysim.spec.objects import ObjectError
 from happysim.spec.policy import Policy
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from tests.support.nodes import Ping
 
 

@@ -14,7 +14,7 @@ from happysim import Faults, Host, Node, World, action, bfs, durable, explore, g
 from happysim.errors import DeterminismError, HappysimError
 from happysim.search import exhaustive
 from happysim.step.field_cache import FieldCache
-from happysim.worlds import local_steps
+from happysim.worlds.tables import local_steps
 from properties.support.sizes import sized
 from tests.search.by_field.random_models import source_of
 

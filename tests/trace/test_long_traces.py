@@ -23,7 +23,7 @@ from happysim import (
     simulated,
 )
 from happysim.model.script import LiveScript
-from happysim.worlds.history import Call
+from happysim.worlds.client_history.history import Call
 
 
 class Server(Node):

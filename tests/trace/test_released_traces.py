@@ -14,8 +14,8 @@ import pytest
 from happysim.trace.file.format import Trace
 from happysim.trace.file.parser import loads
 from happysim.trace.file.project import FILE, project_at
+from happysim.trace.file.project_text import file_of
 from happysim.trace.file.renamed import renamed
-from happysim.trace.file.stated_in import file_of
 from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 

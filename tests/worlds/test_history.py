@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from happysim.content.prng import Random
 from happysim.errors import FreezeError
 from happysim.kernel.switch import VARIABLE
-from happysim.worlds.history import Call, History, HistoryError
+from happysim.worlds.client_history.history import Call, History, HistoryError
 from tests.support.kernels import needs_native
 
 # An event is a client and its operation, or the same client and operation again for the return.

@@ -23,7 +23,7 @@ from happysim import (
 )
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze, thaw
-from happysim.worlds.symmetry import rename
+from happysim.worlds.symmetry.symmetry import rename
 
 NAMES = ("n1", "n2", "n3")
 SWAPPED = {"n1": "n2", "n2": "n1"}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from happysim import Faults, Host, Node, ProtocolError, World, action, explore, message, on
-from happysim.worlds.rows import Numbering
+from happysim.worlds.tables.rows import Numbering
 from tests.support.nodes import Counter, Ping
 
 

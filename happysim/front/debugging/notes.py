@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from happysim.content.plain_text import plain
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.model.program_step import Written
-from happysim.sandbox.refusal import without_randomness
+from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
 from happysim.worlds.world import World

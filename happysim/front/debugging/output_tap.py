@@ -15,8 +15,8 @@ from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.log_text import formatted
 from happysim.sandbox.ownership import Owner, owner_of_file
-from happysim.sandbox.refusal import RejectingSandbox
-from happysim.sandbox.virtual import VirtualSystem
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.sandbox.virtual_system import VirtualSystem
 
 _SIMULATION = ("happysim.sim.runtime.", "happysim.sim.replay.")
 

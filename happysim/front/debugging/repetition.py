@@ -13,8 +13,8 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.script import LiveScript
 from happysim.programs.observing.instances import Instances, moves_in
 from happysim.programs.states.replay import Diverged
-from happysim.sandbox.refusal import RejectingSandbox
-from happysim.search.run_judge import judge_of
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.search.run_checker import judge_of
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError
 from happysim.step.local_step import NEW, Event, ScriptState

@@ -14,8 +14,8 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.step.local_step import NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
-from happysim.worlds.rows import NOWHERE
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import NOWHERE
+from happysim.worlds.tables.tables import Tables
 
 # At most _STATES_MAX states are examined, in the order visited. Fewer than _STATES_MIN show no
 # trend.

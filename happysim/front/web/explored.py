@@ -19,7 +19,7 @@ from happysim.front.web.html_page import lasso_data, page_data
 from happysim.model.choice import Choice
 from happysim.search.check import explore
 from happysim.search.liveness.lassos import lasso_of
-from happysim.search.run_judge import judge_of
+from happysim.search.run_checker import judge_of
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import Bfs
@@ -32,7 +32,7 @@ from happysim.trace.changes import raised
 from happysim.trace.file.record import home_of, record
 from happysim.trace.file.storage import save
 from happysim.trace.render.captions import Detail, Look, captions
-from happysim.worlds.rows import Move, is_ignored
+from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 

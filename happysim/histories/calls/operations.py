@@ -21,7 +21,7 @@ from happysim.histories.recording import (
 )
 from happysim.spec.objects import Append, Cas, Delete, Get, Put, PutIf, Read, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Release
-from happysim.worlds.events import lanes_of
+from happysim.worlds.client_history.events import lanes_of
 
 _NEED_VALUES = ("write", "append", "enqueue", "add", "broadcast", "transfer")
 _KAFKA = ("send", "poll", "assign", "subscribe")

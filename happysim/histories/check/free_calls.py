@@ -26,7 +26,7 @@ from happysim.spec.objects import (
     Write,
     answer,
 )
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 # Limits on visited configurations: for all searches of one `FreeCalls`, and for each search.
 _BUDGET, _BUDGET_OF_ONE = 100_000, 5_000

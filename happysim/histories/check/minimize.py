@@ -24,7 +24,7 @@ from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import Answered, NondeterministicObject, Subsets
 from happysim.spec.objects import SequentialObject, as_object
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 # Limits on the calls in a counterexample, and on the candidates tried for each added call.
 _CALLS_MAX, _TRIED_MAX = 40, 500

@@ -147,7 +147,7 @@ def _of_reply_reader(reader: Any) -> None:
 def tell_parts() -> None:
     """Register these rules with the fingerprint."""
     constant = (
-        "happysim.programs.net.sockets.Network",
+        "happysim.programs.net.network.Network",
         "happysim.programs.shims.time_and_random.ProgramSurroundings",
         "happysim.programs.states.instance.Running",
         "happysim.programs.states.isolation.Isolation",
@@ -207,7 +207,7 @@ def tell_parts() -> None:
             "re.Match": lambda match: (match.re, match.string, match.span()),
             "sqlite3.Row": lambda row: (row.keys(), tuple(row)),
             "happysim.programs.heap.patches.Environment": lambda variables: variables.parts(),
-            "happysim.programs.net.mail.Mail": lambda mail: mail.parts(),
+            "happysim.programs.net.node_messages.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
             "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),
             "threading.Thread": _without(*_OF_REAL_THREADS),

@@ -32,7 +32,7 @@ from happysim.programs.heap.copies import parts_of, rebuilt
 from happysim.programs.heap.places import Entries, Generator, Held, Items, Place
 from happysim.sandbox import clock_log
 from happysim.sandbox.intercept import sandboxed
-from happysim.sandbox.virtual import WALL_START_NS
+from happysim.sandbox.virtual_system import WALL_START_NS
 
 # All times and durations here are in nanoseconds.
 _US, _MS, _S = 10**3, 10**6, 10**9

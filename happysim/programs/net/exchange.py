@@ -8,9 +8,9 @@ from typing import Any
 
 from happysim.model.service_messages import HttpRequest, HttpResponse, TcpRequest, TcpResponse
 from happysim.programs.net import tls
-from happysim.programs.net.asgi import parser
+from happysim.programs.net.asgi.server import parser
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.net.sockets import Network
+from happysim.programs.net.network import Network
 from happysim.programs.packets import ANY_PORT, CLOSE, DATA
 
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from happysim.programs.net.addresses import parts_of
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.net.sockets import Network
+from happysim.programs.net.network import Network
 from happysim.programs.packets import Port
 from happysim.sandbox.intercept import sandboxed
 

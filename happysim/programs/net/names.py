@@ -7,7 +7,7 @@ import socket
 from typing import Any
 
 from happysim.programs.net.addresses import HERE, in_family
-from happysim.programs.net.sockets import Network
+from happysim.programs.net.network import Network
 
 
 def port_of(service: Any) -> int:

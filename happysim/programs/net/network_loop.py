@@ -17,9 +17,9 @@ from happysim.programs.loop import Loop, settle
 from happysim.programs.net import inherited, names, server_link
 from happysim.programs.net.addresses import error_of
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.net.mail import Mail
+from happysim.programs.net.network import Network
+from happysim.programs.net.node_messages import Mail
 from happysim.programs.net.socket_api import Socket
-from happysim.programs.net.sockets import Network
 from happysim.programs.net.transports import Clients, Datagrams, Wire
 from happysim.programs.other_loop import OtherLoop
 

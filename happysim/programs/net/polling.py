@@ -9,8 +9,8 @@ from typing import Any
 
 from happysim.programs.net.addresses import error_of
 from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.net.network import Network
 from happysim.programs.net.socket_api import let_packets_arrive
-from happysim.programs.net.sockets import Network
 from happysim.programs.threads.thread import Wait
 
 # As on Linux, for `poll` and `epoll` alike.

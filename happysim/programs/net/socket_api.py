@@ -16,8 +16,8 @@ from happysim.programs.fidelity.system import OPTION
 from happysim.programs.net import inherited, limits
 from happysim.programs.net.addresses import error_of, in_family, parts_of
 from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.net.network import Network
 from happysim.programs.net.socket_files import create_socket_file, open_file
-from happysim.programs.net.sockets import Network
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here

@@ -12,8 +12,8 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.fidelity.system import CERTIFICATES
+from happysim.programs.net.network import Network
 from happysim.programs.net.socket_api import Socket
-from happysim.programs.net.sockets import Network
 from happysim.programs.net.tls_terms import Terms, negotiate
 
 # The signatures are those of the real classes.

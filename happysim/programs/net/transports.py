@@ -8,8 +8,8 @@ from typing import Any
 
 from happysim.programs.net.addresses import in_family
 from happysim.programs.net.endpoint import HIGH_WATER
+from happysim.programs.net.network import Network
 from happysim.programs.net.socket_api import Socket
-from happysim.programs.net.sockets import Network
 
 _ASYNCIO: Any = selector_events
 _NAMES = ("sockname", "peername")

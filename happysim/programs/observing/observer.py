@@ -30,11 +30,11 @@ from happysim.model.program_step import (
 from happysim.programs import packets
 from happysim.programs.config import seconds
 from happysim.programs.loop import Loop
-from happysim.programs.net.sockets import Network
+from happysim.programs.net.network import Network
 from happysim.programs.observing.actors import Actors, arguments_of, stack_of
 from happysim.programs.observing.sites import commands_in, is_library, line_of, site_of
 from happysim.programs.observing.values import Entry, Reader, Scope, Snapshot, differences, text_of
-from happysim.programs.shims.sqlite_session import Session
+from happysim.programs.shims.sqlite.session import Session
 from happysim.programs.states.details import chain_of, holder_for
 from happysim.programs.states.instance import CANCEL, DUE, Running
 from happysim.programs.threads.switching import Threads

@@ -9,9 +9,9 @@ from happysim.programs.config import Start
 from happysim.programs.net.rules import owners_of
 from happysim.programs.packets import Port
 from happysim.programs.schedulers.member import Member
-from happysim.programs.schedulers.search import System
-from happysim.programs.schedulers.search_with_nodes import JointProgram, JointSystem
-from happysim.programs.schedulers.simulation import TimedProgram
+from happysim.programs.schedulers.search.program_search import System
+from happysim.programs.schedulers.search.with_nodes import JointProgram, JointSystem
+from happysim.programs.schedulers.simulation.timed_program import TimedProgram
 from happysim.programs.states.view import starting
 
 

@@ -21,13 +21,13 @@ from happysim.model.note import joined
 from happysim.model.program_control import Branched
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import Start, in_one_world
-from happysim.programs.schedulers.branches import branches
 from happysim.programs.schedulers.members import joint, timed
-from happysim.programs.schedulers.pauses import PausingSystem
-from happysim.programs.schedulers.picks import Picks
-from happysim.programs.schedulers.search import BEGINS, Reached, System
-from happysim.programs.schedulers.transition import Change
-from happysim.programs.schedulers.with_servers import ServedSystem, faults_with_servers
+from happysim.programs.schedulers.search.branches import branches
+from happysim.programs.schedulers.search.pauses import PausingSystem
+from happysim.programs.schedulers.search.picks import Picks
+from happysim.programs.schedulers.search.program_search import BEGINS, Reached, System
+from happysim.programs.schedulers.search.transition import Change
+from happysim.programs.schedulers.search.with_servers import ServedSystem, faults_with_servers
 from happysim.programs.servers.states import ServerStates
 from happysim.programs.states.view import ProgramView
 

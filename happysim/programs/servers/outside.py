@@ -35,7 +35,7 @@ from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.states import late_imports
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import BEFORE_NETWORK, here, sandboxed, watch
-from happysim.sandbox.virtual import WALL_START_NS
+from happysim.sandbox.virtual_system import WALL_START_NS
 
 _CHUNK_BYTES = 1 << 16
 

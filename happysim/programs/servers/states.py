@@ -18,14 +18,14 @@ from happysim.programs.pending import Pending
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.servers.data import data_of
 from happysim.programs.servers.machine import Input, Machine, Move, State
-from happysim.programs.shims.files import Disk
+from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.instance import BEGIN, DUE
 from happysim.programs.states.local_state import Local
 from happysim.programs.states.read_log import LOG, Source
 from happysim.programs.states.replay import Recorded, Step
 from happysim.programs.states.transition_cache import States
 from happysim.sandbox.intercept import sandboxed
-from happysim.sandbox.virtual import WALL_START_NS
+from happysim.sandbox.virtual_system import WALL_START_NS
 
 
 def wall_start_us(starts: list[Start]) -> int:

@@ -18,7 +18,7 @@ from happysim.model.note import assumption
 from happysim.programs.frames import is_aside, logged_stack
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
-from happysim.sandbox.virtual import WALL_START
+from happysim.sandbox.virtual_system import WALL_START
 
 _STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
 _UNTOLD = ("lock", "formatter")

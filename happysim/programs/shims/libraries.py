@@ -17,7 +17,7 @@ from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
 from happysim.programs.net import server_link
 from happysim.programs.shims import captures, compression, exits, sockets, threads
-from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.shims.install import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Any
 
-from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.shims.install import stand_in
 from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
 from happysim.sandbox.cpython import ATOMS
 

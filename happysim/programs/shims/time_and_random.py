@@ -16,11 +16,11 @@ from happysim.programs.heap.patches import Patches
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.output import Output
-from happysim.programs.shims.accidents import reject_if_accident, watch_accidents
-from happysim.programs.shims.files import Folder
+from happysim.programs.shims.files.virtual_disk import Folder
+from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
 from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
-from happysim.sandbox.virtual import FIRST_PID, OUTCOMES_MAX, VirtualSystem
+from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSystem
 
 # Some of Python's draws use rejection sampling. Only this many in a step are choices, and the rest
 # come from one seed.

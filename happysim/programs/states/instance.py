@@ -29,7 +29,7 @@ from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.drivers import GUARD
-from happysim.programs.shims.files import Disk, Folder
+from happysim.programs.shims.files.virtual_disk import Disk, Folder
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSurroundings
 from happysim.programs.states.cancellation import cancellable

@@ -21,7 +21,7 @@ from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connections import Numbering
 from happysim.programs.packets import End, Port
 from happysim.programs.shims.captures import heard
-from happysim.programs.shims.files import Disk
+from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.details import details_of, with_waits
 from happysim.programs.states.instance import Running

@@ -19,7 +19,7 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import Opaque, digest, hashed
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
-from happysim.programs.shims.files import Disk
+from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.instance import Running
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.live import LiveSteps

@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any, NoReturn
 
-from happysim.programs.net.asgi import is_serving
+from happysim.programs.net.asgi.server import is_serving
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running
 from happysim.programs.states.local_state import Local

@@ -35,7 +35,7 @@ from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_
 from happysim.sandbox.cpython import awaits_next, local_values
 from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.refusal import is_free
+from happysim.sandbox.rejecting_sandbox import is_free
 
 # How a step says whether a thread is preempted before a line.
 NEXT_LINE, PREEMPTED = "next line", "preempted"

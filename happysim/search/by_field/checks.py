@@ -11,7 +11,7 @@ from happysim.model.node import Node
 from happysim.search.by_field.states import States
 from happysim.spec.remember import MemoizedProperty
 from happysim.step.local_step import NEW, UP
-from happysim.worlds.view import view_class_with
+from happysim.worlds.views.view import view_class_with
 from happysim.worlds.world import World
 
 _new, _set = object.__new__, object.__setattr__

@@ -14,12 +14,12 @@ from happysim.kernel.by_field import State
 from happysim.model.actions import Action
 from happysim.search.by_field.checks import Checks
 from happysim.search.by_field.states import NotCovered, States
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from happysim.spec.remember import MemoizedProperty
 from happysim.step.field_steps import FieldSteps, Result
 from happysim.step.local_step import Event
 from happysim.step.process import CHECKED_EVERY, NodeProcess
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 
 
 class OneNode:

@@ -15,12 +15,12 @@ from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import kernel
 from happysim.search.by_field.model import OneNode
 from happysim.search.by_field.states import NotCovered, States
-from happysim.search.judge import PropertyJudge
-from happysim.search.judged_search import Progress
+from happysim.search.checked_search import Progress
+from happysim.search.property_checker import PropertyJudge
 from happysim.step.local_step import NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.tracked_node import can_track
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 
 # A model with no more states than this is searched through the tables alone.
 SMALL = 256

@@ -10,8 +10,8 @@ from happysim.errors import FreezeError
 from happysim.kernel.by_field import State
 from happysim.kernel.contract import Numbers
 from happysim.step.local_step import UP, NodeState
-from happysim.worlds.rows import Cell
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Cell
+from happysim.worlds.tables.tables import Tables
 
 
 class NotCovered(BaseException):

@@ -21,20 +21,20 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from happysim.errors import CheckpointError
-from happysim.search import judgements
+from happysim.search import evaluation_journal
 from happysim.search.checkpoint.file import read_head
 from happysim.search.checkpoint.module_digests import digests_of_modules
-from happysim.search.judge import PropertyJudge
+from happysim.search.property_checker import PropertyJudge
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
-from happysim.worlds.journal import (
+from happysim.worlds.tables.journal import (
     HasCrashPoints,
     digest_of,
     ledgers_as_data,
     ledgers_from_data,
     redo,
 )
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 
@@ -101,7 +101,7 @@ class Checkpointer:
             "digests": self._digests,
             "ledgers": ledgers_as_data(self.tables),
             "findings": self.judge.as_data(worlds),
-            "judged": judgements.as_data(self.tables, self.judge.journaled),
+            "judged": evaluation_journal.as_data(self.tables, self.judge.journaled),
             "uses_up": self.tables.uses_up,
             "crash_points": True,
             "quiescent": self.judge.quiescent_worlds,
@@ -174,7 +174,7 @@ class Checkpoint:
         judge.waiting_worlds = int(head.get("waiting", 0))
         if "judged" in head:
             changed = not head["modules"].items() <= to.modules.items()
-            judgements.restore(tables, judge.journaled, head["judged"], ask_again=changed)
+            evaluation_journal.restore(tables, judge.journaled, head["judged"], ask_again=changed)
 
 
 def _compare_files(theirs: dict[str, str], ours: dict[str, str]) -> None:

@@ -9,7 +9,7 @@ from happysim.search.guided.archive import Archive, Share, Snapshot
 from happysim.search.guided.model import DELIVERY, EVENT, FAULT, SCRIPT, Model, Outcome
 from happysim.search.guided.novelty import Novelty, Step
 from happysim.search.guided.stepper import Position, Stepper
-from happysim.worlds.rows import DROP, DUPLICATE, NOWHERE
+from happysim.worlds.tables.rows import DROP, DUPLICATE, NOWHERE
 
 # The bursts of a run, and the probability of four times as many, and so on, at most three times.
 _BURSTS, _LONG_RUN = 2, 0.06

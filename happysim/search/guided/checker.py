@@ -9,13 +9,13 @@ from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.kernel.contract import DONE, FOUND, Numbers
 from happysim.model.network import Inbox
-from happysim.sandbox.refusal import without_randomness
+from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
-from happysim.search.judge import Finding, PropertyJudge
 from happysim.search.liveness.memory import Memory
+from happysim.search.property_checker import Finding, PropertyJudge
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty
-from happysim.worlds.rows import Cell, Effect
+from happysim.worlds.tables.rows import Cell, Effect
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import Log
 

@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
-from happysim.search.covered import handlers_run
+from happysim.search.checked_search import JudgedSearch
+from happysim.search.coverage import handlers_run
 from happysim.search.guided.bursts import GuidedRuns
 from happysim.search.guided.checker import Checker, Novelty
 from happysim.search.guided.model import Model
-from happysim.search.judge import PropertyJudge
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.property_checker import PropertyJudge
 from happysim.search.runs.random_runs import seed_words
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.property import Property

@@ -17,7 +17,7 @@ from happysim.search.guided.values import Numbers, Shape, Values, compare, eleme
 from happysim.spec.property import Property
 from happysim.step.local_step import UP
 from happysim.step.process import NodeProcess
-from happysim.worlds.rows import DROP, IGNORED, Effect
+from happysim.worlds.tables.rows import DROP, IGNORED, Effect
 from happysim.worlds.world import World
 
 # What `Model.outcomes` can be asked for.

@@ -22,7 +22,7 @@ from happysim.search.guided.archive import Share
 from happysim.search.guided.model import SCRIPT, Local
 from happysim.search.guided.stepper import Position, Stepper
 from happysim.search.guided.values import GREATER, LESS, SORT_SHIFT
-from happysim.worlds.rows import NOWHERE
+from happysim.worlds.tables.rows import NOWHERE
 
 # The families of the archive. Those from `_SHAPES` on exist once for each level.
 _CONTEXT, _TRANSITIONS, _QUORUMS, _COUNTERS, _USERS = range(5)

@@ -20,6 +20,7 @@ from happysim.cluster.workers import results
 from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.guided.checker import Novelty
 from happysim.search.guided.episode import (
     Episode,
@@ -31,8 +32,7 @@ from happysim.search.guided.episode import (
     guarded,
     ignore,
 )
-from happysim.search.judge import Finding, PropertyJudge
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.property_checker import Finding, PropertyJudge
 from happysim.search.schedule import follow
 from happysim.spec.property import Property
 from happysim.spec.report import Report

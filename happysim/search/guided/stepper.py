@@ -14,7 +14,7 @@ from functools import cache
 from happysim.kernel.contract import DONE, FOUND, OUTSIDE
 from happysim.search.guided.checker import LEARNED, State
 from happysim.search.guided.model import SCRIPT, Local, Message, Model, Outcome
-from happysim.worlds.rows import DROP, NOWHERE
+from happysim.worlds.tables.rows import DROP, NOWHERE
 
 
 @dataclass(slots=True)

@@ -12,9 +12,9 @@ from collections.abc import Hashable, Iterator
 from typing import Any
 
 from happysim.kernel.switch import kernel
-from happysim.search.judge import PropertyJudge
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
+from happysim.search.property_checker import PropertyJudge
 from happysim.spec.remember import MemoizedProperty
 
 # A view is tested on this many states beyond those that the search generated.

@@ -26,8 +26,8 @@ from happysim.search.liveness.renewals import Renewals
 from happysim.spec.fairness import Fairness
 from happysim.spec.property import Property, PropertyError
 from happysim.step.process import NodeProcess
-from happysim.worlds.rows import FAIL, IGNORED, Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import FAIL, IGNORED, Move
+from happysim.worlds.tables.tables import Tables
 
 _FLAGS = {"weakly_fair": OWED, "strongly_fair": OWED | STRONG, "unfair": 0}
 # The name in the label of a failing node's crash, which is its only possible step.

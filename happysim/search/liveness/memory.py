@@ -9,8 +9,8 @@ from typing import Any
 
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
-from happysim.sandbox.refusal import without_randomness
-from happysim.search.run_judge import snapshot_of
+from happysim.sandbox.rejecting_sandbox import without_randomness
+from happysim.search.run_checker import snapshot_of
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 
 from happysim.step.local_step import DOWN
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import name_of
 from happysim.step.local_step import Event, NodeState, Outcome
-from happysim.worlds.rows import Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Move
+from happysim.worlds.tables.tables import Tables
 
 _OF_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT)
 

@@ -10,14 +10,14 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import machine_mib, used_mib
 from happysim.model.network import reject_causal
 from happysim.model.note import vacuous
+from happysim.search.checked_search import JudgedSearch, Progress
 from happysim.search.exhaustive import SHARE_OF_MEMORY
-from happysim.search.judge import Finding
-from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.memory import shared_by
 from happysim.search.liveness.space import Offer, Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
+from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Picker
 from happysim.spec.property import Property, PropertyError

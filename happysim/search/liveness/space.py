@@ -19,17 +19,17 @@ from typing import NamedTuple
 
 from happysim.content.freeze import freeze
 from happysim.model.choice import Choice, Kind, unlimited
-from happysim.sandbox.refusal import without_randomness
-from happysim.search.judge import bound
+from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels
 from happysim.search.liveness.memory import Memory
 from happysim.search.liveness.piles import but_for_piles, can_pile_up
-from happysim.search.run_judge import moves_a_process
+from happysim.search.property_checker import bound
+from happysim.search.run_checker import moves_a_process
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty
-from happysim.worlds.rows import Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Move
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 

@@ -25,7 +25,7 @@ from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.programs.live_walk import LiveWalker, Walked
 from happysim.search.programs.mix import Mix, Profile
 from happysim.search.programs.scripts import Script

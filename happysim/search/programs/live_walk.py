@@ -17,13 +17,13 @@ from happysim.model.note import Note, NoteKind
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.judge import Finding, PropertyJudge, is_decided
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.programs.scripts import Scribe, Script
+from happysim.search.property_checker import Finding, PropertyJudge, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
-from happysim.worlds.rows import Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Move
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # Seconds by which a step may overrun the time limit.

@@ -20,11 +20,11 @@ from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of
 from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.judge import is_decided
-from happysim.search.judged_search import JudgedSearch, Progress
+from happysim.search.checked_search import JudgedSearch, Progress
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import PATIENCE_SECONDS, has_live_runs
 from happysim.search.programs.sampling import EARLY, Samples
+from happysim.search.property_checker import is_decided
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import announcer_of

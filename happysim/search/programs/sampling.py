@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of, sampled
-from happysim.search.judged_search import Progress
+from happysim.search.checked_search import Progress
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import Policy, capabilities

@@ -16,9 +16,9 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.network import Inbox
 from happysim.search.runs.walk import Drawing, Enabled, Picker, PlainWalks
 from happysim.step.local_step import Event
-from happysim.worlds.joint import JointTables
-from happysim.worlds.rows import CRASH, FREE, NOWHERE, Effect, Move, is_ignored
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.joint_tables import JointTables
+from happysim.worlds.tables.rows import CRASH, FREE, NOWHERE, Effect, Move, is_ignored
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # A step of programs is drawn again up to so often if it leaves the bounds or the fault budget.

@@ -14,8 +14,8 @@ from typing import Any
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info
-from happysim.search.judge import Finding
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
+from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns, Schedules
 from happysim.search.schedule import follow
 from happysim.search.strategies.delays import delays

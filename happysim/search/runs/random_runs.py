@@ -17,8 +17,8 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
+from happysim.search.checked_search import JudgedSearch, Progress
 from happysim.search.delegated import also_of_runs
-from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at

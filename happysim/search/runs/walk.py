@@ -13,8 +13,8 @@ from happysim.content.prng import Random
 from happysim.kernel.contract import DONE, LOCAL, OUTSIDE
 from happysim.model.choice import Choice
 from happysim.model.network import Inbox
-from happysim.search.judged_search import JudgedSearch
-from happysim.worlds.rows import Move, is_ignored
+from happysim.search.checked_search import JudgedSearch
+from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
 # An enabled choice, the slot of its process (or -1), and its move or next ledger.

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from happysim.content.prng import Random
 from happysim.search.shrinking.plans import Matcher, PlanRun, Step
-from happysim.worlds.rows import NOWHERE
+from happysim.worlds.tables.rows import NOWHERE
 
 Plan = list[Step]
 _SPAN_MAX = 7

@@ -16,14 +16,14 @@ from itertools import pairwise
 from happysim.content.prng import Random
 from happysim.errors import ProtocolError
 from happysim.model.choice import Choice
-from happysim.search.run_judge import RunJudge, judge_of
+from happysim.search.run_checker import RunJudge, judge_of
 from happysim.search.schedule import Run
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.edits import Editor, Plan
 from happysim.search.shrinking.plans import Matcher, PlanRun, Step
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty
-from happysim.worlds.rows import NOWHERE, Move
+from happysim.worlds.tables.rows import NOWHERE, Move
 from happysim.worlds.world import World
 
 # The search replays at most this many steps, which takes a few seconds.

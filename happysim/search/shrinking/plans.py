@@ -16,8 +16,8 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.search.schedule import Run, message_class, stand_in
 from happysim.step.local_step import Event
 from happysim.worlds.lookup import find
-from happysim.worlds.rows import NOWHERE, Cell, Effect, Move
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import NOWHERE, Cell, Effect, Move
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # The `cause` of a step that takes no message, or whose message has no known sending step.

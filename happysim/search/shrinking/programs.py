@@ -15,7 +15,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.model.program_runs import OfferKind, PickKind
 from happysim.model.raised import site_of
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
 from happysim.search.programs.scripts import Actor, Script, Turn
 from happysim.search.shrinking.deadline import Deadline

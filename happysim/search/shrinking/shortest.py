@@ -21,7 +21,7 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
-from happysim.worlds.renumber import renumber, with_faults
+from happysim.worlds.tables.renumber import renumber, with_faults
 from happysim.worlds.world import World
 
 Measure = tuple[int, int, int]

@@ -26,7 +26,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.raised import site_of
 from happysim.search.liveness.lassos import shrink_lasso
-from happysim.search.run_judge import ResumableMonitor
+from happysim.search.run_checker import ResumableMonitor
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed

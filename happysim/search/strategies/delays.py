@@ -19,7 +19,7 @@ from happysim.search.programs.guides import StrandDelays
 from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 
 # One time in this many, a fault may be picked instead of a timer, an action or a request.
 _FAULTS_RARITY = 4

@@ -11,10 +11,10 @@ from typing import Any, ClassVar
 from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.sandbox.watchdog import interruptible
+from happysim.search.checked_search import JudgedSearch, Progress
 from happysim.search.delegated import also_of_runs
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.sampler import GuidedSearch, Options, explored_by
-from happysim.search.judged_search import JudgedSearch, Progress
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, announcer_of, register_policy

@@ -17,7 +17,7 @@ from happysim.search.programs.guides import StrandPriorities
 from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 
 Strand = tuple[int, int, int]
 

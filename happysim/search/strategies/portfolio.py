@@ -21,14 +21,14 @@ from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.model.note import info
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.sampler import GuidedSearch, Options
-from happysim.search.judge import OF_WORLDS
-from happysim.search.judged_search import JudgedSearch
 from happysim.search.programs.rounds import ProgramRounds, has_programs
+from happysim.search.property_checker import OF_WORLDS
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.runs.sampler import HEAD_START, Sampler

@@ -9,8 +9,8 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.search.judge import Finding
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
+from happysim.search.property_checker import Finding
 from happysim.search.schedule import first_world, follow
 from happysim.spec.property import Property
 from happysim.spec.report import Report

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 
 class ClientHistory:

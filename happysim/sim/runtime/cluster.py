@@ -23,7 +23,7 @@ from happysim.sim.runtime.timers import Timers
 from happysim.step.local_step import NEW
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from happysim.worlds.world import World
 
 Process = LiveNode | LiveClient

@@ -20,11 +20,11 @@ from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
 from happysim.step.local_step import UP
-from happysim.worlds.history import History
-from happysim.worlds.nodes_by_name import NodesByName
+from happysim.worlds.client_history.history import History
 from happysim.worlds.past import Past, index_of, not_kept
-from happysim.worlds.view import Message
-from happysim.worlds.view_class import NodeView, view_class
+from happysim.worlds.views.nodes_by_name import NodesByName
+from happysim.worlds.views.view import Message
+from happysim.worlds.views.view_class import NodeView, view_class
 
 # Pseudo-fields for reads other than node fields. A node's status is logged as one of its fields.
 HISTORY, WIDE, PAST = "(history)", "(wide)", "(past)"

@@ -30,8 +30,8 @@ from happysim.smt.errors import TooLargeError
 from happysim.smt.local.box import Box
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.step.local_step import DOWN, UP, NodeState
-from happysim.worlds.rows import COSTS, CRASHES, Cell, Effect, Ledger
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import COSTS, CRASHES, Cell, Effect, Ledger
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 RAISED = -1

@@ -17,8 +17,8 @@ from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.box import Box, with_states
 from happysim.spec.memoization.statelessness_check import StatelessnessCheck
 from happysim.spec.property import PropertyError
-from happysim.worlds.rows import Cell
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.rows import Cell
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
 

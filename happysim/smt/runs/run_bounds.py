@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.model.choice import BUDGETS
 from happysim.smt.local.closure import counted_faults_max
-from happysim.worlds.rows import CRASHES, PAID
+from happysim.worlds.tables.rows import CRASHES, PAID
 
 if TYPE_CHECKING:
     from happysim.smt.runs.encoding import Encoding, PossibleStep

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from happysim.model.note import Note, info
-from happysim.search.judge import bound
+from happysim.search.property_checker import bound
 from happysim.search.schedule import Run
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.closure import Closure, build_closure

@@ -21,8 +21,8 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.sandbox.type_calls import with_redirected_calls
-from happysim.worlds.nodes_by_name import NodesByName
-from happysim.worlds.view import Message, NodeView
+from happysim.worlds.views.nodes_by_name import NodesByName
+from happysim.worlds.views.view import Message, NodeView
 
 _LENGTH_MAX = 200
 _ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")

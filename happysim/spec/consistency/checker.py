@@ -20,8 +20,8 @@ from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import Get, Read, SequentialObject, as_object
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import scenario_of
-from happysim.worlds.events import Events, HistoryError, without_collecting
-from happysim.worlds.history import Call, History
+from happysim.worlds.client_history.events import Events, HistoryError, without_collecting
+from happysim.worlds.client_history.history import Call, History
 from happysim.worlds.world import World
 
 # The budget per call for trying linearizability first, which implies all of these models.

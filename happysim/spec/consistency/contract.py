@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from happysim.spec.linearizability.timeouts import client_of
-from happysim.worlds.events import Events, HistoryError
+from happysim.worlds.client_history.events import Events, HistoryError
 
 READ_YOUR_WRITES, MONOTONIC_READS = "read your writes", "monotonic reads"
 MONOTONIC_WRITES, WRITES_FOLLOW_READS = "monotonic writes", "writes follow reads"

@@ -25,7 +25,7 @@ from happysim.spec.linearizability.calls import APPEND, CAS, CAS_BLIND, READ, TR
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.numbering import numbered, rows_by_key
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 # A partition, and the number of a value in it.
 Value = tuple[int, int]

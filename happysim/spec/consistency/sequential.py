@@ -17,7 +17,7 @@ from happysim.spec.consistency.sessions import against_sequential
 from happysim.spec.consistency.sources import Sources, obstacle
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 # Budgets in configurations: for checking one subset of the calls, and for all shrinking.
 _QUESTION, _SHRINKING = 2_000, 200_000

@@ -20,7 +20,7 @@ from happysim.spec.objects import (
     Write,
     kind_of,
 )
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 INITIAL = -1  # the imaginary write of the initial value
 # Rows: the write of a whole value, then the appends in their order.

@@ -14,7 +14,7 @@ from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.spec.coverage import Goal
 from happysim.spec.coverage.branches import Arcs, branches
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 
 _PACKAGE = f"{Path(__file__).parents[2]}{os.sep}"
 

@@ -18,7 +18,7 @@ from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.tables import Tables
 
 # For each scenario whose handlers changed hidden state: its node classes, and the change.
 _CHANGES: WeakKeyDictionary[Callable[..., Any], tuple[tuple[type, ...], str]] = WeakKeyDictionary()

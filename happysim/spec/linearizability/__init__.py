@@ -45,8 +45,8 @@ from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
-from happysim.worlds.events import Events, HistoryError, without_collecting
-from happysim.worlds.history import Call, History
+from happysim.worlds.client_history.events import Events, HistoryError, without_collecting
+from happysim.worlds.client_history.history import Call, History
 
 _set = object.__setattr__
 

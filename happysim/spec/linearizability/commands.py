@@ -26,8 +26,8 @@ from happysim.spec.objects import (
     answer,
     kind_of,
 )
-from happysim.worlds.events import Events
-from happysim.worlds.history import History
+from happysim.worlds.client_history.events import Events
+from happysim.worlds.client_history.history import History
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from happysim.spec.linearizability.calls import DeadEnd, answer
 from happysim.spec.linearizability.parts import Part
 from happysim.spec.linearizability.violation import Violation
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 _SHOWN = 6  # calls of an order that are shown, from its end
 _WIDTH = 120  # characters of a call or state that are shown

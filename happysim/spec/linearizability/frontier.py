@@ -23,8 +23,8 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.history import Call, History, Record, SharedRecord
-from happysim.worlds.rows import Numbering
+from happysim.worlds.client_history.history import Call, History, Record, SharedRecord
+from happysim.worlds.tables.rows import Numbering
 
 # Beyond these sizes, the depth-first search of `linearize` is faster.
 _CALLS_MAX = 24

@@ -16,7 +16,7 @@ from happysim.spec.linearizability.calls import APPEND, ASKED, FALSE, READ, Call
 from happysim.spec.linearizability.evaluators import STEPS, ModelEvaluator, ValueEvaluator
 from happysim.spec.linearizability.interner import Interner
 from happysim.spec.objects import KeyValue, ObjectError, SequentialObject
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 
 class Numbered(NamedTuple):

@@ -14,7 +14,7 @@ from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.numbering import numbered, rows_by_key
 from happysim.spec.linearizability.search import OrderSearch
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 # Takes the row of an open call, and completed and open rows. Returns the indexes of those that the
 # call must precede.

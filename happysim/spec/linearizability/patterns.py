@@ -10,7 +10,7 @@ from happysim.spec.linearizability.queues import queue_violation
 from happysim.spec.linearizability.violation import Interval, Violation
 from happysim.spec.objects import SequentialObject
 from happysim.spec.queue_and_lock import Lock, Queue
-from happysim.worlds.events import Events
+from happysim.worlds.client_history.events import Events
 
 # By exact class, because a subclass may change what the operations do.
 _CHECKS: dict[type, Callable[[Sequence[Interval], Any], Violation | None]] = {

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any
 
-from happysim.worlds.history import Call, History, Span
+from happysim.worlds.client_history.history import Call, History, Span
 
 # A call: its lane, and its index in that lane.
 Key = tuple[str, int]

@@ -12,7 +12,7 @@ from typing import Any
 
 from happysim.spec.property import PropertyError
 from happysim.spec.remember import Evaluation, MemoizedProperty, are_local
-from happysim.worlds.symmetry import Symmetry
+from happysim.worlds.symmetry.symmetry import Symmetry
 from happysim.worlds.world import World
 
 Part = tuple[Any, ...]

@@ -11,8 +11,8 @@ from happysim.spec.scenario import scenario_of
 from happysim.spec.transactions.isolation import isolation
 from happysim.spec.transactions.level import level_of
 from happysim.spec.transactions.transaction import ABORTED, COMMITTED, UNKNOWN, Transaction
-from happysim.worlds.events import HistoryError
-from happysim.worlds.history import History, Span
+from happysim.worlds.client_history.events import HistoryError
+from happysim.worlds.client_history.history import History, Span
 from happysim.worlds.world import World
 
 

@@ -19,7 +19,7 @@ from happysim.spec.transactions.guessed_order import guessed_positions
 from happysim.spec.transactions.level import LEVELS, Level, Order, Rules, bounds_of
 from happysim.spec.transactions.observed import Observed
 from happysim.spec.transactions.transaction import COMMITTED, Transaction, checked
-from happysim.worlds.events import HistoryError, without_collecting
+from happysim.worlds.client_history.events import HistoryError, without_collecting
 
 _BUDGET = 100  # orders of writes that are tried by default
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 import enum
 from dataclasses import dataclass
 
-from happysim.worlds.events import HistoryError
+from happysim.worlds.client_history.events import HistoryError
 
 
 class Rules(enum.IntEnum):

@@ -26,7 +26,7 @@ from happysim.spec.transactions.transaction import (
     contents,
     names,
 )
-from happysim.worlds.events import HistoryError
+from happysim.worlds.client_history.events import HistoryError
 
 INITIAL = -1  # the writer of a key's initial version
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.worlds.events import HistoryError
+from happysim.worlds.client_history.events import HistoryError
 
 COMMITTED, ABORTED, UNKNOWN = "committed", "aborted", "unknown"
 # Jepsen's words for the same.

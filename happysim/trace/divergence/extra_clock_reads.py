@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from happysim.model.choice import Choice
 from happysim.worlds.lookup import find
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 _EXTRA_READS_MAX = 4

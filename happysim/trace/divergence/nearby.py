@@ -20,7 +20,7 @@ from itertools import count
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.lassos import follow_lasso
-from happysim.search.run_judge import judge_of
+from happysim.search.run_checker import judge_of
 from happysim.search.schedule import Run, first_world, follow, stand_in
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Broken
@@ -29,7 +29,7 @@ from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, l
 from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
 from happysim.trace.file.format import Trace
 from happysim.worlds.program_forms import stuck_in
-from happysim.worlds.rows import Move, is_ignored
+from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
 # Costs of edits, in the unit of `Matcher.distance`. `_RUN_ON` is that of the only possible event,

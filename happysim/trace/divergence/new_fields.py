@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterable
 from itertools import combinations
 
 from happysim.content.describe import digest
-from happysim.trace.file.first_world import PRIME, Field, checksum, fields_of, is_of_engine
 from happysim.trace.file.format import DIGITS, Step, Trace
+from happysim.trace.file.initial_state import PRIME, Field, checksum, fields_of, is_of_engine
 from happysim.worlds.texts import state_texts
 from happysim.worlds.world import World
 

@@ -10,8 +10,8 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
-from happysim.trace.file.first_world import fields_of
 from happysim.trace.file.format import Trace
+from happysim.trace.file.initial_state import fields_of
 from happysim.worlds.world import World
 
 ADVICE = (

@@ -25,7 +25,7 @@ from happysim.step.process import NodeProcess
 from happysim.trace.export.json_text import json_text
 from happysim.trace.export.steps import loop_start
 from happysim.trace.render.causes import outcome_of
-from happysim.worlds.rows import STATUS
+from happysim.worlds.tables.rows import STATUS
 from happysim.worlds.world import World
 
 _SPECIFICATION = "https://apalache-mc.org/docs/adr/015adr-trace.html"

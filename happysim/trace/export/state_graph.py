@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from happysim.model.choice import Choice
-from happysim.search.run_judge import judge_of
+from happysim.search.run_checker import judge_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.program_forms import stuck_in
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
 

@@ -11,7 +11,7 @@ from types import ModuleType
 
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.project import RENAME_ADVICE
-from happysim.trace.file.stated_in import ProjectText, file_of
+from happysim.trace.file.project_text import ProjectText, file_of
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:

@@ -17,8 +17,8 @@ from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes, times_of_sending
 from happysim.trace.file.class_names import name_of
-from happysim.trace.file.first_world import checksum, fields_of
 from happysim.trace.file.format import DIGITS, NAME, Step, Trace, argument_text
+from happysim.trace.file.initial_state import checksum, fields_of
 from happysim.worlds.world import World
 
 

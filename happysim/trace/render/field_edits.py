@@ -8,7 +8,7 @@ from typing import NamedTuple
 from happysim.content.edits import Edit, edits
 from happysim.step.local_step import NodeState
 from happysim.trace.changes import changes, fields_of
-from happysim.worlds.rows import DISK, STATUS, SYNCED
+from happysim.worlds.tables.rows import DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 
 # A step's mark and event say these already, or `timers_of` does.

@@ -14,7 +14,7 @@ from happysim.histories.files import history_of
 from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.objects import Register
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from tests.front.web.test_html_page import HOSTILE
 from tests.support.project import Project
 

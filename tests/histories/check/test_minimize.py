@@ -15,7 +15,7 @@ from happysim.histories.check.minimize import _first, smallest_part
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 
 def one_after_another(*calls: tuple[Any, Any]) -> list[TimedCall]:

@@ -10,7 +10,7 @@ from dataclasses import make_dataclass
 import pytest
 
 from happysim import World, program
-from happysim.programs.shims.files import Folder
+from happysim.programs.shims.files.virtual_disk import Folder
 from happysim.sandbox.current_handler import running_in
 from tests.support.programs import verdict_on
 

@@ -7,7 +7,14 @@ import pytest
 
 from happysim.programs.packets import DATA, DATAGRAM, End, Packet
 from happysim.programs.pending import Pending
-from happysim.programs.schedulers.timeline import EPOCH, NOW, PlainTimeline, Timeline, arrival, dues
+from happysim.programs.schedulers.search.timeline import (
+    EPOCH,
+    NOW,
+    PlainTimeline,
+    Timeline,
+    arrival,
+    dues,
+)
 from properties.support.sizes import sized
 
 NAMES = "a", "b"

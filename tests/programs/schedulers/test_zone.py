@@ -7,7 +7,7 @@ from itertools import permutations, product
 
 import pytest
 
-from happysim.programs.schedulers import zone
+from happysim.programs.schedulers.search import zone
 
 
 def by_zones(events, now=zone.NOW, waiting=(), done=(-1,)):

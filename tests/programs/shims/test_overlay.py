@@ -19,7 +19,7 @@ import pytest
 
 from happysim import Faults, program, run_programs
 from happysim.programs.errors import ProgramError
-from happysim.programs.shims import overlay
+from happysim.programs.shims.files import overlay
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 

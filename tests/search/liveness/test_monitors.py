@@ -27,7 +27,7 @@ from happysim import (
     unordered,
 )
 from happysim.content.names import Name
-from happysim.search.run_judge import KEPT_EVERY, ResumableMonitor
+from happysim.search.run_checker import KEPT_EVERY, ResumableMonitor
 from tests.models.livelocks import workers
 from tests.search.liveness.test_fairness import Hearer, Pinger
 

@@ -34,7 +34,7 @@ from happysim.programs.states import live
 from happysim.programs.states.live import LiveSteps
 from happysim.programs.states.local_state import Content
 from happysim.sandbox import watchdog
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.programs import complete_runs
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import LiveWalker

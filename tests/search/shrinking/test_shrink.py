@@ -651,7 +651,7 @@ def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
         made.append(follow(*arguments, **options))
         return made[-1]
 
-    monkeypatch.setattr("happysim.search.run_judge.KEPT_EVERY", every)
+    monkeypatch.setattr("happysim.search.run_checker.KEPT_EVERY", every)
     monkeypatch.setattr("happysim.search.shrinking.shrink.follow", counted)
     found = []
     for prop in (never_ten_turns_of_an_iterator, never_ten_turns):

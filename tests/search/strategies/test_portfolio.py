@@ -34,7 +34,7 @@ from happysim import (
 from happysim.front.reporting.growth import growth_in
 from happysim.kernel import reference
 from happysim.kernel.switch import VARIABLE
-from happysim.search.judged_search import JudgedSearch
+from happysim.search.checked_search import JudgedSearch
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.sim.declared_swarm import DeclaredSwarm

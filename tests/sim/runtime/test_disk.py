@@ -42,7 +42,7 @@ from happysim.sim.simulate import simulate
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import always
 from happysim.spec.verdict import Broken
-from happysim.worlds.renumber import loosened, renumber
+from happysim.worlds.tables.renumber import loosened, renumber
 from happysim.worlds.world import World
 from properties.support.sizes import sized
 from tests.models import faults as protocols

@@ -13,9 +13,9 @@ from happysim.content.freeze import freeze
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
-from happysim.worlds.history import History
-from happysim.worlds.history_table import HistoryTable
-from happysim.worlds.rows import Numbering
+from happysim.worlds.client_history.history import History
+from happysim.worlds.client_history.history_table import HistoryTable
+from happysim.worlds.tables.rows import Numbering
 from properties.support.sizes import sized
 
 _value = st.sampled_from([0, 1, True])

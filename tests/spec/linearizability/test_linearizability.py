@@ -26,7 +26,7 @@ from happysim.spec.objects import (
     SequentialObject,
     Write,
 )
-from happysim.worlds.history import Call, History, HistoryError
+from happysim.worlds.client_history.history import Call, History, HistoryError
 from properties.support.sizes import sized
 from tests.support.histories import KINDS, RECORDED, Bare, compare
 

@@ -8,7 +8,7 @@ from collections import Counter
 from happysim.histories.calls.operations import TimedCall
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Acquire, Lock, Release
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from tests.support.histories import evident_violation
 
 

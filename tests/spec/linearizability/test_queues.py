@@ -12,7 +12,7 @@ from happysim.histories.check.verdict import judge, wrong_part
 from happysim.histories.files import history_of
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 from tests.support.histories import evident_violation
 
 

@@ -25,7 +25,7 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.spec.linearizability.timeouts import Deadlines
-from happysim.worlds.history import History
+from happysim.worlds.client_history.history import History
 
 
 def test_a_write_may_come_late_or_not() -> None:

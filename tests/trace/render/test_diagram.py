@@ -43,8 +43,8 @@ from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 from happysim.trace.changes import Change, changes, raised, sent_at, table
 from happysim.trace.render.diagram import diagram
-from happysim.worlds.renumber import renumber
-from happysim.worlds.tables import Tables
+from happysim.worlds.tables.renumber import renumber
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world_lines import facts_of
 from properties.support.sizes import sized
 

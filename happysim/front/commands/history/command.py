@@ -11,7 +11,6 @@ from rich.console import Console
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.commands.history.judged import Judged, Proof
 from happysim.front.commands.history.models import ALIASES, NAMES, OwnModel, own_model
 from happysim.front.commands.history.readings import judge_table, reading_of
 from happysim.front.commands.history.report import (
@@ -21,6 +20,7 @@ from happysim.front.commands.history.report import (
     reading_lines,
     size_text,
 )
+from happysim.front.commands.history.result import Judged, Proof
 from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.json_output import add_json, verdict_record
@@ -35,7 +35,7 @@ from happysim.histories.formats.source import SIZE_MAX, history_file
 from happysim.histories.recording import FAIL, INFO
 from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability.limits import LimitReached, Limits
-from happysim.worlds.events import without_collecting
+from happysim.worlds.client_history.events import without_collecting
 
 _WIDTH = 100
 _RESULTS: dict[bool | None, tuple[ResultStatus, Literal["holds", "broken", "unknown"]]] = {

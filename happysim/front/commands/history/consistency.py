@@ -6,7 +6,7 @@ import argparse
 from dataclasses import replace
 from functools import partial
 
-from happysim.front.commands.history.judged import Judged, Proof
+from happysim.front.commands.history.result import Judged, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.check.verdict import COARSE, judge, limits_for, wrong_part
@@ -17,8 +17,8 @@ from happysim.spec.consistency.contract import contract_of
 from happysim.spec.linearizability import Linearization
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.objects import SequentialObject
-from happysim.worlds.events import HistoryError
-from happysim.worlds.history import History
+from happysim.worlds.client_history.events import HistoryError
+from happysim.worlds.client_history.history import History
 
 LINEARIZABLE = ("linearizable", "linearizability")
 

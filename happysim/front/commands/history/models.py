@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import NamedTuple
 
 from happysim.front.commands.history.consistency import judge_calls
-from happysim.front.commands.history.judged import Judged
+from happysim.front.commands.history.result import Judged
 from happysim.front.commands.history.transactions import TRANSACTIONS, judge_transactions
 from happysim.front.commands.history.workloads import judge_workload
 from happysim.front.discovery.property_files import import_file

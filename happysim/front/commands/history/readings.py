@@ -11,8 +11,8 @@ import shlex
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from happysim.front.commands.history.judged import Judged
 from happysim.front.commands.history.models import OwnModel, judge_contents
+from happysim.front.commands.history.result import Judged
 from happysim.front.commands.history.unchecked import unchecked_results
 from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.cells import has_lookalikes

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.content.freeze import freeze
-from happysim.front.commands.history.judged import Judged
+from happysim.front.commands.history.result import Judged
 from happysim.histories.check.workloads.finding import counted
 from happysim.histories.fields.records import ignored_headings
 from happysim.histories.files import Contents

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from happysim.front.commands.history.judged import Judged, Proof
+from happysim.front.commands.history.result import Judged, Proof
 from happysim.front.options import UsageError
 from happysim.histories.calls.transactions import FileTransactions, transactions_of
 from happysim.histories.recording import FileError, Recording
@@ -13,7 +13,7 @@ from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.isolation import Isolation, isolation
 from happysim.spec.transactions.level import Order, bounds_of
 from happysim.spec.transactions.transaction import APPEND, COMMITTED, WRITE, names
-from happysim.worlds.events import HistoryError
+from happysim.worlds.client_history.events import HistoryError
 
 # The values of `--model` for transactions, each with its write operation.
 TRANSACTIONS = {"append": APPEND, "rw": WRITE}

@@ -6,7 +6,7 @@ import argparse
 from functools import cache, partial
 
 from happysim.front.commands.history.consistency import LINEARIZABLE, judge_calls
-from happysim.front.commands.history.judged import Judged, Proof
+from happysim.front.commands.history.result import Judged, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.adds import FetchingCounter, adds_of
 from happysim.histories.check.minimize import WrongPart

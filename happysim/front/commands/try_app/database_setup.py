@@ -26,13 +26,13 @@ from happysim.errors import HappysimError
 from happysim.front.options import UsageError
 from happysim.programs.config import US_PER_S, in_one_world
 from happysim.programs.errors import StartAgain
-from happysim.programs.net import asgi
+from happysim.programs.net.asgi import server as asgi
 from happysim.programs.program import Program, program
-from happysim.programs.schedulers.served_run import ServedRun
+from happysim.programs.schedulers.runs.server_run import ServedRun
 from happysim.programs.servers.outside import relay_of
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.script import run_script
-from happysim.programs.shims.database_file import BESIDE, committed
+from happysim.programs.shims.sqlite.database_file import BESIDE, committed
 from happysim.programs.states.instance import TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.intercept import sandboxed

@@ -18,9 +18,9 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.http_clients import APP
 from happysim.programs.packets import DATA, RESET, Packet
 from happysim.programs.schedulers.node import Program
-from happysim.programs.schedulers.served_run import ServedRun
+from happysim.programs.schedulers.runs.server_run import ServedRun
 from happysim.programs.servers.machine import Input, Machine, Move
-from happysim.programs.shims.disk_image import Disk, File
+from happysim.programs.shims.files.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Running
 from happysim.programs.states.isolation import Isolation

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.worlds.rows import Move
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 # `always_fails` gives up after this many states that have several successors.

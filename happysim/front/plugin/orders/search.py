@@ -27,7 +27,7 @@ from happysim.model.note import NoteKind
 from happysim.model.program_control import WrongMerge
 from happysim.programs.errors import ProgramError
 from happysim.programs.program import program
-from happysim.programs.schedulers.single_run import run_muted
+from happysim.programs.schedulers.runs.single_run import run_muted
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.outside import relay_of
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible

@@ -26,7 +26,7 @@ from happysim.programs.servers.redis.orders import MEASURE, Orders, Size
 from happysim.programs.servers.redis.protocol import RedisProtocol
 from happysim.programs.servers.redis.resp import Command, Frame
 from happysim.programs.servers.redis.session import Connection, Session
-from happysim.sandbox.virtual import OUTCOMES_MAX
+from happysim.sandbox.virtual_system import OUTCOMES_MAX
 
 _SOCKET = "socket"
 # Hashes stay in the order of insertion. jemalloc's thread would spin on a clock in the past.

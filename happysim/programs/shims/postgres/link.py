@@ -16,7 +16,7 @@ from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.postgres_wire import Parse
 from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.shims.stand_in import stand_in
+from happysim.programs.shims.install import stand_in
 
 _NO_KEY = wire.message(wire.KEY, bytes(8))
 # Not 0, because a fingerprint leaves out attributes that are false.

@@ -1,0 +1,1 @@
+"""An ASGI server for HTTP and WebSockets, on emulated sockets."""

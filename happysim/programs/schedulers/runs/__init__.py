@@ -1,0 +1,1 @@
+"""The scheduler of one random run, which stores no states."""

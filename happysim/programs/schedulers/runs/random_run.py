@@ -1,0 +1,165 @@
+"""The scheduler of one random run, which neither hashes nor stores states.
+
+Each delay is drawn when it starts, and the same seed gives the same run.
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+from collections import defaultdict
+from collections.abc import Sequence
+from itertools import count
+from random import Random  # noqa: TID251 - it is seeded, and `random()` is the same in all versions
+from typing import Any, TypeVar
+
+from happysim.programs import packets
+from happysim.programs.net import rules
+from happysim.programs.packets import End, Packet, Port
+from happysim.programs.scheduler import Scheduler
+from happysim.programs.shims.files.virtual_disk import first_disk
+from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Running
+from happysim.programs.states.local_state import stuck
+from happysim.programs.states.replay import raised_in
+from happysim.sandbox.intercept import sandboxed
+
+_T = TypeVar("_T")
+
+
+class RandomRun(Scheduler):
+    """One run of the programs `runs`, whose schedule is drawn from `seed`."""
+
+    def __init__(self, runs: list[Running], seed: int) -> None:
+        self.runs = {each.start.name: each for each in runs}
+        self.random = Random(seed).random
+        self.now, self.epoch = 0, -1
+        self.inside: Any = None
+        # The event queue: time, random tie-breaker, sequence number, program and event.
+        self.agenda: list[tuple[int, float, int, Running, Any]] = []
+        self.numbers, self.connections = count(), count()
+        # By end: when its last packet is due, and the bytes in flight.
+        self.last: dict[End, tuple[int, float]] = {}
+        self.flying = defaultdict[End, int](int)
+        self.awaited = sum(not each.start.daemon for each in runs) or math.inf
+
+    def to_the_end(self, until: float) -> dict[str, Any]:
+        for run in self.runs.values():
+            self._step(run, BEGIN, first_disk(run.start.folder) if run.start.folder else ())
+        while self.agenda and self.awaited:
+            at, _, _, run, what = self.agenda[0]
+            busy = self.inside
+            if busy.is_busy and not busy.is_done:
+                is_late = busy.loop.has_rung and not _is_timer(run, what)
+                if run is not busy or at > self.now or is_late or self.random() < 0.7:
+                    self._step(busy, GO_ON, None)
+                    continue
+            heapq.heappop(self.agenda)
+            if type(what) is Packet or what in run.loop.pending:
+                if at > until:
+                    raise TimeoutError(
+                        "the programs are still running; increase `seconds`, or set daemon=True"
+                    )
+                self.now = at
+                self._happen(run, what)
+            elif not self.agenda and run.is_busy and not run.is_done:
+                self._step(run, GO_ON, None)
+        for run in self.runs.values():
+            if not run.is_done and (error := stuck(run)):
+                raise error
+        return {name: run.main._result for name, run in self.runs.items()}
+
+    def _happen(self, run: Running, what: Any) -> None:
+        is_packet = type(what) is Packet
+        if is_packet:
+            self.flying[what.end] -= len(what.data)
+        if not run.is_done:
+            self._step(run, PACKET if is_packet else DUE, what)
+        elif is_packet:
+            for reply in rules.replies_while_down(what):
+                self._send(reply)
+
+    def _enter(self, run: Running | None) -> None:
+        """A program stays entered until another one runs."""
+        if self.inside is not run:
+            if self.inside is not None:
+                self.inside.__exit__()
+            self.inside = run and run.__enter__()
+
+    def _step(self, run: Running, kind: str, what: Any) -> None:
+        self._enter(run)
+        loop, agenda = run.loop, self.agenda
+        first, open_ends = loop.expected, [*loop.network.ends]
+        is_tied = agenda and agenda[0][0] == self.now and agenda[0][3] is run and kind != BEGIN
+        run.happen(kind, what, True if is_tied else None, None, self)
+        if (error := raised_in(run)) is not None:
+            raise error
+        for key in range(first + 1, loop.expected + 1):
+            if key in loop.pending:
+                _, least, most, is_timer, is_thread = loop.pending[key][0]
+                most = least if is_thread and self.sample(4) else most
+                at, tie = self._when(least, most)
+                tie *= run.start.reorders_timers or not is_timer
+                heapq.heappush(agenda, (at, tie, next(self.numbers), run, key))
+        for packet in loop.network.sent:
+            self._send(packet)
+        if run.is_done:
+            sandboxed(None, run.isolation.check)
+            self.awaited -= not run.start.daemon
+            loop.pending.clear()
+            for packet in rules.closes_at_exit(open_ends, loop.network.sent):
+                self._send(packet)
+
+    def _when(self, least: int, most: int) -> tuple[int, float]:
+        # Short delays are more likely, as on a real network.
+        return self.now + least + int((most - least) * self.random() ** 3), self.random()
+
+    def _send(self, packet: Packet) -> None:
+        end = packet.end
+        run = self.runs[end.owner]
+        when = self._when(*run.start.latency)
+        if packet.kind != packets.DATAGRAM:
+            when = self.last[end] = max(when, self.last.get(end, when))
+        self.flying[end] += len(packet.data)
+        heapq.heappush(self.agenda, (*when, next(self.numbers), run, packet))
+
+    def close(self) -> None:
+        try:
+            for run in self.runs.values():
+                self._enter(run)
+                run.close()
+        finally:
+            self._enter(None)
+
+    # -- Scheduler -------------------------------------------------------------------------------
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        return options[self.sample(len(options))]
+
+    def sample(self, outcomes: int) -> int:
+        return outcomes * int(self.random() * 2**53) >> 53
+
+    def is_disk_full(self) -> bool:
+        return False
+
+    def boots(self) -> int:
+        return 0
+
+    def clock(self, is_exact: bool) -> int:
+        self.epoch = self.now if self.epoch < 0 else self.epoch
+        return self.now - self.epoch
+
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        runs = self.runs.items()
+        bound = ((name, run.loop.network.bound) for name, run in runs if not run.is_done)
+        return rules.port_owner(rules.owners_of(bound), is_datagram, port)
+
+    def connection_number(self, server: str, port: Port) -> int:
+        return next(self.connections)
+
+    def is_window_full(self, end: End, room: int) -> bool:
+        sock = self.runs[end.owner].loop.network.ends.get(end)
+        return self.flying[end] + (0 if sock is None else len(sock.buffer)) > room
+
+
+def _is_timer(run: Running, what: Any) -> bool:
+    return what in run.loop.pending and run.loop.pending[what][0].is_timer

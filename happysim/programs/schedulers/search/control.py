@@ -1,0 +1,135 @@
+"""The operations that a search can perform on the programs of a world, other than steps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
+from dataclasses import replace
+from importlib import import_module
+from typing import Any, cast
+
+from happysim.model.choice import Choice
+from happysim.model.program_control import ProgramControl, ValuesRead
+from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
+from happysim.model.program_step import Observation, ProgramStep
+from happysim.programs.schedulers.search.journal import Journal, Recording, Repeating
+from happysim.programs.schedulers.search.picks import Mode
+from happysim.programs.states.audit import audit_merges, confirm
+from happysim.programs.states.live import LiveSteps
+from happysim.programs.states.read_log import LOG, ReadLog
+from happysim.programs.states.transition_cache import States
+
+
+class Control(ProgramControl):
+    """See `ProgramControl`."""
+
+    def __init__(self, states: dict[str, States]) -> None:
+        self.states, self.mode = states, Mode()
+
+    @property
+    def has_servers(self) -> bool:
+        return any(each.start.server is not None for each in self.states.values())
+
+    @property
+    def is_alone(self) -> bool:
+        return len(self.states) == 1
+
+    @property
+    def changed_globals(self) -> set[str]:
+        return next(iter(self.states.values())).start.remarks.changed
+
+    def sampling(self, number: int) -> AbstractContextManager[None]:
+        return self._in_mode(Mode(sample=number))
+
+    def following(self, choosing: str) -> AbstractContextManager[None]:
+        return self._in_mode(replace(self.mode, given=choosing))
+
+    @contextmanager
+    def narrowed(self) -> Iterator[set[PickKind]]:
+        with self._in_mode(Mode(is_narrowed=True)):
+            yield self.mode.left_out
+
+    def drawing(
+        self, below: Callable[[int], int], fault_rarity: int
+    ) -> AbstractContextManager[None]:
+        return self._in_mode(Mode(self.mode.sample, below=below, fault_rarity=fault_rarity))
+
+    @contextmanager
+    def running(
+        self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
+    ) -> Iterator[GuidedRun]:
+        starts = {name: each.start for name, each in self.states.items()}
+        with ExitStack() as stack:
+            for each in self.states.values():
+                if each.start.server is None:
+                    each.live = stack.enter_context(
+                        closing(LiveSteps(each, stabilizes, shows_tasks))
+                    )
+            yield Recording(guide, sample, starts, self._guided_by)
+
+    def repeating(self, decisions: Decisions) -> GuidedRun:
+        return Repeating(decisions, self._guided_by)
+
+    def _guided_by(self, journal: Journal) -> AbstractContextManager[None]:
+        return self._in_mode(Mode(journal.decisions.sample, journal=journal))
+
+    def _gathered(self) -> list[set[Any]]:
+        """Return the sets from which the notes of a verdict are made."""
+        remarks = next(iter(self.states.values())).start.remarks
+        return [remarks.fixed, remarks.gaps, remarks.facts, remarks.changed]
+
+    def learned(self) -> object:
+        return [set(each) for each in self._gathered()]
+
+    def learn(self, learned: Any) -> None:
+        for mine, theirs in zip(self._gathered(), learned, strict=True):
+            mine.update(theirs)
+
+    @contextmanager
+    def _in_mode(self, mode: Mode) -> Iterator[None]:
+        before, self.mode = self.mode, mode
+        try:
+            yield
+        finally:
+            self.mode = before
+
+    @contextmanager
+    def confirming(self) -> Iterator[None]:
+        for each in self.states.values():
+            each.taken = []
+        try:
+            yield
+            for each in self.states.values():
+                confirm(each, each.taken or [])
+        finally:
+            for each in self.states.values():
+                each.taken = None
+
+    @contextmanager
+    def reading(self) -> Iterator[ValuesRead]:
+        token = LOG.set(log := ReadLog())
+        try:
+            yield log.values
+        finally:
+            LOG.reset(token)
+
+    def audit(self) -> None:
+        for each in self.states.values():
+            audit_merges(each)
+
+    def keep_apart(self, reasons: Mapping[str, str]) -> None:
+        for name in reasons.keys() & self.states.keys():
+            self.states[name].keep_apart(reasons[name])
+
+    def why_unmerged(self) -> str:
+        return "; ".join(filter(None, (each.why_unmerged for each in self.states.values())))
+
+    # Only a diagram needs these modules, and `steps` imports the subclasses of this class.
+
+    def step_of(self, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
+        steps = import_module("happysim.programs.schedulers.search.steps")
+        return cast("ProgramStep", steps.step_of(self, choice, node, moved, message))
+
+    def observing(self) -> AbstractContextManager[Observation]:
+        module = import_module("happysim.programs.observing.observation")
+        return cast("AbstractContextManager[Observation]", module.observing(self.states.values()))

@@ -1,0 +1,226 @@
+"""Records the choices of a random run, and repeats them in the state search.
+
+Both use `System` and `Change`, so they have the same events. But the search orders equal events and
+numbers connections by fingerprint, which a live run does not have, and so the texts of their
+choices may differ. A journal therefore names each event by its origin: a timer or a thread by the
+step that made it pending, and a connection by how many were opened before it.
+"""
+
+from __future__ import annotations
+
+import re
+from abc import abstractmethod
+from collections import Counter, deque
+from collections.abc import Callable, Hashable, Mapping
+from contextlib import AbstractContextManager
+from typing import Any
+
+from happysim.model.program_runs import Decisions, Guide, Offer, OfferKind, PickKind
+from happysim.programs import packets
+from happysim.programs.config import Start
+from happysim.programs.net.connections import renumbered
+from happysim.programs.packets import End
+from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.timeline import Event
+from happysim.programs.states.replay import Step
+from happysim.programs.states.strands import thread_strand, traced_line
+
+# The names of the methods of `Change` that are options, other than faults.
+_HAPPEN = "happen"
+_OF_LOOPS = frozenset({"go_on", "start", "end", "rest"})
+_REPAIRS = frozenset({"restart", "heal", "resume"})
+# Numbers and identifiers, which are no part of a site.
+_VALUE = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
+_SITE_CHARACTERS = 80
+
+
+class Journal:
+    """A `GuidedRun`. `in_mode` makes the steps of the programs consult it."""
+
+    # Whether the programs take live steps, instead of cached ones.
+    is_live = is_over = False
+
+    def __init__(
+        self, decisions: Decisions, in_mode: Callable[[Journal], AbstractContextManager[None]]
+    ) -> None:
+        self.decisions, self._in_mode = decisions, in_mode
+        # By program: its steps so far, and the names of what is pending.
+        self._steps = Counter[str]()
+        self._pending: dict[str, list[Hashable]] = {}
+        # By the client's end of a connection: how many its client had opened before it.
+        self._connections: dict[End, int] = {}
+        self._dialled = Counter[str]()
+
+    def stepping(self) -> AbstractContextManager[None]:
+        """See `GuidedRun`."""
+        return self._in_mode(self)
+
+    @abstractmethod
+    def decide(self, moment: Moment, options: Mapping[str, Any]) -> str:
+        """Return which of the `options` of the state `moment` is taken."""
+
+    @abstractmethod
+    def pick(self, program: int, kind: PickKind, count: int) -> int:
+        """Return a number in `range(count)` for a pick of the program with this index."""
+
+    @abstractmethod
+    def _took(self, name: Hashable) -> None:
+        """Note that the option or event called `name` has happened."""
+
+    def happened(self, event: Event) -> None:
+        """Note `event`, whether it was chosen or is part of another one's step."""
+        self._took((_HAPPEN, self._name(event)))
+
+    def dialled(self, end: End) -> None:
+        """Note a new connection."""
+        self._dialled[end.client] += 1
+        self._connections[end] = self._dialled[end.client]
+
+    def stepped(self, program: str, step: Step) -> None:
+        """Follow the pending events and the connections of `program` through `step`."""
+        self._steps[program] += 1
+        old, count = self._pending.get(program, []), self._steps[program]
+        order = step.move.order or range(len(step.origins))
+        self._pending[program] = [
+            old[at] if at >= 0 else (program, count, new)
+            for at, new in zip(step.origins, order, strict=True)
+        ]
+        if numbering := step.numbering:
+            ends = self._connections.items()
+            self._connections = {renumbered(end, numbering, program): n for end, n in ends}
+
+    def _name(self, event: Event) -> Hashable:
+        packet = event.packet
+        if packet is None:
+            return self._pending[event.owner][event.place]
+        if packet.kind == packets.DATAGRAM:
+            return packet
+        end = packet.end
+        number = self._connections.get(end.other if end.serves else end)
+        return end.client, number, "request" if end.serves else "reply"
+
+    def _option_name(self, moment: Moment, option: tuple[Any, ...]) -> tuple[Any, ...]:
+        if len(option) > 2 and type(option[2]) is int:
+            return option[1].__name__, self._name(moment.timeline.event(option[2]))
+        return option[1].__name__, *option[2:]
+
+
+class Recording(Journal):
+    """A live run, in which `guide` decides."""
+
+    is_live = True
+
+    def __init__(
+        self,
+        guide: Guide,
+        sample: int,
+        starts: dict[str, Start],
+        in_mode: Callable[[Journal], AbstractContextManager[None]],
+    ) -> None:
+        super().__init__(Decisions(sample, [], {}), in_mode)
+        self._guide, self._starts = guide, starts
+        self._places = {name: at for at, name in enumerate(starts)}
+        self._offers: dict[Hashable, Offer] = {}
+
+    def decide(self, moment: Moment, options: Mapping[str, Any]) -> str:
+        offers, known = [], self._offers
+        for option in options.values():
+            name = self._option_name(moment, option)
+            if (offer := known.get(name)) is None:
+                offer = known[name] = self._offer(moment, option, name)
+            offers.append(offer)
+        at = self._guide.event(offers)
+        taken: Any = offers[at].key
+        if taken[0] != _HAPPEN:
+            self._took(taken)
+        return [*options][at]
+
+    def pick(self, program: int, kind: PickKind, count: int) -> int:
+        site = traced_line() if kind is PickKind.PREEMPTION else None
+        picked = self._guide.pick(kind, count, site)
+        self.decisions.picks.setdefault(program, []).append(picked)
+        return picked
+
+    def _took(self, name: Hashable) -> None:
+        self.decisions.events.append(name)
+        self._offers.pop(name, None)  # The next packet of a connection has the same name.
+
+    def _offer(self, moment: Moment, option: tuple[Any, ...], name: tuple[Any, ...]) -> Offer:
+        method = name[0]
+        if method == _HAPPEN:
+            event = moment.timeline.event(option[2])
+            if event.packet is not None:
+                return self._arrival(event.packet, option[0], name)
+            local: Any = moment.programs[self._places[event.owner]]
+            offer = _pending(event, local, name)
+            # What a server does for one connection, such as a commit, belongs to its client.
+            key = () if local.is_live else local.events[event.place].key
+            if type(key) is tuple and key and type(key[0]) is End:
+                offer = offer._replace(program=key[0].client, strand=self._client_of(key[0]))
+            return offer
+        program = name[1] if name[1:] and type(name[1]) is str else ""
+        if method in _OF_LOOPS:
+            return Offer(OfferKind.EVENT, name, program, (program, "loop"))
+        return Offer(
+            OfferKind.REPAIR if method in _REPAIRS else OfferKind.FAULT, name, program, method
+        )
+
+    def _arrival(self, packet: packets.Packet, text: str, name: tuple[Any, ...]) -> Offer:
+        """A request to a server belongs to its sender, and any other packet to its receiver."""
+        end, program = packet.end, packet.end.owner
+        strand: Hashable = program, name[1][:2]
+        if packet.kind == packets.DATAGRAM:
+            strand = program, "from", end.client
+        elif self._starts[end.server].server is not None:
+            program, strand = end.client, self._client_of(end)
+        shape = _VALUE.sub("", text[:_SITE_CHARACTERS].removesuffix(")")).removesuffix(" (")
+        return Offer(OfferKind.EVENT, name, program, strand, (packet.host, shape))
+
+    def _client_of(self, end: End) -> Hashable:
+        """Return the strand of a connection to a server: its thread, or else the connection."""
+        thread = int(end.port) - self._starts[end.server].server.kind.port
+        if thread or self._starts[end.client].is_plain:
+            return end.client, thread_strand(thread)
+        return end.client, self._connections.get(end.other if end.serves else end)
+
+
+def _pending(event: Event, local: Any, name: Hashable) -> Offer:
+    is_timer = event.is_timer or (event.least > 0 and event.least == event.most)
+    kind, program = OfferKind.TIMER if is_timer else OfferKind.EVENT, event.owner
+    if local.is_live:
+        strand, site = local.waiters[event.place]
+        return Offer(kind, name, program, (program, strand), site)
+    return Offer(kind, name, program, (program, event.text), _VALUE.sub("", event.text))
+
+
+class Repeating(Journal):
+    """Takes the `decisions` of a live run in the state search.
+
+    A reply that a live run has handled at once may be a step of its own here, so events are removed
+    from the list as they happen.
+    """
+
+    def __init__(
+        self, decisions: Decisions, in_mode: Callable[[Journal], AbstractContextManager[None]]
+    ) -> None:
+        super().__init__(decisions, in_mode)
+        self._events = deque(decisions.events)
+        self._picks = {program: iter(each) for program, each in decisions.picks.items()}
+
+    def decide(self, moment: Moment, options: Mapping[str, Any]) -> str:
+        wanted: Any = self._events[0] if self._events else None
+        for text, option in options.items():
+            if self._option_name(moment, option) == wanted:
+                if wanted[0] != _HAPPEN:
+                    self._took(wanted)
+                return text
+        # Any option is a step of the search, and so it can do no harm.
+        self.is_over = True
+        return next(iter(options))
+
+    def pick(self, program: int, kind: PickKind, count: int) -> int:
+        return min(count - 1, next(self._picks.get(program, iter(())), 0))
+
+    def _took(self, name: Hashable) -> None:
+        if name in self._events:
+            self._events.remove(name)

@@ -1,0 +1,281 @@
+"""The fault `pauses`: a program, or one of its threads, stalls as in a long garbage collection.
+
+A pause ends at any time within an hour; see also `pause_limit.py`. It only moves events in the
+zone, so it gives a program no new states. A request in flight stalls with its sender, because
+the pause may have come just before it was sent.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+from happysim.model.note import assumption, unexplored
+from happysim.programs import packets
+from happysim.programs.config import US_PER_S, Start, microseconds, seconds
+from happysim.programs.packets import End, Packet
+from happysim.programs.schedulers.search import pause_limit
+from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.program_search import ENDS, System
+from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event
+from happysim.programs.schedulers.search.transition import Change
+from happysim.programs.states.instance import PACKET
+from happysim.programs.states.local_state import Local
+
+# The end of a pause is a datagram to this port, which no socket can have.
+_RESUME = -2
+# A later deadline is assumed to be a cache's expiry, not a lease. This is also the default maximum
+# length of a pause.
+_HOUR_US = 3600 * US_PER_S
+_IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
+
+
+class Length(NamedTuple):
+    """The microseconds that a pause may last, and its `horizon` if it may be cut short."""
+
+    least: int
+    most: int
+    horizon: int | None = None
+
+
+def _resume(name: str) -> Packet:
+    return Packet(packets.DATAGRAM, End(name, name, _RESUME, 0, True))
+
+
+def is_resume(packet: Packet | None) -> bool:
+    """Return whether the arrival of `packet` ends a pause."""
+    return packet is not None and packet.end.port == _RESUME
+
+
+def _actor(event: Event, start: Start) -> str:
+    """Return the program that stalls if `event` is late."""
+    packet = event.packet
+    return packet.end.client if packet and event.owner in start.servers else event.owner
+
+
+class PausingChange(Change):
+    """While a program is paused, none of its events is due before the end of the pause."""
+
+    def pause(self, name: str, length: Length) -> None:
+        """Stall the program `name`."""
+        self.spent.append("pauses")
+        timeline = self.timeline
+        held = [(at, each) for at, each in enumerate(timeline.events) if self._is_held(each, name)]
+        end = timeline.add(self._arrival(_resume(name)), length.least, length.most)
+        for at, each in held:
+            if self._is_driver_timeout(each):
+                self._move(at, end, timeline.bound(at, 0))
+            elif timeline.bound(end, at) > 0 and self._is_overdue(at, end):
+                timeline.limit(at, end, 0)
+                self._move(at, end)
+            else:
+                timeline.limit(end, at, 0)
+        self._watch(end, length)
+
+    def _watch(self, stalled: int, length: Length) -> None:
+        if length.horizon is not None:
+            pause_limit.watch(self.timeline, self.spent.count("pauses"), stalled, length.horizon)
+
+    def _fire(self, event: Event) -> None:
+        if "pauses" in self.spent and _is_deadline(self.programs, event):
+            pause_limit.count(self.timeline)
+        super()._fire(event)
+
+    def outcome(self) -> tuple[str, Moment]:
+        if "pauses" in self.spent:
+            pause_limit.forget_past(self.timeline)
+        return super().outcome()
+
+    def resume(self, at: int) -> None:
+        """End a pause by the event at `at`. Random runs take this as rarely as a fault."""
+        self.happen(at)
+
+    def _is_overdue(self, at: int, end: int) -> bool:
+        each = self.timeline.event(at)
+        if each.packet or self.timeline.bound(at, end) <= 0:
+            return True
+        text = self.programs[each.owner].pending[each.place].text
+        return bool(self._pick({f"{_IS_OVERDUE}: {text}": True, f"{_IS_NOT_DUE}: {text}": False}))
+
+    def delay(self, at: int, length: Length) -> None:
+        """Stall the thread or task whose next event is at `at`."""
+        self.spent.append("pauses")
+        timeline = self.timeline
+        event = timeline.event(at)
+        name, packet = _actor(event, self._start), event.packet
+        threads = self.programs[name].waits.threads
+        end = timeline.add(
+            NOW, max(length.least, -timeline.bound(0, at)), max(length.most, timeline.bound(at, 0))
+        )
+        timeline.limit(at, end, 0)
+        for other, each in enumerate(timeline.events):
+            if other == at or (packet and each.packet and each.packet.end == packet.end):
+                self._move(other, end)
+            elif each.place >= 0 and each.owner == name:
+                is_own = not packet and threads[each.place] == threads[event.place]
+                if is_own or (packet and self._is_driver_timeout(each)):
+                    self._move(other, end, timeline.bound(other, 0))
+        timeline.keep([*range(end)])
+        self._watch(at, length)
+
+    def _is_held(self, each: Event, name: str) -> bool:
+        return _actor(each, self._start) == name and not is_resume(each.packet)
+
+    def _is_driver_timeout(self, each: Event) -> bool:
+        """Such a timer starts only once the request is sent, so a pause does not use it up."""
+        if each.place < 0 or each.owner in self._start.servers:
+            return False
+        return bool(self.programs[each.owner].waits.of_driver[each.place])
+
+    def _move(self, at: int, to: int, later: float = 0) -> None:
+        """Let the event at `at` be due `later` microseconds after the time at `to`."""
+        timeline = self.timeline
+        last = timeline.add(timeline.event(at), -math.inf, math.inf)
+        timeline.limit(last, to, later)
+        timeline.limit(to, last, -later)
+        timeline.keep([*range(at), last, *range(at + 1, last)])
+
+    def is_paused(self, name: str) -> bool:
+        return "pauses" in self.spent and self._arrival(_resume(name)) in self.timeline.events
+
+    def _add(self, event: Event, least: float, most: float) -> int:
+        last = super()._add(event, least, most)
+        if event.packet is None or "pauses" not in self.spent:
+            return last
+        events = self.timeline.events
+        if self.is_paused(name := _actor(event, self._start)):
+            self._move(last, events.index(self._arrival(_resume(name))), least)
+        for at, each in enumerate(events[:last]):
+            # It must not overtake a stalled packet of its connection.
+            is_ahead = each.packet and each.packet.end == event.packet.end
+            if is_ahead and self.timeline.bound(last, at) < 0:
+                self._move(last, at)
+        return last
+
+    def _step(self, name: str, kind: str, what: Any) -> None:
+        if kind != PACKET or not is_resume(what):
+            super()._step(name, kind, what)
+
+
+class PausingSystem(System):
+    """Offers a pause just before each event that may come next."""
+
+    change: type[Change] = PausingChange
+
+    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+        super().__init__(starts, renumbers)
+        self._world = starts[0]
+        self._was_cut_short = False
+
+    def _options(self, moment: Moment) -> list[Any]:
+        found = super()._options(moment)
+        paused = {each.owner for each in moment.timeline.events if is_resume(each.packet)}
+        is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
+        if "pauses" in moment.spent:
+            found = [*self._while_paused(moment, found, paused)]
+            found = [each for each in found if is_busy or not self._has_to_wait(moment, each)]
+            found.sort(key=lambda each: each[1] is PausingChange.resume)
+        if self._has(moment, "pauses") and not is_busy and found and found[0][0] != ENDS:
+            found += self._pauses(moment, found, paused)
+        return found
+
+    def _has_to_wait(self, moment: Moment, option: Any) -> bool:
+        if option[1] is not Change.happen or not pause_limit.has_to_wait(
+            moment.timeline, option[2]
+        ):
+            return False
+        programs = dict(zip(self.states, moment.programs, strict=True))
+        is_timer = _is_deadline(programs, moment.timeline.event(option[2]))
+        self._was_cut_short |= is_timer
+        return is_timer
+
+    def _while_paused(self, moment: Moment, options: list[Any], paused: set[str]) -> Iterator[Any]:
+        for option in options:
+            _, method, *arguments = option
+            if not arguments or type(arguments[0]) is not int:
+                if method is not Change.cancel or arguments[0] not in paused:
+                    yield option
+            elif not is_resume((event := moment.timeline.event(arguments[0])).packet):
+                if _actor(event, self._world) in paused:
+                    continue
+                is_stalled = moment.timeline.bound(arguments[0], 0) > event.most
+                is_stalled &= method is Change.happen and not event.is_timer
+                yield (option[0], PausingChange.resume, *arguments) if is_stalled else option
+            elif method is Change.happen:
+                yield f"resume {event.owner}", PausingChange.resume, *arguments
+
+    def _pauses(self, moment: Moment, options: list[Any], paused: set[str]) -> list[Any]:
+        programs = dict(zip(self.states, moment.programs, strict=True))
+        found: dict[str, Any] = {}
+        for text, method, *arguments in options:
+            event: Any = moment.timeline.event(arguments[0]) if method is Change.happen else None
+            name = "" if event is None else _actor(event, self._world)
+            if not name or name in paused or name in self._world.servers:
+                continue
+            local = programs[name]
+            length = self._may_pause(local, event) and self._length(moment, programs, event)
+            if not length:
+                continue
+            found.setdefault(name, (f"pause {name}", PausingChange.pause, name, length))
+            if event.packet is None:
+                is_of_one = bool(local.waits.threads[event.place])
+            else:
+                kind, end, *_ = event.packet
+                is_of_one = end.server in self._world.servers and kind == packets.DATA
+            if is_of_one and local.waits.is_concurrent:
+                what = "the reply " * (event.packet is not None and event.owner == name)
+                what += text if self.is_alone else text.partition(": ")[2]
+                option = f"pause {name} before {what}", PausingChange.delay, *arguments, length
+                found[f"{name} {arguments[0]}"] = option
+        return [*found.values()]
+
+    def _may_pause(self, local: Local, event: Event) -> bool:
+        return local.is_up
+
+    def _length(self, moment: Moment, programs: dict[str, Local], event: Event) -> Length | None:
+        """Return how long a pause before `event` may last, or None if nothing could notice it."""
+        timeline = moment.timeline
+        times = [
+            (-timeline.bound(0, at), timeline.bound(at, 0))
+            for at, each in enumerate(timeline.events)
+            if each != event and _is_deadline(programs, each)
+        ]
+        # Only code that reads the clock can notice a pause that ends before all deadlines.
+        is_timed = any(each.waits.reads_clock for each in programs.values())
+        least = 0 if is_timed else int(min((each[0] for each in times), default=0))
+        lasts = [*(each[1] for each in times), *self._leases(programs)]
+        lasts = [each for each in lasts if each <= _HOUR_US]
+        if self.faults.pause_max is not None:
+            most = microseconds(self.faults.pause_max)
+            return Length(min(least, most), most)
+        if not lasts and not ((is_timed or self._world.servers) and EPOCH in timeline.events):
+            return None
+        horizon = int(2 * max(lasts, default=0)) + US_PER_S
+        return Length(least if lasts and least < _HOUR_US else 0, _HOUR_US, horizon)
+
+    def _leases(self, programs: dict[str, Local]) -> list[int]:
+        """Return the microseconds until other deadlines than timers."""
+        return []
+
+    def assumptions(self) -> list[str]:
+        found = super().assumptions()
+        if "pauses" in self._spent:
+            most = self.faults.pause_max
+            longest = seconds(microseconds(most) if most else _HOUR_US)
+            found.append(assumption(f"pauses lasted up to {longest}", f"pauses up to {longest}"))
+        if self._was_cut_short:
+            text = (
+                f"some pauses ended {pause_limit.TIMERS_MAX} timers after the deadlines that were "
+                "pending when they began; set Faults(pause_max=...) to try longer ones"
+            )
+            found.append(unexplored(text))
+        return found
+
+
+def _is_deadline(programs: dict[str, Local], due: Event) -> bool:
+    if due.place < 0:
+        return False
+    local = programs[due.owner]
+    what, of_driver = local.pending[due.place], local.waits.of_driver
+    return (what.is_timer or what.least > 0) and not (of_driver and of_driver[due.place])

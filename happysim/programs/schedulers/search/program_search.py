@@ -1,0 +1,391 @@
+"""The state space of a world's programs: the visited global states and their named choices."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import combinations, compress
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from happysim.model.choice import DISK_BUDGETS
+from happysim.model.note import assumption, unexplored
+from happysim.model.program_runs import Guide, GuidedRun
+from happysim.programs import packets
+from happysim.programs.config import US_PER_S, Start, seconds
+from happysim.programs.errors import ProgramError
+from happysim.programs.packets import Packet
+from happysim.programs.schedulers.search.control import Control
+from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.nontermination import unending
+from happysim.programs.schedulers.search.picks import Picks
+from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
+from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Change
+from happysim.programs.shims.files.virtual_disk import first_disk
+from happysim.programs.states.local_state import Local
+from happysim.programs.states.transition_cache import States
+from happysim.programs.threads.reductions import SKIPPED, note_of_workers
+
+BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
+# The text of a choice, the method of `Change` that applies it, and that method's arguments.
+_Option = tuple[Any, ...]
+
+
+class Reached(NamedTuple):
+    """A visited global state with its name and options. The last `faults` options are faults.
+
+    `wait` is the number of seconds until the first option may happen.
+    """
+
+    name: str
+    moment: Moment
+    options: dict[str, _Option]
+    faults: int
+    wait: float
+
+
+def _latency_note(names: list[str], least: float, most: float, overlaps: float) -> str:
+    took = seconds(least) + f" to {seconds(most)}" * (least != most)
+    text = f"each packet or job result on its way to program {', '.join(names)} took {took}"
+    at_once = f"; up to {overlaps + 1} arrived at once" * (overlaps != math.inf)
+    return assumption(text + at_once, f"latency {took}", detail="latency")
+
+
+class System(Control):
+    """The state space of a world's programs.
+
+    If the engine itself crashes the only program, the faults in its `Start` have no crashes.
+    """
+
+    change: type[Change] = Change
+
+    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+        """Set `renumbers` only if a `Change` takes every step; see `connections`."""
+        super().__init__({each.name: self._states_of(each, renumbers) for each in starts})
+        self.faults, self.remarks = starts[0].faults, starts[0].remarks
+        self.first = tuple(
+            self.states[each.name].down(first_disk(each.folder) if each.folder else ())
+            for each in starts
+        )
+        self.known: dict[str, Reached] = {}
+        # The programs that were ever sent a packet, and the fault budgets that were ever used.
+        self._arrivals: set[str] = set()
+        self._spent: set[str] = set()
+        self._steps: dict[tuple[str, str, str], None] = {}
+        self._awaited = [each.name for each in starts if not each.daemon]
+        # A cache of the repairs and faults of programs, keyed by everything that they depend on.
+        self._at_rest: dict[Any, tuple[list[_Option], list[_Option]]] = {}
+
+    def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Change]:
+        """Start all programs: for the first time, or on the `disks` that a crash of all left."""
+        pairs = zip(self.states.values(), disks, strict=False)
+        programs = tuple(states.known[name] for states, name in pairs) or self.first
+        change = self.change(self.states, Moment(programs), picks)
+        change.begin(has_crashed=bool(disks))
+        return self._reached(change), change
+
+    def event(self, name: str, picks: Picks) -> str:
+        """Return the choice that `picks` take in the state `name`."""
+        if name not in self.known:
+            raise ProgramError(
+                f"program {', '.join(self.states)}: this state belongs to another process; a "
+                "search of programs runs in a single process and cannot resume from a checkpoint"
+            )
+        reached = self.known[name]
+        if picks.journal is not None:
+            return picks.decided(picks.journal.decide(*reached[1:3]), len(reached.options))
+        return picks.event(tuple(reached.options), reached.faults)
+
+    @contextmanager
+    def running(
+        self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
+    ) -> Iterator[GuidedRun]:
+        searched = self.known, self._steps
+        self.known, self._steps = {}, {}
+        try:
+            with super().running(guide, sample, stabilizes, shows_tasks) as run:
+                yield run
+        finally:
+            self.known, self._steps = searched
+
+    def _gathered(self) -> list[set[Any]]:
+        return [*super()._gathered(), self._arrivals, self._spent]
+
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
+        """Take the option `text` in the state `name`. Raises the program's error, or `Stuck`."""
+        before = self.known[name]
+        change, option = self.change(self.states, before.moment, picks), before.options[text]
+        option[1](change, *option[2:])
+        reached = self._reached(change)
+        if not picks.is_partial:  # Another value may lead to an end.
+            self._steps[name, text, reached.name] = None
+        return reached, change
+
+    def _reached(self, change: Change) -> Reached:
+        awaited = map(_IS_DONE, map(change.programs.__getitem__, self._awaited))
+        if self._awaited and all(awaited) and not change.unstarted:
+            change.end()
+        name, moment = change.outcome()
+        found = self.known.get(name)
+        if found is None:
+            options = [] if moment.is_over else self._options(moment)
+            if any(map(_TWINS, moment.programs)):
+                options = self._without_twins(moment, options)
+            faults = len(
+                [each for each in options if each[1] not in _NO_FAULTS and each[0] != ENDS]
+            )
+            bounds = [moment.timeline.bound(0, e[2]) for e in options if e[1] is Change.happen]
+            wait = int(-max(bounds, default=0)) / US_PER_S
+            found = self.known[name] = Reached(name, moment, _by_text(options), faults, wait)
+            self._spent.update(moment.spent)
+        return found
+
+    def _states_of(self, start: Start, renumbers: bool) -> States:
+        return States(start, renumbers)
+
+    def _packet_text(self, event: Event) -> str:
+        return event.text
+
+    def _start(self, name: str) -> Start:
+        return self.states[name].start
+
+    def _of(self, name: str, text: str) -> str:
+        return text if self.is_alone else f"{name}: {text}"
+
+    # -- choices ---------------------------------------------------------------------------------
+
+    def _options(self, moment: Moment) -> list[_Option]:
+        if moment.unstarted:
+            name = moment.unstarted[0][0]
+            return [(self._of(name, BEGINS), Change.start, name)]
+        programs = dict(zip(self.states, moment.programs))  # noqa: B905 - `strict` is slow
+        busy = next(compress(programs, map(_IS_BUSY, moment.programs)), "")
+        found: list[_Option] = []
+        faults: list[_Option] = []
+        timeline, loses = moment.timeline, self.faults.drops or self.faults.duplicates
+        for at in timeline.enabled(busy):
+            event = timeline.event(at)
+            name, start = event.owner, self.states[event.owner].start
+            if not event.is_timer:
+                if event.packet is None or event.packet.end.server not in start.servers:
+                    self._arrivals.add(name)
+                if busy and (moment.burst.overlaps >= start.overlaps or programs[name].has_rung):
+                    continue
+            elif not start.reorders_timers and _is_behind(moment, at):
+                continue
+            text = self._packet_text(event) if event.packet else event.text
+            found.append((text, Change.happen, at))
+            if event.packet and not busy and (loses or event.stream):
+                faults += self._faults_of_packet(moment, event.packet, text, at)
+        if busy:
+            cancels = self._cancels(moment, busy, programs[busy])
+            return [(self._of(busy, GOES_ON), Change.go_on, busy), *found, *cancels]
+        key = moment.spent, moment.side, *map(_STATUS, moment.programs)
+        if (known := self._at_rest.get(key)) is None:
+            known = self._at_rest[key] = [*self._repairs(moment)], [*self._faults(moment)]
+        found += known[0]
+        if not found:
+            self._check_rest(moment)
+        faults += known[1]
+        # Offer an explicit end, because a world is quiescent only if it has no choice left.
+        return [*(found or [(ENDS, Change.end)] * bool(faults)), *faults]
+
+    def _without_twins(self, moment: Moment, options: list[_Option]) -> list[_Option]:
+        """Leave out the start of a worker if an older one that is alike can start instead."""
+        timeline = moment.timeline
+        events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Change.happen}
+        places = {(each.owner, each.place): at for at, each in events.items()}
+        skipped = set()
+        for name, local in zip(self.states, moment.programs, strict=True):
+            for pair in local.twins:
+                older, younger = (places.get((name, each)) for each in pair)
+                if older and younger and _may_swap(timeline, older, younger):
+                    skipped.add(younger)
+                    note_of_workers(self._start(name), SKIPPED)
+        return [each for each in options if each[1] is not Change.happen or each[2] not in skipped]
+
+    def _check_rest(self, moment: Moment) -> None:
+        for name, each in zip(self.states, moment.programs, strict=True):
+            if each.stuck is not None:
+                raise each.stuck.with_traceback(None)
+            if each.is_up and not self._start(name).is_app:
+                self.remarks.fixed.add(
+                    assumption(
+                        f"program {name} was treated as a server, so waiting forever is not a "
+                        "deadlock",
+                        f"{name} may wait forever",
+                    )
+                )
+
+    def _has(self, moment: Moment, budget: str) -> bool:
+        return bool(moment.spent.count(budget) < getattr(self.faults, budget))
+
+    def _faults_of_packet(
+        self, moment: Moment, packet: Packet, text: str, at: int
+    ) -> Iterator[_Option]:
+        name = packet.end.owner
+        is_segment, is_datagram = packet.kind == packets.DATA, packet.kind == packets.DATAGRAM
+        if is_segment and len(packet.data) > 1:
+            cuts = self._start(name).cuts
+            if moment.spent.count(f"cuts {name}") < cuts:
+                yield f"{text}, cut", Change.cut, at
+            if not cuts:
+                self.remarks.fixed.add(
+                    assumption(
+                        "no segment of a stream was split; set program(..., cuts=1) to check "
+                        "partial reads",
+                        "no partial reads",
+                        detail="cuts",
+                    )
+                )
+            elif len(packet.data) > CUT_EVERYWHERE_MAX:
+                self.remarks.fixed.add(
+                    assumption(
+                        "long segments were only split near their ends and in the middle",
+                        "few cuts of long segments",
+                    )
+                )
+        may_drop = self.faults.may_drop(packet.end.client, packet.end.server)
+        if (is_segment or is_datagram) and may_drop and self._has(moment, "drops"):
+            yield f"drop {text}", Change.drop, at
+        if is_datagram and self._has(moment, "duplicates"):
+            yield f"duplicate {text}", Change.duplicate, at
+
+    def _repairs(self, moment: Moment) -> Iterator[_Option]:
+        for name, each in zip(self.states, moment.programs, strict=True):
+            if not each.is_up and not each.is_done and self._has(moment, "restarts"):
+                yield f"restart {name}", Change.restart, name
+        if moment.side and self._has(moment, "heals"):
+            yield "heal", Change.heal
+
+    def _faults(self, moment: Moment) -> Iterator[_Option]:
+        """The result is cached by `spent`, `side` and the `_STATUS` of each program."""
+        faults, names = self.faults, list(self.states)
+        down = sum(not each.is_up and not each.is_done for each in moment.programs)
+        may_crash = self._has(moment, "crashes") and down < faults.down_max
+        for name, each in zip(names, moment.programs, strict=True):
+            if may_crash and each.is_up and name in (faults.crashable or names):
+                yield f"crash {name}", Change.crash, name
+            yield from self._cancels(moment, name, each)
+        if not moment.side and self._has(moment, "partitions"):
+            sides = (
+                side for size in range(1, len(names)) for side in combinations(names[1:], size)
+            )
+            for side in faults.splits or sides:
+                here = tuple(name for name in names if name in side)
+                if here and (there := [name for name in names if name not in side]):
+                    yield f"partition {' '.join(here)} | {' '.join(there)}", Change.partition, here
+
+    def _cancels(self, moment: Moment, name: str, local: Local) -> Iterator[_Option]:
+        if moment.spent.count(f"cancels {name}") < self._start(name).cancels:
+            for text, task in local.cancellable:
+                yield self._of(name, text), Change.cancel, name, task
+
+    # -- for the verdict -------------------------------------------------------------------------
+
+    def assumptions(self) -> list[str]:
+        """Return the assumptions of the search, for its verdict."""
+        by_latency: dict[tuple[float, ...], list[str]] = {}
+        for name in sorted(n for n in self._arrivals if self._start(n).server is None):
+            by_latency.setdefault(
+                (*self._start(name).latency, self._start(name).overlaps), []
+            ).append(name)
+        found: list[str] = [_latency_note(names, *latency) for latency, names in by_latency.items()]
+        found += [
+            assumption(
+                f"a run ended without waiting for program {name}",
+                f"{name} need not end",
+                detail="daemon",
+            )
+            for name in self.states
+            if self._start(name).daemon and self._start(name).server is None
+        ]
+        if "crashes" in self._spent:
+            found.append(
+                assumption(
+                    "programs only crashed while they were waiting", "crashes only while waiting"
+                )
+            )
+        found += self._unused_budgets()
+        for name in self.states:
+            start = self._start(name)
+            if start.cancels and f"cancels {name}" not in self._spent:
+                text = f"program {name} has `cancels`, but no task was cancelled"
+                found.append(unexplored(text, detail="cancels"))
+            if not start.reorders_timers:
+                found.append(
+                    assumption(
+                        f"timers of program {name} that were due together kept their order",
+                        "tied timers in order",
+                    )
+                )
+        if not (
+            self.mode.sample or self.mode.is_narrowed
+        ):  # Only the full search reports its notes.
+            found += unending([*map(self._start, self.states)], self.known, self._steps)
+        return [*found, *sorted(self.remarks.fixed), _SHARED]
+
+    def _unused_budgets(self) -> list[str]:
+        declared = (each for each in _BUDGETS if getattr(self.faults, each))
+        return [
+            assumption(
+                f"the fault budget allows {each}, but none was injected into a program",
+                f"no {each} in programs",
+            )
+            for each in declared
+            if each not in self._spent
+        ]
+
+    def close(self) -> None:
+        """Close all live instances."""
+        for each in self.states.values():
+            each.close()
+
+
+_SHARED = assumption(
+    "the internal state of the standard library and of frameworks was not compared",
+    "framework internals not compared",
+)
+_BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
+_NO_FAULTS = frozenset({Change.happen, Change.go_on, Change.start, Change.restart, Change.heal})
+_IS_BUSY, _IS_DONE = attrgetter("is_busy"), attrgetter("is_done")
+_TWINS = attrgetter("twins")
+_STATUS = attrgetter("is_up", "is_done", "cancellable")
+
+
+def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
+    """Return whether two events can always swap their times if `younger` is the earlier one."""
+    bound = timeline.bound
+    return bound(older, younger) <= bound(younger, older) and all(
+        bound(older, at) <= bound(younger, at) and bound(at, older) == bound(at, younger)
+        for at in range(len(timeline.events))
+        if at not in (older, younger)
+    )
+
+
+def _is_behind(moment: Moment, at: int) -> bool:
+    """Return whether an older timer of the same program is due no later than the one at `at`."""
+    timer = moment.timeline.event(at)
+    return any(
+        each.is_timer
+        and each.owner == timer.owner
+        and each.place < timer.place
+        and moment.timeline.bound(other, at) <= 0
+        for other, each in enumerate(moment.timeline.events)
+    )
+
+
+def _by_text(options: list[_Option]) -> dict[str, _Option]:
+    """Return `options` by a unique text, which is how a trace refers to them."""
+    found = {each[0]: each for each in options}
+    if len(found) == len(options):
+        return found
+    found = {}
+    for option in options:
+        text, number = option[0], 1
+        while text in found:
+            number += 1
+            text = f"{option[0]} ({number})"
+        found[text] = option
+    return found

@@ -1,0 +1,152 @@
+"""Describes a choice of programs as a `ProgramStep`. It costs a search nothing."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.model.choice import Choice, Kind
+from happysim.model.program_step import ProgramStep, StepKind, picks_of
+from happysim.programs import packets
+from happysim.programs.observing.sites import commands_in
+from happysim.programs.packets import Packet
+from happysim.programs.pending import Pending
+from happysim.programs.scheduler import PACES
+from happysim.programs.schedulers.search.pauses import is_resume
+from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON, System
+from happysim.programs.schedulers.search.server_transition import is_start
+from happysim.programs.schedulers.search.transition import EARLY
+from happysim.programs.schedulers.search.with_servers import ServedSystem
+from happysim.programs.schedulers.simulation.channel import Acknowledged, Segment
+from happysim.programs.schedulers.simulation.timed_program import text_of_entry
+from happysim.programs.states.instance import CANCEL, DUE, GO_ON, PACKET
+from happysim.programs.threads.switching import NEXT_LINE
+
+# By the name of a method of `Change` whose argument is a program: the kind and the text of a step.
+_OF_PROGRAMS = {
+    "start": (StepKind.START, BEGINS),
+    "go_on": (StepKind.CONTINUE, GOES_ON),
+    "crash": (StepKind.CRASH, "crash"),
+    "crash_client": (StepKind.CRASH, "crash"),
+    "restart": (StepKind.RESTART, "restart"),
+    "pause": (StepKind.PAUSE, "pause"),
+}
+_OF_NETWORK = {"partition": StepKind.PARTITION, "heal": StepKind.HEAL}
+_OF_PACKETS = {"drop": StepKind.DROP, "duplicate": StepKind.DUPLICATE}
+_ENDS = {packets.EOF: "end of stream", packets.CLOSE: "closes the connection"}
+_OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
+
+
+def step_of(system: System, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
+    """See `ProgramControl.step_of`."""
+    picks = picks_of(choice, ())
+    if node is None or choice.kind is not Kind.FIRE:
+        step = _of_world(choice, message)
+    elif not node.happysim_goes_on:
+        step = _of_timed(system, node)
+    elif picked := picks_of(choice, node.options):
+        step = _of_option(system, node.state, picked[0], moved.state if moved else "")
+        picks = picked[1:]
+    else:  # A step that was rejected has not recorded which of several choices it was.
+        first = next(iter(node.happysim_members), node.name)
+        step = ProgramStep(StepKind.OTHER, first, f"one of: {'; '.join(node.options)}")
+    return step._replace(picks=tuple(each for each in picks if not _is_usual(each)))
+
+
+def _is_usual(pick: object) -> bool:
+    return pick in (*PACES, NEXT_LINE) or (type(pick) is str and pick.startswith(EARLY))
+
+
+def _of_world(choice: Choice, message: Any) -> ProgramStep:
+    """Describe a choice that the world makes for a program: a fault, or a message to it."""
+    what = choice.what
+    if type(message) is Segment:
+        what = f"Segment(kind={message.kind!r}, data={message.data!r}, number={message.number})"
+    elif type(message) is Acknowledged:
+        what = f"Acknowledged(taken={message.taken})"
+    word = "" if choice.kind is Kind.DELIVER else choice.kind.value
+    kind = StepKind.__members__.get(choice.kind.name, StepKind.OTHER)
+    return ProgramStep(kind, choice.node, f"{word} {what}".strip(), choice.source)
+
+
+def _of_timed(system: System, node: Any) -> ProgramStep:
+    if not node.own or not node.agenda:
+        return ProgramStep(StepKind.START, node.name, BEGINS)
+    _, _, kind, what = node.agenda[0]
+    if kind == DUE:
+        return _of_pending(node.name, node.happysim_local().pending[what])
+    if kind == PACKET:
+        text = what.text(system.is_alone)
+        text = text if system.is_alone else what.readable(text)
+        return ProgramStep(StepKind.DELIVER, node.name, text, packet=what)
+    return ProgramStep(_OF_TIMED.get(kind, StepKind.OTHER), node.name, text_of_entry(kind, what))
+
+
+def _of_option(system: System, state: str, text: str, after: str) -> ProgramStep:
+    first = next(iter(system.states))
+    if not state:
+        return ProgramStep(StepKind.START, first, BEGINS)
+    moment = system.known[state].moment
+    _, method, *arguments = system.known[state].options[text]
+    name = method.__name__
+    if name in _OF_PROGRAMS:
+        return ProgramStep(_OF_PROGRAMS[name][0], arguments[0], _OF_PROGRAMS[name][1])
+    if name in _OF_NETWORK:
+        return ProgramStep(_OF_NETWORK[name], "", text)
+    programs = dict(zip(system.states, moment.programs, strict=True))
+    if name == "cancel":
+        texts = {task: each for each, task in programs[arguments[0]].cancellable}
+        return ProgramStep(StepKind.CANCEL, arguments[0], texts[arguments[1]])
+    if not arguments or type(arguments[0]) is not int:
+        return ProgramStep(StepKind.OTHER, first, text)
+    event = moment.timeline.event(arguments[0])
+    if event.packet is None:
+        step = _of_pending(event.owner, programs[event.owner].pending[event.place])
+    else:
+        step = _of_packet(system, event.packet)
+    if isinstance(system, ServedSystem):
+        step = step._replace(reply=system.replies.get((state, text, after), ""))
+    return _with_fault(step, name)
+
+
+def _with_fault(step: ProgramStep, method: str) -> ProgramStep:
+    """Return the step in which `method` of `Change` is applied to the event of `step`."""
+    if method in _OF_PACKETS:
+        return step._replace(kind=_OF_PACKETS[method], detail=f"{method} {step.detail}")
+    if method == "cut":
+        return step._replace(detail=f"{step.detail}, cut")
+    if method == "delay":
+        stalled = step.peer if step.kind is StepKind.REQUEST else step.program
+        what = "the reply " * (step.kind is StepKind.REPLY) + step.detail
+        return ProgramStep(StepKind.PAUSE, stalled, f"pause before {what}")
+    return step
+
+
+def _of_pending(program: str, pending: Pending) -> ProgramStep:
+    kind = StepKind.THREAD if pending.is_thread else StepKind.TIMER
+    return ProgramStep(kind, program, pending.text)
+
+
+def _of_packet(system: System, packet: Packet) -> ProgramStep:
+    end = packet.end
+    if is_start(packet):
+        return ProgramStep(StepKind.START, end.owner, BEGINS)
+    if is_resume(packet):
+        return ProgramStep(StepKind.RESUME, end.owner, "resume")
+    is_setup = packet.kind in (packets.CONNECT, packets.ACCEPT)
+    kind = StepKind.CONNECT if is_setup else StepKind.DELIVER
+    if system.is_alone:
+        return ProgramStep(kind, end.owner, packet.text(is_alone=True), packet=packet)
+    step = ProgramStep(kind, end.owner, packet.readable(packet.content()), end.other.owner, packet)
+    machine = system.states[end.server].start.server if end.server in system.states else None
+    if machine is None:
+        return step._replace(detail=_ENDS.get(packet.kind, step.detail))
+    if packet.kind != packets.DATA:
+        return step._replace(
+            detail="a reset" if packet.kind == packets.RESET else "close the connection"
+        )
+    if not end.serves:
+        return step._replace(kind=StepKind.REPLY, detail=machine.kind.describe_reply(packet.data))
+    commands = commands_in(packet, machine)
+    return step._replace(
+        kind=StepKind.REQUEST, detail="; ".join(commands), commands=commands, line=packet.host
+    )

@@ -1,0 +1,454 @@
+"""The scheduler of a search: applies one event or fault to the global state."""
+
+from __future__ import annotations
+
+import copy
+import math
+from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
+from hashlib import blake2b
+from itertools import count
+from operator import attrgetter
+from typing import Any, Self, TypeVar
+
+from happysim.model.note import assumption, sampled
+from happysim.model.program_runs import PickKind
+from happysim.programs import packets
+from happysim.programs.config import US_PER_S, seconds
+from happysim.programs.net import rules
+from happysim.programs.net.connections import Numbering, renumbered
+from happysim.programs.packets import End, Packet, Port
+from happysim.programs.scheduler import PACES, STEPWISE, Scheduler
+from happysim.programs.schedulers.search.branches import Branch
+from happysim.programs.schedulers.search.global_state import Burst, Moment
+from happysim.programs.schedulers.search.picks import BRANCHES_MAX, Mode, Picks
+from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, dues
+from happysim.programs.shims.files.virtual_disk import File, after_crash
+from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
+from happysim.programs.states.replay import Step
+from happysim.programs.states.transition_cache import States
+from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
+
+_T = TypeVar("_T")
+# A segment of at most this many bytes is cut at every position.
+CUT_EVERYWHERE_MAX = 32
+# The prefix of the pick for the usual reading of a clock.
+EARLY = "early, at "
+# The time assumed to have passed if a clock is read after a fault of unbounded length.
+_LONG_US = 3600 * US_PER_S
+_PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
+    PACES: PickKind.OVERLAP,
+    (NEXT_LINE, PREEMPTED): PickKind.PREEMPTION,
+}
+
+
+class Change(Scheduler):
+    """A mutable copy of a global state during one step. `records` are for the client history."""
+
+    def __init__(self, states: Mapping[str, States], moment: Moment, picks: Picks) -> None:
+        self.states, self.picks = states, picks
+        picks.drawn = moment.drawn or (0,) * len(states)
+        self.programs = dict(zip(states, moment.programs))  # noqa: B905 - `strict` is slow
+        self.timeline, self.unstarted = moment.timeline.copy(), moment.unstarted
+        self.spent, self.side, self.held = list(moment.spent), moment.side, list(moment.held)
+        self.is_over, self.burst = False, moment.burst
+        self.records: list[tuple[str, str, Any]] = []
+        # The program that takes the step, and the connections that it has opened in this step.
+        self._start = next(iter(states.values())).start
+        self._dialled: list[End] = []
+
+    def outcome(self) -> tuple[str, Moment]:
+        """Return the fingerprint and the canonical form of the resulting state."""
+        timeline, programs = self.timeline, tuple(self.programs.values())
+        if self.is_over:
+            timeline.keep([0])
+        held = self.held and sorted(self.held, key=lambda each: self._arrival(each).order)
+        burst = self.burst if any(map(_IS_BUSY, programs)) else _AT_REST
+        drawn = () if self.is_over else self.picks.drawn
+        spent = tuple(sorted(self.spent))
+        rest = spent, self.side, tuple(held), self.is_over, burst, drawn, self.unstarted
+        content = _hashed(rest) + "".join(map(_NAME, programs)).encode() + timeline.canonical()
+        return blake2b(content, digest_size=16).hexdigest(), Moment(programs, timeline, *rest)
+
+    # -- events and faults -----------------------------------------------------------------------
+
+    def begin(self, has_crashed: bool) -> None:
+        self.unstarted = tuple((name, has_crashed) for name in self.states)
+        self.start(next(iter(self.states)))
+
+    def start(self, name: str) -> None:
+        """Start `name`, the first unstarted program, and those after it until a second one picks.
+
+        In one step their picks would multiply. Nothing else is enabled until all have started, so
+        the same states follow. Older traces name the picks of all programs in their first step.
+        """
+        while self.unstarted:
+            if self.picks.has_picked and not self.picks.has_more_given and self._start_picks():
+                return
+            (name, has_crashed), self.unstarted = self.unstarted[0], self.unstarted[1:]
+            self._begin(name, has_crashed)
+
+    def _start_picks(self) -> bool:
+        """Return whether the next program makes a pick when it starts."""
+        name, has_crashed = self.unstarted[0]
+        return self._tried(name, lambda each: each._begin(name, has_crashed)).picks.has_picked
+
+    def _tried(self, name: str, take: Callable[[Self], None]) -> Self:
+        """Return a copy in which the program `name` has taken a step, with the first picks."""
+        trial, states = copy.copy(self), self.states[name]
+        trial.programs, trial.timeline = dict(self.programs), self.timeline.copy()
+        trial.spent, trial.held, trial.records = [*self.spent], [*self.held], []
+        trial.picks = Picks(Branch([]), Mode())
+        trial.picks.drawn = self.picks.drawn
+        taken, states.taken = states.taken, None
+        try:
+            take(trial)
+        except Exception as error:
+            # An exception of the program is raised again when it really takes the step.
+            if not hasattr(error, "happysim_place"):
+                raise
+        finally:
+            states.taken = taken
+        return trial
+
+    def go_on(self, name: str) -> None:
+        self._step(name, GO_ON, None)
+
+    def happen(self, at: int) -> None:
+        event, is_busy = self.timeline.event(at), self._is_busy
+        name, packet = event.owner, event.packet
+        if self.picks.journal is not None:
+            self.picks.journal.happened(event)
+        self.timeline.pass_until(at, is_busy)
+        if self.burst.has_arrival or not event.is_timer:
+            counts = is_busy and self.states[name].start.overlaps != math.inf
+            self.burst = Burst(True, self.burst.overlaps + counts, self.burst.is_stepwise)
+        if packet is None:
+            self._fire(event)
+        else:
+            self._deliver(name, packet)
+
+    def _deliver(self, name: str, packet: Packet) -> None:
+        if self.programs[name].is_up:
+            self._step(name, PACKET, packet)
+        elif replies := rules.replies_while_down(packet):
+            for reply in replies:
+                self._send(reply)
+            self._forget()
+
+    def _fire(self, event: Event) -> None:
+        self._step(event.owner, DUE, self.programs[event.owner].keys[event.place])
+
+    def cut(self, at: int) -> None:
+        """Deliver the first part of a segment. The rest arrives when the whole would have."""
+        whole: Any = self.timeline.event(at).packet
+        size = len(whole.data)
+        self.spent.append(f"cuts {whole.end.owner}")
+        cuts = range(1, size) if size <= CUT_EVERYWHERE_MAX else (1, size // 2, size - 1)
+        cut = self._pick({f"after byte {each}": each for each in cuts})
+        self.timeline.replace(at, self._arrival(whole._replace(data=whole.data[cut:])))
+        first = self._arrival(whole._replace(data=whole.data[:cut]))
+        self.happen(self.timeline.add(first, -self.timeline.bound(0, at), math.inf))
+
+    def drop(self, at: int) -> None:
+        """Drop a packet. Dropping a TCP segment resets its connection at both ends."""
+        lost: Any = self.timeline.event(at).packet
+        self.spent.append("drops")
+        self.timeline.pass_until(at, self._is_busy)
+        if lost.kind != packets.DATAGRAM:
+            ends = lost.end, lost.end.other
+            self._remove(lambda each: each.end in ends)
+            for end in ends:
+                self._send(Packet(packets.RESET, end))
+            self._forget()
+
+    def duplicate(self, at: int) -> None:
+        twice: Any = self.timeline.event(at).packet
+        self.spent.append("duplicates")
+        self.happen(at)
+        self._send(twice)
+
+    def cancel(self, name: str, task: int) -> None:
+        self._befall(f"cancels {name}")
+        self._step(name, CANCEL, task)
+
+    def crash(self, name: str) -> None:
+        self._befall("crashes")
+        self.records += [("abandon", lane, None) for lane in self.programs[name].calls]
+        for end in self.programs[name].ends:
+            self._send(Packet(packets.RESET, end.other))
+        self.programs[name] = self.states[name].down(self.programs[name].disk)
+        self.timeline.reschedule(name, (), ())
+        self._forget()
+
+    def restart(self, name: str) -> None:
+        self._befall("restarts")
+        self.spent.append(f"boots {name}")
+        self._begin(name, has_crashed=True)
+
+    def partition(self, side: tuple[str, ...]) -> None:
+        self._befall("partitions")
+        self.side = side
+        self.held = self._remove(self._crosses)
+
+    def heal(self) -> None:
+        self._befall("heals")
+        held, self.held, self.side = self.held, [], ()
+        for each in held:
+            self._send(each)
+
+    def end(self) -> None:
+        self.is_over = True
+
+    # -- time ------------------------------------------------------------------------------------
+
+    @property
+    def _is_busy(self) -> bool:
+        return any(map(_IS_BUSY, self.programs.values()))
+
+    def _befall(self, budget: str) -> None:
+        """Spend a fault of `budget`, at any time before the next event."""
+        self.spent.append(budget)
+        self.timeline.pass_until(self._add(NOW, 0, math.inf), self._is_busy)
+
+    def _add(self, event: Event, least: float, most: float) -> int:
+        return self.timeline.add(event, least, most)
+
+    # -- steps of programs -----------------------------------------------------------------------
+
+    def _begin(self, name: str, has_crashed: bool) -> None:
+        disk = self.programs[name].disk
+        if has_crashed and disk:
+            if self._inject("wipes", "the disk is there", "the disk is wiped"):
+                disk = tuple(each for each in disk[:1] if not each.contents)
+            disk = tuple(self._left_of(each) if each.contents else each for each in disk)
+        states, journal = self.states[name], self.picks.journal
+        self.programs[name] = states.down(disk)
+        if journal is not None and journal.is_live and states.live is not None:
+            self.programs[name] = states.live.before_start(self.programs[name])
+        self._step(name, BEGIN, disk)
+
+    def _left_of(self, file: File) -> File:
+        ways = {
+            text: (paid, left)
+            for text, paid, left in after_crash(file)
+            if not paid or self._has(paid)
+        }
+        paid, left = self._pick(ways)
+        self.spent += [paid] * bool(paid)
+        return File(file.name, (left,))
+
+    def _step(self, name: str, kind: str, what: Any) -> None:
+        """Run the program `name` until it is idle or has a choice. Its errors propagate."""
+        states = self.states[name]
+        self._start = states.start
+        self.picks.drawer = states.start.names.index(name)
+        may_overlap = self.burst.overlaps < states.start.overlaps
+        may_ring, may_arrive = self._at_once(name, may_overlap)
+        cancels = states.start.cancels
+        may_cancel = cancels > 0 and self.spent.count(f"cancels {name}") < cancels
+        while True:
+            if kind == GO_ON and (may_ring or may_arrive):  # One turn, for either reason.
+                may_ring = may_arrive = True
+            before, self._dialled = self.programs[name], []
+            step = states.step(before, (kind, what, may_ring, may_arrive, may_cancel), self)
+            if step.error is not None:
+                raise step.error.with_traceback(None)
+            self._take_over(name, step)
+            after = step.after
+            if not after.is_busy:
+                return
+            if step.is_polling:  # One more may reach it, whatever the bound.
+                self.burst, may_overlap = (
+                    Burst(True, min(self.burst.overlaps, states.start.overlaps - 1), True),
+                    True,
+                )
+            may_ring, may_arrive = self._at_once(name, may_overlap)
+            if may_ring and not self.burst.has_arrival:
+                return
+            if (
+                may_ring
+                or (may_arrive and not after.has_rung)
+                or (may_cancel and after.cancellable)
+            ):
+                if self.burst.is_stepwise or self.picks.choose(PACES, PickKind.OVERLAP) == STEPWISE:
+                    self.burst = Burst(*self.burst[:2], True)
+                    return
+                may_overlap = may_cancel = False
+                may_ring, may_arrive = self._at_once(name, may_overlap)
+            kind, what = GO_ON, None
+
+    def _take_over(self, name: str, step: Step) -> None:
+        """Apply the effects of `step` of the program `name`."""
+        before = self.programs[name]
+        after = self.programs[name] = step.after
+        self.records += step.records
+        if self.picks.journal is not None:
+            self.picks.journal.stepped(name, step)
+        if step.origins or before.keys:
+            pending = dues(name, after.pending, len(self.states) == 1)
+            self.timeline.reschedule(name, step.origins, pending)
+        for packet in step.sent:
+            self._send(packet)
+        if step.numbering:
+            self._renumber_connections(name, step.numbering)
+        if after.is_done:
+            for packet in rules.closes_at_exit(before.ends, step.sent):
+                self._send(packet)
+        self._forget()
+
+    def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
+        """Return whether a timer of `name` may fire at this instant, and a packet arrive."""
+        if self.burst.has_arrival and not may_overlap:
+            return None, None
+        may_ring, may_arrive = self.timeline.at_once(name)
+        return may_ring, may_arrive if may_overlap else None
+
+    # -- the network -----------------------------------------------------------------------------
+
+    def _crosses(self, packet: Packet) -> bool:
+        return (packet.end.client in self.side) != (packet.end.server in self.side)
+
+    def _arrival(self, packet: Packet) -> Event:
+        return arrival(packet, self.states[packet.end.owner].start.latency, len(self.states) == 1)
+
+    def _send(self, packet: Packet) -> None:
+        if self.side and self._crosses(packet):
+            self.held.append(packet)
+        else:
+            event = self._arrival(packet)
+            self._add(event, event.least, event.most)
+
+    def _renumber_connections(self, name: str, numbering: Numbering) -> None:
+        for at, event in enumerate(self.timeline.events):
+            if (each := event.packet) and each.kind != packets.DATAGRAM:
+                packet = Packet(each.kind, renumbered(each.end, numbering, name), *each[2:])
+                self.timeline.replace(at, self._arrival(packet))
+
+    def _packets(self) -> list[Packet]:
+        return [each.packet for each in self.timeline.events if each.packet] + self.held
+
+    def _remove(self, is_gone: Callable[[Packet], bool]) -> list[Packet]:
+        """Take the packets for which `is_gone` off the timeline, and return them."""
+        events = self.timeline.events
+        gone = {at: each.packet for at, each in enumerate(events) if each.packet}
+        gone = {at: each for at, each in gone.items() if is_gone(each)}
+        self.timeline.keep([at for at in range(len(events)) if at not in gone])
+        return list(gone.values())
+
+    def _forget(self) -> None:
+        """Remove the packets that no program will receive."""
+        if not (self.held or self.timeline.has_streams()):
+            return
+        found = self._packets()
+        deaf = {each.end for each in found if each.end not in self.programs[each.end.owner].ends}
+        if deaf:
+            deaf -= {each.end for each in found if each.kind in (packets.CONNECT, packets.DATAGRAM)}
+        if deaf:
+            self.held = [each for each in self.held if each.end not in deaf]
+            self._remove(lambda each: each.end in deaf)
+            for each in rules.resets_for(found, deaf, self._is_open):
+                self._send(each)
+
+    def _is_open(self, end: End) -> bool:
+        return end in self.programs[end.owner].ends
+
+    # -- choices ---------------------------------------------------------------------------------
+
+    def _pick(self, by_text: dict[str, Any]) -> Any:
+        return by_text[self.choose(list(by_text))]
+
+    def _has(self, budget: str) -> bool:
+        return bool(self.spent.count(budget) < getattr(self._start.faults, budget))
+
+    def _inject(self, budget: str, without: str, text: str) -> bool:
+        """Choose whether a fault happens now. The two texts name the choices in traces."""
+        happens = self._has(budget) and self.picks.choose((without, text), PickKind.FAULT) == text
+        self.spent += [budget] * happens
+        return bool(happens)
+
+    # -- Scheduler -------------------------------------------------------------------------------
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        if self.picks.journal is None:
+            return self.picks.choose(options)
+        return self.picks.choose(options, _PICK_KINDS.get(tuple(options), PickKind.OTHER))
+
+    def is_disk_full(self) -> bool:
+        return self._inject("fills", "the disk has room", "the disk is full")
+
+    def sample(self, outcomes: int) -> int:
+        number = self.picks.draw(outcomes)
+        if self.picks.has_too_many:
+            what = f"draws more than {BRANCHES_MAX:,} combinations of values in one step"
+            self._start.remarks.gaps.add(sampled(f"program {self._start.name} {what}"))
+        return number
+
+    def seed(self) -> int:
+        return self.picks.seed()
+
+    def boots(self) -> int:
+        return self.spent.count(f"boots {self._start.name}")
+
+    def clock(self, is_exact: bool) -> int:
+        """Return the earliest possible time. If `is_exact`, branch on that and the latest."""
+        now, latest = self._elapsed()
+        if is_exact and now != latest:
+            kind = "program" if self._start.server is None else "server"
+            self._start.remarks.fixed.add(
+                assumption(
+                    f"clock reads of {kind} {self._start.name} returned the earliest or the latest "
+                    "possible time; times in between were not tried",
+                    "earliest or latest clock readings",
+                )
+            )
+            return self._pick_time(now, latest)
+        return now
+
+    def _epoch(self) -> int:
+        events = self.timeline.events
+        return events.index(EPOCH) if EPOCH in events else self._add(EPOCH, 0, 0)
+
+    def _elapsed(self) -> tuple[int, int]:
+        """Return the earliest and the latest time that the clocks may show."""
+        timeline, at = self.timeline, self._epoch()
+        now, latest = int(-timeline.bound(at, 0)), timeline.bound(0, at)
+        return now, now + _LONG_US if latest == math.inf else int(latest)
+
+    def _pick_time(self, early: int, late: int, *between: int) -> int:
+        """Choose one of these times, and make it the present."""
+        times = {EARLY + seconds(early): early}
+        times |= {f"{seconds(each - early)} after the earliest time": each for each in between}
+        times[f"late, at {seconds(late)}"] = late
+        now, at = times[self.picks.choose(list(times), PickKind.CLOCK)], self._epoch()
+        self.timeline.limit(0, at, now)
+        self.timeline.limit(at, 0, -now)
+        return now
+
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        owners = rules.owners_of((name, each.ports) for name, each in self.programs.items())
+        return rules.port_owner(owners, is_datagram, port)
+
+    def connection_number(self, server: str, port: Port) -> int:
+        """Return the smallest free number, so that equivalent states are merged."""
+        client = self._start.name
+        ends = [*self.programs[client].ends, *self.programs[server].ends, *self._dialled]
+        ends += [each.end for each in self._packets()]
+        taken = {each.number for each in ends if each[:3] == (client, server, port)}
+        number = next(each for each in count() if each not in taken)
+        self._dialled.append(End(client, server, port, number, serves=False))
+        if self.picks.journal is not None:
+            self.picks.journal.dialled(self._dialled[-1])
+        return number
+
+    def is_window_full(self, end: End, room: int) -> bool:
+        unread = self.programs[end.owner].ends.get(end, 0)
+        return unread + sum(len(each.data) for each in self._packets() if each.end == end) > room
+
+
+_IS_BUSY, _NAME, _AT_REST = attrgetter("is_busy"), attrgetter("name"), Burst()
+
+
+@lru_cache(maxsize=1 << 12)
+def _hashed(parts: tuple[Any, ...]) -> bytes:
+    return blake2b(ascii(parts).encode(), digest_size=16).digest()

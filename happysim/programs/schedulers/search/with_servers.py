@@ -1,0 +1,206 @@
+"""A search of programs together with real servers.
+
+A request is a packet to its server, so the order of requests and their loss are ordinary choices.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from happysim.errors import ScenarioError
+from happysim.model.choice import Faults
+from happysim.model.note import assumption
+from happysim.programs import packets
+from happysim.programs.config import Start, seconds
+from happysim.programs.net.server_link import unpacked
+from happysim.programs.packets import Packet
+from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.pauses import PausingSystem
+from happysim.programs.schedulers.search.picks import Picks
+from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Reached
+from happysim.programs.schedulers.search.server_transition import ServedChange, is_start
+from happysim.programs.schedulers.search.timeline import Event
+from happysim.programs.schedulers.search.transition import Change
+from happysim.programs.servers.machine import Input
+from happysim.programs.servers.states import ServerLocal, ServerStates, input_of, wall_start_us
+from happysim.programs.states.local_state import Local
+from happysim.programs.states.transition_cache import States
+from happysim.programs.threads.thread import without_address
+from happysim.sandbox.intercept import sandboxed
+
+
+def faults_with_servers(
+    faults: Faults, servers: Sequence[str], names: Sequence[str], has_nodes: bool, is_timed: bool
+) -> Faults:
+    """Return `faults` for a world with `servers`. Raises `ScenarioError` if it is not supported."""
+    clients = tuple(name for name in names if name not in servers)
+    if is_timed:
+        raise ScenarioError(
+            f"a world with the real server {servers[0]} cannot be simulated; search it with "
+            "Faults(...), use by=uniform() for random runs, or call run_programs()"
+        )
+    if has_nodes or not clients:
+        raise ScenarioError(
+            f"a world with the real server {servers[0]} needs at least one program(), and cannot "
+            "have nodes or scripts; write its clients as programs"
+        )
+    for name in set(faults.crashable).intersection(servers):
+        raise ScenarioError(f"Faults(crashable=...): {name!r} is a real server, and cannot crash")
+    return replace(faults, crashable=faults.crashable or clients)
+
+
+class ServedSystem(PausingSystem):
+    """The state space of programs and servers."""
+
+    change = ServedChange
+
+    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+        self._origin = wall_start_us(list(starts))
+        super().__init__(starts, renumbers)
+        self._servers = {n: e for n, e in self.states.items() if type(e) is ServerStates}
+        self.servers = starts[0].servers
+        # By state, choice and next state, or "" for any: the replies in that step.
+        self.replies: dict[tuple[str, str, str], str] = {}
+
+    def _states_of(self, start: Start, renumbers: bool) -> States:
+        if start.server is None:
+            return super()._states_of(start, renumbers)
+        return ServerStates(start, self._origin)
+
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
+        for each in self._servers.values():
+            each.last = None
+        reached = ""
+        try:
+            found = super().after(name, text, picks)
+            reached = found[0].name
+            if self.mode.below is None and self.mode.given is None and picks.journal is None:
+                self._compute_ahead(found[0])
+            return found
+        finally:
+            for each in self._servers.values():
+                if each.last is not None and not (picks.journal and picks.journal.is_live):
+                    replies = each.machine.replies_text(each.last.given, each.last.effect)
+                    self.replies[name, text, reached] = replies
+
+    def _reached(self, change: Any) -> Reached:
+        change.serve_handshakes()
+        return super()._reached(change)
+
+    def _compute_ahead(self, reached: Reached) -> None:
+        for name, each in self._servers.items():
+            if each.last is not None and each.machine.is_at(each.last.after):
+                timeline, state = reached.moment.timeline, each.last.after
+                due = (e[2] for e in reached.options.values() if e[1] is Change.happen)
+                events = [e for e in map(timeline.event, due) if e.owner == name]
+                inputs = [input_of(e.packet) for e in events if e.packet]
+                inputs += [Input(event=e) for e in state.survey.events if e.at is None]
+                each.machine.compute_ahead(state, inputs)
+
+    def _packet_text(self, event: Event) -> str:
+        packet: Any = event.packet
+        end = packet.end
+        if is_start(packet):
+            return self._of(end.owner, BEGINS)
+        if end.server not in self._servers:
+            return event.text
+        kind = self._servers[end.server].machine.kind
+        if packet.kind != packets.DATA:
+            text = "a reset" if packet.kind == packets.RESET else "close the connection"
+        elif end.serves:
+            text = kind.describe(unpacked(packet.data)[1])
+        else:
+            text = kind.describe_reply(packet.data)
+        return f"{end.other.owner} -> {end.owner}: {without_address(text)}"
+
+    def _options(self, moment: Moment) -> list[Any]:
+        programs = dict(zip(self.states, moment.programs, strict=True))
+        events = [each for each in moment.timeline.events if each.owner]
+        is_idle = not moment.unstarted and not any(each.is_busy for each in moment.programs)
+        is_idle = is_idle and all(_is_passive(programs, each) for each in events)
+        # A run does not go on only to let its keys expire.
+        if is_idle and events and not any(self._repairs(moment)):
+            self._check_rest(moment)
+            faults = [*self._faults(moment)]
+            return [*[(ENDS, ServedChange.rest)] * bool(faults), *faults]
+        starting = [(Change.restart, each.owner) for each in events if is_start(each.packet)]
+        options = [each for each in super()._options(moment) if each[1:] not in starting]
+        return self._independent(moment, options) or options
+
+    def _independent(self, moment: Moment, options: list[Any]) -> list[Any]:
+        """Return the arrival and the loss of a packet that commutes with all other `options`."""
+        prompt = [end for each in moment.programs for end in each.waits.prompt]
+        if not (prompt or self.faults.drops) or any(each.is_busy for each in moment.programs):
+            return []
+        of_packets = [each for each in options if each[1] in (Change.happen, Change.drop)]
+        change = ServedChange(self.states, moment, Picks.__new__(Picks))  # It takes no step.
+        for _, _, at in of_packets:
+            packet = moment.timeline.event(at).packet
+            is_reply = packet and packet.end.server in self._servers and not packet.end.serves
+            if packet and (change.is_alone(packet) if is_reply else packet.end in prompt):
+                return [each for each in of_packets if each[2] == at]
+        return []
+
+    def _faults_of_packet(
+        self, moment: Moment, packet: Packet, text: str, at: int
+    ) -> Iterator[Any]:
+        client = moment.programs[self._world.names.index(packet.end.client)]
+        if is_start(packet) or packet.end._replace(serves=False) in client.waits.spared:
+            return
+        if packet.end.owner not in self._servers:
+            yield from super()._faults_of_packet(moment, packet, text, at)
+        else:
+            found = super()._faults_of_packet(moment, packet._replace(data=b""), text, at)
+            yield from (each for each in found if each[1] is Change.drop)
+
+    def _faults(self, moment: Moment) -> Iterator[Any]:
+        for text, method, *arguments in super()._faults(moment):
+            yield text, ServedChange.crash_client if method is Change.crash else method, *arguments
+
+    def _may_pause(self, local: Local, event: Event) -> bool:
+        return local.is_up or is_start(event.packet)
+
+    def _leases(self, programs: dict[str, Local]) -> list[int]:
+        states = [each.state for each in programs.values() if type(each) is ServerLocal]
+        return [at - e.now for e in states if e for at in e.survey.leases if at > e.now]
+
+    @contextmanager
+    def confirming(self) -> Iterator[None]:
+        for each in self._servers.values():
+            each.moves = []
+        with super().confirming():
+            yield
+        for each in self._servers.values():
+            way = each.moves[:1]
+            for move in each.moves[1:]:
+                way += [move] * (move.before.name == way[-1].after.name)
+            if way:
+                sandboxed(None, each.machine.confirm, way)
+
+    def assumptions(self) -> list[str]:
+        found = super().assumptions()
+        found += [
+            assumption(
+                f"program {name} lost requests and replies only inside {', '.join(names)}",
+                "drops only where droppable",
+            )
+            for name in self.states
+            if (names := self._start(name).droppable)
+        ]
+        for name, each in self._servers.items():
+            least, most = each.start.latency
+            took = seconds(least) + f" to {seconds(most)}" * (least != most)
+            text = (
+                f"server {name} never failed; a request reached it after {took}, and a program "
+                "with nothing else to do handled the reply in the same step"
+            )
+            found.append(assumption(text, f"requests take {took}"))
+        return found
+
+
+def _is_passive(programs: dict[str, Local], each: Event) -> bool:
+    local = programs[each.owner]
+    return each.place >= 0 and type(local) is ServerLocal and local.events[each.place].is_passive

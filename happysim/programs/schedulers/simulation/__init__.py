@@ -1,0 +1,1 @@
+"""The scheduler of a simulation in virtual time."""

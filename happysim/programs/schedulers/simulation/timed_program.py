@@ -1,0 +1,356 @@
+"""The scheduler of a simulation: a program runs as a node, so every fault and link applies to it.
+
+The node's single timer fires for the first entry of its event queue. It starts at a random point of
+its first millisecond, which seeds all its draws, so a trace only needs to record times.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import field
+from typing import Any, ClassVar, TypeVar
+
+from happysim.content.prng import splitmix64
+from happysim.errors import DiskFull
+from happysim.model.host import Host
+from happysim.model.latency import NS_PER_S
+from happysim.model.node import durable, on
+from happysim.programs import packets
+from happysim.programs.blame import own_errors_rejected
+from happysim.programs.net import rules
+from happysim.programs.net.node_messages import letter, send_letter
+from happysim.programs.packets import End, Packet, Port
+from happysim.programs.scheduler import Scheduler
+from happysim.programs.schedulers.member import Member, check_alive
+from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON
+from happysim.programs.schedulers.simulation.channel import (
+    RESEND_MAX_NS,
+    Acknowledged,
+    Channel,
+    Segment,
+)
+from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
+from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
+from happysim.programs.states.local_state import Local
+
+_T = TypeVar("_T")
+_US, _MS = 1_000, 1_000_000
+# Packets that notify the other programs of a restart, and of an opened port.
+_IS_BACK, _LISTENS = "is back", "listens"
+_RESEND = "resend"
+# A loop that is never idle continues a millisecond later, at most this many times.
+_POLLS_MAX = 500
+# A fault is injected at one in this many opportunities, while its budget lasts.
+_FAULT_EVERY = 4
+
+
+class TimedProgram(Member):
+    """A simulated program. `agenda` is its event queue of (time, tie-breaker, kind, detail)."""
+
+    # The ports that programs open by themselves when they start.
+    _first_ports: ClassVar[Callable[[], dict[tuple[bool, Port], str]]]
+
+    agenda: list[tuple[int, int, str, Any]] = field(default_factory=list)
+    channels: dict[str, Channel] = field(default_factory=dict)
+    ports: dict[tuple[bool, Port], str] = field(default_factory=dict)
+    # By end: the bytes written since it was last reported writable.
+    written: dict[End, int] = field(default_factory=dict)
+    chance: int = 0
+    dialled: int = 0
+    polls: int = 0
+    boot: int = durable(default=-1)
+    ended: str = durable(default="")
+    spent: str = durable(default="")
+    lanes: str = durable(default="")
+    disk: Disk = durable(default=())
+    # The records that `Rot` may corrupt, by name. True means that the file is intact.
+    file: dict[str, bool] = durable(default={})
+
+    def happysim_local(self) -> Local:
+        return self._states.known.get(self.ended or self.own) or self._states.down(self.disk)
+
+    def on_start(self, host: Host) -> None:
+        host.set_timer("next", BEGINS, seconds=(0, 0.000999))
+
+    @on.timer("next")
+    def go_on(self, host: Host, what: str) -> None:
+        """Run all events that are due."""
+        with own_errors_rejected(self.name):
+            _Turn(self, host).finish()
+
+    def take(self, host: Host, sender: str, message: Any) -> None:
+        """Handle a message of any type."""
+        with own_errors_rejected(self.name):
+            turn = _Turn(self, host)
+            if isinstance(message, Segment | Acknowledged):
+                turn.hear(sender, message)
+            else:
+                turn.plan(0, 0, PACKET, letter(sender, self.name, message, host.operation))
+            turn.finish()
+
+
+TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks"}
+
+
+def text_of_entry(kind: str, what: Any) -> str:
+    """Return the text of a queued event that is neither a packet nor a pending timer or job."""
+    return {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}.get(kind, GOES_ON)
+
+
+class _Turn(Scheduler):
+    """The scheduler for one call of a handler."""
+
+    def __init__(self, node: TimedProgram, host: Host) -> None:
+        self.node, self.host, self.now = node, host, host.now
+        self.start, self.local = node._states.start, node.happysim_local()
+        self.peers = [each for each in self.start.names if each != node.name]
+        self._kept = self._durable()
+        if not node.own:
+            self._begin()
+
+    def _durable(self) -> tuple[Any, ...]:
+        node = self.node
+        return node.boot, node.ended, node.spent, node.lanes, node.disk, node.file
+
+    def _begin(self) -> None:
+        node = self.node
+        # Also derive it from the clock, because the disk may have been wiped.
+        node.boot = max(node.boot + 1, self.now // _MS)
+        node.chance = (self.now * 1009 + self.start.names.index(node.name)) % 2**64
+        for lane in node.lanes.split():
+            self.host._record_for("abandon", lane, None)
+        for peer in self.peers if node.boot else ():
+            self._send(Packet(_IS_BACK, End(node.name, peer, 0, 0, True)))
+        node.own, node.tasks = self.local.name, self.local.tasks
+        if not self.local.is_done:
+            disk = tuple(self._left_of(each) if each.contents else each for each in self.local.disk)
+            self.local = node._states.down(disk)
+            self._step(BEGIN, disk)
+
+    def _left_of(self, file: File) -> File:
+        allowed = ("", "tears") if self._has("tears", self.start.faults.tears) else ("",)
+        if file.contents[-1] and (self.node.file or {}).get(file.name, True) is not True:
+            allowed = ("rots",)
+        _, paid, left = self.choose([each for each in after_crash(file) if each[1] in allowed])
+        self.node.spent += paid and f" {paid}"
+        return File(file.name, (left,))
+
+    def finish(self) -> None:
+        """Run as a real loop does: take the arrivals, then the due timers, then the callbacks."""
+        node, host = self.node, self.host
+        for _ in range(len(node.agenda)):
+            if due := [each for each in node.agenda if each[0] <= self.now]:
+                entry = min(due, key=self._is_timer)
+                node.agenda.remove(entry)
+                # Real ties are never exact, so all effects of the first event may precede the
+                # second.
+                is_apart = entry[0] == self.now and self.sample(2) == 0
+                self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
+        if self.local.is_busy and all(each[2] != GO_ON for each in node.agenda):
+            self.plan(1000, 1000, GO_ON, None)
+        check_alive(self.local)
+        if self._durable() != self._kept:
+            host.sync()
+        host.cancel_timer("next")
+        if node.agenda:
+            at, _, kind, what = node.agenda[0]
+            host.set_timer("next", self._text(kind, what), seconds=max(0, at - self.now) / NS_PER_S)
+
+    def _is_timer(self, entry: tuple[Any, ...]) -> bool:
+        return bool(entry[2] == DUE and self.local.pending[entry[3]].is_timer)
+
+    def _text(self, kind: str, what: Any) -> str:
+        if kind == DUE:
+            return str(self.local.pending[what].text)
+        if kind == PACKET:
+            return str(what.text(not self.peers))
+        return text_of_entry(kind, what)
+
+    def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
+        """Queue an event. Delays are mostly short, and end on a millisecond so that some tie."""
+        agenda, span = self.node.agenda, (most_us - least_us) * _US
+        at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
+        when = min(at + -at % _MS, self.now + most_us * _US), self.sample(1 << 16)
+        if kind == DUE and self.local.pending[what].is_timer and not self.start.reorders_timers:
+            when = when[0], 0
+        if kind == PACKET and what.kind != packets.DATAGRAM:
+            before = [each[:2] for each in agenda if each[2] == PACKET and each[3].end == what.end]
+            when = max([when, *before])
+        agenda.append((*when, kind, what))
+        agenda.sort(key=lambda each: each[:2])
+
+    def _happen(self, kind: str, what: Any, is_last: bool) -> None:
+        local = self.local
+        if kind == _RESEND:
+            self._resend(what)
+        elif not local.is_up:
+            for reply in rules.replies_while_down(what) if kind == PACKET else ():
+                self._send(reply)
+        elif kind in (DUE, PACKET):
+            self._step(kind, local.keys[what] if kind == DUE else what, is_last)
+            return
+        elif kind == CANCEL and local.cancellable:
+            self._step(CANCEL, self.choose(local.cancellable)[1], is_last)
+        if is_last and self.local.is_busy:
+            self._step(GO_ON, None)
+
+    def _step(self, kind: str, what: Any, runs: bool = True) -> None:
+        node, before = self.node, self.local
+        may_pause = None if node.polls < _POLLS_MAX else False
+        happened = kind, what, may_pause if runs else True, may_pause
+        step = node._states.step(before, happened, self)
+        if step.error is not None:
+            raise step.error.with_traceback(None)
+        after = self.local = step.after
+        node.own, node.tasks, node.lanes = after.name, after.tasks, " ".join(after.calls)
+        node.polls = node.polls + 1 if after.is_busy else 0
+        node.disk = after.disk
+        node.file = {each.name: True for each in after.disk if any(each.contents[-1:])}
+        for record in step.records:
+            self.host._record_for(*record)
+        self._plan_pending(step.origins)
+        for packet in step.sent:
+            self._send(packet)
+        node.written = {end: n for end, n in node.written.items() if end.other in after.ends}
+        self._announce(sorted(after.ports - before.ports, key=repr), self.peers)
+        if after.is_done:
+            node.ended = after.name
+            for packet in rules.closes_at_exit(before.ends, step.sent):
+                self._send(packet)
+        elif after.cancellable and self._befalls("cancels", self.start.cancels):
+            self.plan(0, 0, CANCEL, None)
+
+    def _plan_pending(self, origins: tuple[int, ...]) -> None:
+        self.node.agenda = [
+            (at, tie, kind, origins.index(what) if kind == DUE else what)
+            for at, tie, kind, what in self.node.agenda
+            if kind != DUE or what in origins
+        ]
+        for place, pending in enumerate(self.local.pending):
+            if origins[place] < 0:
+                is_prompt = pending.is_thread and self.sample(4)
+                self.plan(pending.least, pending.least if is_prompt else pending.most, DUE, place)
+
+    def _has(self, name: str, budget: float) -> bool:
+        return self.node.spent.split().count(name) < budget
+
+    def _befalls(self, name: str, budget: float) -> bool:
+        happens = self._has(name, budget) and not self.sample(_FAULT_EVERY)
+        self.node.spent += f" {name}" * happens
+        return happens
+
+    # -- the network -----------------------------------------------------------------------------
+
+    def _channel(self, peer: str) -> Channel:
+        return self.node.channels.setdefault(peer, Channel((self.node.boot, 0)))
+
+    def _send(self, packet: Packet) -> None:
+        peer, written = packet.end.owner, self.node.written
+        if packet.kind == packets.DATA:
+            written[packet.end] = written.get(packet.end, 0) + len(packet.data)
+        if packet.kind == packets.LETTER:
+            send_letter(self.host, packet)
+        elif peer == self.node.name:
+            self._arrive(packet)
+        else:
+            is_reliable = packet.kind != packets.DATAGRAM
+            self.host.send(peer, self._channel(peer).segment(packet, is_reliable))
+            self._plan_resend(peer)
+
+    def _announce(self, ports: Sequence[tuple[bool, Port]], peers: Sequence[str]) -> None:
+        for key in ports:
+            for peer in peers:
+                if type(self.node)._first_ports().get(key) != self.node.name:
+                    self._send(Packet(_LISTENS, End(self.node.name, peer, key[1], key[0], True)))
+
+    def _plan_resend(self, peer: str) -> None:
+        channel, node = self._channel(peer), self.node
+        others = [each for each in node.agenda if each[2:] != (_RESEND, peer)]
+        if not channel.unacknowledged:
+            node.agenda = others
+        elif len(others) == len(node.agenda):
+            self.plan(channel.resend_ns // _US, channel.resend_ns // _US, _RESEND, peer)
+
+    def _resend(self, peer: str) -> None:
+        channel = self._channel(peer)
+        channel.resend_ns = min(2 * channel.resend_ns, RESEND_MAX_NS)
+        for segment in channel.unacknowledged:
+            self.host.send(peer, segment)
+        self._plan_resend(peer)
+
+    def hear(self, peer: str, message: Segment | Acknowledged) -> None:
+        """Handle a `message` from the program `peer`."""
+        if message.boots[0] > self._channel(peer).boots[1]:
+            self._lose(peer, message.boots[0])
+        channel = self._channel(peer)
+        is_meant = message.boots == channel.boots[::-1]
+        channel.acknowledge(message.taken * is_meant)
+        if isinstance(message, Segment) and message.kind == packets.DATAGRAM:
+            self.node.ports[True, message.packet.end.number] = peer
+            self._arrive(message.packet)
+        elif isinstance(message, Segment):
+            for packet in channel.take(message) if is_meant else ():
+                self._arrive(packet)
+            self.host.send(peer, Acknowledged(channel.taken, channel.boots))
+        self._plan_resend(peer)
+
+    def _lose(self, peer: str, boot: int) -> None:
+        """Reset the connections to a restarted `peer`, except those still being opened."""
+        node = self.node
+        coming = [each[3] for each in node.agenda if each[2] == PACKET]
+        again = self._channel(peer).unopened()
+        node.channels[peer] = Channel((node.boot, boot))
+        opening = [each.end for each in coming if each.kind == packets.CONNECT]
+        for end in (*self.local.ends, *opening):
+            if end.other.owner == peer and all(each.end != end.other for each in again):
+                self._arrive(Packet(packets.RESET, end))
+        for packet in again:
+            self._send(packet)
+        self._announce(sorted(self.local.ports, key=repr), [peer])
+
+    def _arrive(self, packet: Packet) -> None:
+        kind, end, data, _ = packet
+        if kind == _LISTENS:
+            self.node.ports[bool(end.number), end.port] = end.client
+        elif kind == packets.ROOM:
+            self.node.written.pop(end.other, None)
+        elif kind == packets.DATA and data[1:] and self._befalls("cuts", self.start.cuts):
+            cut = 1 + self.sample(len(data) - 1)
+            self.plan(*self.start.latency, PACKET, packet._replace(data=data[:cut]))
+            packet = packet._replace(data=data[cut:])
+        if kind not in (_LISTENS, _IS_BACK):
+            self.plan(*self.start.latency, PACKET, packet)
+
+    # -- Scheduler -------------------------------------------------------------------------------
+
+    def choose(self, options: Sequence[_T]) -> _T:
+        return options[self.sample(len(options))]
+
+    def sample(self, outcomes: int) -> int:
+        self.node.chance, drawn = splitmix64(self.node.chance)
+        return outcomes * drawn >> 64
+
+    def is_disk_full(self) -> bool:
+        try:
+            self.host.sync()
+        except DiskFull:
+            return True
+        return False
+
+    def boots(self) -> int:
+        return self.node.boot
+
+    def clock(self, is_exact: bool) -> int:
+        return self.now // _US
+
+    def port_owner(self, is_datagram: bool, port: Port) -> str:
+        ports = type(self.node)._first_ports() | self.node.ports
+        return rules.port_owner(ports, is_datagram, port)
+
+    def connection_number(self, server: str, port: Port) -> int:
+        """Use new numbers after each restart, because a peer may still know the old ones."""
+        self.node.dialled += 1
+        return self.node.boot * 101 % 16_381 + self.node.dialled - 1
+
+    def is_window_full(self, end: End, room: int) -> bool:
+        return self.node.written.get(end, 0) > room

@@ -1,0 +1,80 @@
+"""The files of a program's declared folder as a value, and what a crash may leave of them.
+
+A crash may revert a file to any of its contents since its last `fsync`. Directory entries are
+durable at once.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from happysim.programs.errors import ProgramError
+from happysim.programs.shims.sqlite.database_file import committed
+
+_COPIED_BYTES_MAX, _COPIED_FILES_MAX = 4 << 20, 200
+
+
+class File(NamedTuple):
+    """`contents` are those since the last sync, the latest last; a folder or a `link` has none.
+
+    `older` is what was synced before that, if a fault may bring it back.
+    """
+
+    name: str
+    contents: tuple[bytes, ...] = ()
+    older: bytes | None = None
+    link: str = ""
+
+
+Disk = tuple[File, ...]
+
+
+def first_disk(folder: str) -> Disk:
+    """Return what is really there. A missing path with a suffix stands for one file."""
+    path = Path(folder)
+    if path.is_file():
+        paths: Any = [path]
+        found = []
+    else:
+        paths = path.rglob("*")
+        found = [File(path.name)] if path.is_dir() or not path.suffix else []
+    size = 0
+    for each in paths:
+        name = each.relative_to(path.parent).as_posix()
+        if each.is_symlink() and each != path:
+            found.append(File(name, link=str(each.readlink())))
+            continue
+        size += each.stat().st_size
+        if size > _COPIED_BYTES_MAX or len(found) > _COPIED_FILES_MAX:
+            raise ProgramError(
+                f"folder={folder!r} holds more than {_COPIED_FILES_MAX} files or 4 MiB, and each "
+                "run begins with a copy of it; pass only the folder or file that holds the "
+                "program's data"
+            )
+        if each == path and Path(f"{path}-wal").exists():
+            found.append(File(name, (committed(folder),)))
+        else:
+            found.append(File(name, (each.read_bytes(),) if each.is_file() else ()))
+    return tuple(sorted(found))
+
+
+def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
+    """Yield each possible state of `file` after a crash: text, fault budget and content."""
+    name, contents, older, _ = file
+    yield f"{name} is whole", "", contents[-1]
+    for lost in range(1, len(contents)):
+        old, new = contents[-1 - lost], contents[-lost]
+        writes = f"{lost} write{'s' * (lost > 1)}"
+        yield f"{name} loses {writes}", "", old
+        half = (len(os.path.commonprefix([old, new])) + len(new)) // 2  # noqa: RUF071
+        if (torn := new[:half] + old[half:]) not in (old, new):
+            yield f"{name} loses {writes}, the first in part", "tears", torn
+    if older is not None:
+        yield f"{name} loses what was synced last", "lies", older
+        yield f"{name} is stale", "stales", older
+    if rotten := bytearray(contents[-1]):
+        rotten[len(rotten) // 2] ^= 1
+        yield f"a bit of {name} rots", "rots", bytes(rotten)

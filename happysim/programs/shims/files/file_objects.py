@@ -1,0 +1,127 @@
+"""Shims for `open` and `tempfile`.
+
+File objects come from `_pyio`, the standard library's `io` in Python. They call `os`, and what they
+buffer can be fingerprinted.
+"""
+
+from __future__ import annotations
+
+import importlib
+import io
+import os
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from happysim.programs.frames import is_aside
+from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, Folder, IsReal, disk_of
+from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.threads.thread import Wait
+from happysim.sandbox.intercept import here, sandboxed
+
+_pyio: Any = importlib.import_module("_pyio")
+
+
+class _BufferLock:
+    """Guards a buffer while a thread is paused in it. Taking it is not a switch point."""
+
+    is_held = False
+
+    def _is_free(self) -> bool:
+        return not self.is_held
+
+    def __enter__(self) -> None:
+        if self.is_held and isinstance(here.surroundings, ProgramSurroundings):
+            here.surroundings.loop.threads.wait(self._is_free, None, Wait.LOCK)
+        self.is_held = True
+
+    def __exit__(self, *error: object) -> None:
+        self.is_held = False
+
+
+def _finalize(file: Any) -> None:
+    """Close a file that its run has dropped. The collector runs at arbitrary moments outside."""
+    folder = getattr(here.surroundings, "folder", None)
+    if folder is not None and file in folder.files:
+        was_finalizing, folder.is_finalizing = folder.is_finalizing, True
+        try:
+            with suppress(OSError, ValueError):  # The real finalizer ignores them too.
+                file.close()
+        finally:
+            folder.is_finalizing = was_finalizing
+
+
+def _like_real(name: str) -> type:
+    """Return a class of `_pyio` whose objects `isinstance` takes for those of `io`."""
+    real, base = getattr(io, name), getattr(_pyio, name)
+    space = {"__class__": property(lambda self: real), "__del__": _finalize, "__slots__": ()}
+    return type(base)(name, (base,), {**space, "__module__": __name__})  # type: ignore[no-any-return]
+
+
+_NAMES = ("FileIO", "BufferedReader", "BufferedWriter", "BufferedRandom", "TextIOWrapper")
+LIKE_REAL: dict[type, Any] = {getattr(io, name): _like_real(name) for name in _NAMES}
+_CLASSES = {each.__base__: each for each in LIKE_REAL.values()}
+
+
+def _is_virtual(folder: Folder, file: Any) -> bool:
+    if isinstance(file, int):
+        return file >= DESCRIPTORS.start
+    try:
+        folder.resolve(file)
+    except IsReal:
+        return os.fsdecode(file) == os.devnull and not is_aside()
+    except (OSError, TypeError, ValueError):
+        pass  # `_pyio.open` raises it again.
+    return True
+
+
+def open_file(around: ProgramSurroundings, real: Any, file: Any, *args: Any, **how: Any) -> Any:
+    """Emulate `open`."""
+    folder = sandboxed(None, disk_of, around)
+    if not sandboxed(None, _is_virtual, folder, file):
+        return real(file, *args, **how)
+    made = layer = _pyio.open(file, *args, **how)
+    while type(layer) in _CLASSES:
+        layer.__class__ = _CLASSES[type(layer)]
+        folder.files.add(layer)
+        state = vars(layer)
+        state.update({name: _BufferLock() for name in state if name.endswith("_lock")})
+        layer = state.get("_buffer", state.get("_raw"))
+    return made
+
+
+def temporary_names(around: ProgramSurroundings, real: Any) -> Iterator[str]:
+    """Emulate `tempfile._get_candidate_names`."""
+    return real() if is_aside() else _Names()
+
+
+class _Names(Iterator[str]):
+    def __next__(self) -> str:
+        around: Any = here.surroundings
+        return str(around.entropy(4).hex())
+
+
+def temporary_folder(around: ProgramSurroundings, real: Any, *args: Any) -> Any:
+    """Look for the temporary folder outside the run, because Python caches the result."""
+    return sandboxed(None, real, *args)
+
+
+def forgetting(forget: Callable[[Any], object]) -> Callable[..., None]:
+    """Return a shim for an `__init__`, so that `forget` disarms the object when its run ends.
+
+    Otherwise its finalizer would look for a virtual file on the real disk.
+    """
+
+    def init(around: ProgramSurroundings, real: Any, made: Any, *args: Any, **how: Any) -> None:
+        real(made, *args, **how)
+        if not is_aside():
+            around.at_end.append(partial(_if_alive, forget, weakref.ref(made)))
+
+    return init
+
+
+def _if_alive(forget: Callable[[Any], object], reference: Callable[[], Any]) -> None:
+    if (made := reference()) is not None:
+        forget(made)

@@ -1,0 +1,198 @@
+"""Installs the shims that redirect file operations and SQLite to a program's virtual disk."""
+
+from __future__ import annotations
+
+import builtins
+import copy
+import importlib
+import importlib.util
+import inspect
+import io
+import os
+import sqlite3
+import stat
+import sys
+import tempfile
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache, partial
+from typing import Any
+
+from happysim.programs.fidelity.system import CALL, CALLS
+from happysim.programs.frames import is_aside
+from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.shims.files import file_objects
+from happysim.programs.shims.files.descriptor_calls import FCNTL_CALLS, OS_CALLS
+from happysim.programs.shims.files.overlay import NotEmulated, read_file, status_of
+from happysim.programs.shims.files.path_calls import PATH_CALLS
+from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, Folder, IsReal, disk_of
+from happysim.programs.shims.install import stand_in
+from happysim.programs.shims.sqlite import connection as sqlite
+from happysim.programs.shims.sqlite.cursor import Cursor
+from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.sandbox.early_bindings import intercept_defaults
+from happysim.sandbox.intercept import LISTENERS, Sandbox, sandboxed
+
+_Shim = tuple[Any, str, Callable[..., Any]]
+# Modules of the standard library that keep `open` under another name.
+_OPEN_ALIASES = {"bz2": "_builtin_open", "tarfile": "bltn_open"}
+
+
+def lead_files() -> None:
+    """Install the shims permanently. A function that is mocked now waits for the next call."""
+    waiting = _waiting()
+    if not waiting:
+        return
+    for shim in list(waiting):
+        owner, name, instead = shim
+        real = inspect.unwrap(getattr(owner, name), stop=_is_mock)
+        if inspect.isbuiltin(real) or getattr(real, "__module__", "") == "tempfile":
+            waiting.remove(shim)
+            stand_in(owner, name, instead)
+    for module, name in _OPEN_ALIASES.items():
+        if module in sys.modules:
+            setattr(sys.modules[module], name, builtins.open)
+    for method in filter(inspect.isfunction, vars(_closer()).values()):
+        intercept_defaults(method)
+    # Since Python 3.13 `pathlib` holds these itself.
+    if globber := getattr(importlib.import_module("glob"), "_StringGlobber", None):
+        for name in vars(globber).keys() & {"scandir", "lstat"}:
+            if inspect.isbuiltin(getattr(globber, name)):
+                setattr(globber, name, getattr(os, name))
+
+
+def _is_mock(function: Any) -> bool:
+    return hasattr(function, "mock_calls")
+
+
+def _closer() -> Any:
+    return vars(tempfile)["_TemporaryFileCloser"]
+
+
+@cache
+def _waiting() -> list[_Shim]:
+    """Return the list of the shims that are not installed yet."""
+    tell_by(
+        {
+            # `Folder.descriptors` has their state.
+            "happysim.programs.shims.files.virtual_disk.Folder": lambda folder: None,
+            "happysim.programs.shims.files.inodes.OpenFile": lambda file: (
+                file.node or file.path,
+                file.flags,
+                file.pipe,
+            ),
+            "happysim.programs.shims.files.inodes.Node": lambda node: node.number,
+            # `Connection.parts` has its state.
+            "happysim.programs.shims.sqlite.session.Session": lambda session: None,
+            "happysim.programs.shims.sqlite.connection.Connection": sqlite.Connection.parts,
+            "happysim.programs.shims.sqlite.cursor.Cursor": Cursor.parts,
+        }
+    )
+    LISTENERS.update({"open": _check_open, "mmap.__new__": _check_mmap})
+    calls = [(os, name, *each) for name, each in PATH_CALLS.items()]
+    calls += [(os, name, each, ()) for name, each in OS_CALLS.items()]
+    if importlib.util.find_spec("fcntl"):
+        fcntl = importlib.import_module("fcntl")
+        calls += [(fcntl, name, each, ()) for name, each in FCNTL_CALLS.items()]
+    calls = [(owner, name, _classified(name, each), paths) for owner, name, each, paths in calls]
+    forget_file = file_objects.forgetting(
+        lambda closer: vars(closer).update(close_called=True, cleanup_called=True)
+    )
+    forget_folder = file_objects.forgetting(lambda folder: folder._finalizer.detach())
+    shims: list[_Shim] = [
+        *((owner, name, partial(_call, emulate, paths)) for owner, name, emulate, paths in calls),
+        (builtins, "open", file_objects.open_file),
+        (io, "open", file_objects.open_file),
+        (tempfile, "_get_candidate_names", file_objects.temporary_names),
+        (tempfile, "_gettempdir", file_objects.temporary_folder),
+        (tempfile.TemporaryDirectory, "__init__", forget_folder),
+        (_closer(), "__init__", forget_file),
+        (sqlite3, "connect", sqlite.connect),
+        (sqlite3.dbapi2, "connect", sqlite.connect),
+    ]
+    for module in ("dbm.gnu", "dbm.ndbm"):
+        with suppress(ImportError):
+            shims.append((importlib.import_module(module), "open", _open_dbm))
+    return [each for each in shims if hasattr(*each[:2])]
+
+
+def _classified(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
+    """Return `emulate`, which adds a note unless the call `name` is known to be exact."""
+
+    def noting(disk: Folder, *args: Any, **how: Any) -> Any:
+        found = emulate(disk, *args, **how)
+        disk.loop.note(CALL.note(name))
+        return found
+
+    return emulate if name in CALLS.names else noting
+
+
+def _call(
+    emulate: Callable[..., Any],
+    paths: tuple[str, ...],
+    around: ProgramSurroundings,
+    real: Any,
+    /,
+    *args: Any,
+    **how: Any,
+) -> Any:
+    """Call `emulate` on the disk of the run. `paths` are the parameters that an error names."""
+    try:
+        return sandboxed(None, lambda: emulate(disk_of(around), *args, **how))
+    except IsReal:
+        error: Exception | None = None
+    except (OSError, NotEmulated) as raised:
+        # A copy, because its traceback would make a cycle that delays the callers' finalizers.
+        error = copy.copy(raised)
+    if isinstance(error, NotEmulated):
+        around.loop.refuse(*error.args)
+    if isinstance(error, OSError):
+        given = [*args, *(how[each] for each in paths[len(args) :] if each in how)][: len(paths)]
+        names = [each if each is None or type(each) is int else os.fspath(each) for each in given]
+        raise OSError(error.errno, error.strerror, *names[:1], *(names[1:] and (None, names[1])))
+    if cwd := around.folder and around.folder.cwd:
+        args = (*(_inside(cwd, each) for each in args[: len(paths)]), *args[len(paths) :])
+    return real(*args, **how)
+
+
+def _open_dbm(around: ProgramSurroundings, real: Any, *args: Any, **how: Any) -> Any:
+    if "files" not in around.loop.start.allows and not is_aside():
+        around.loop.refuse("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
+    return real(*args, **how)
+
+
+def _inside(folder: str, path: Any) -> Any:
+    is_path = isinstance(path, str | bytes | os.PathLike)
+    return os.path.join(folder, os.fsdecode(path)) if is_path else path  # noqa: PTH118
+
+
+def _check_open(around: Sandbox, args: tuple[Any, ...]) -> None:
+    """Reject a read that bypasses the shims, if it would not find what the program wrote."""
+    if not isinstance(around, ProgramSurroundings) or around.folder is None or is_aside():
+        return
+    if sandboxed(None, _differs, around.folder, args[0]):
+        around.loop.refuse(
+            "opens a virtual file with io.FileIO() or in an extension module", "use open()"
+        )
+
+
+def _differs(folder: Folder, file: Any) -> bool:
+    if isinstance(file, int):
+        return file in DESCRIPTORS
+    try:
+        path = folder.resolve(file)
+    except (IsReal, OSError):
+        return False
+    if not folder.overlay.owns(path):
+        return False
+    return _content(path) != _content(folder.overlay.locate(path))
+
+
+def _content(real: str) -> bytes | None:
+    status = status_of(real)
+    return read_file(real) if status is not None and stat.S_ISREG(status.st_mode) else None
+
+
+def _check_mmap(around: Sandbox, args: tuple[Any, ...]) -> None:
+    if isinstance(around, ProgramSurroundings) and args[0] in DESCRIPTORS:
+        around.loop.refuse("maps a file into memory", "read and write the file instead")

@@ -1,0 +1,127 @@
+"""Copies, for each run, of the files and databases that were open before a program began."""
+
+from __future__ import annotations
+
+import io
+import os
+import sqlite3
+import stat
+import tempfile
+from collections.abc import Iterable
+from contextlib import suppress
+from types import BuiltinMethodType, MethodType
+from typing import Any
+
+from happysim.programs.shims.files.file_objects import LIKE_REAL
+from happysim.programs.shims.files.overlay import read_file, system
+from happysim.programs.shims.sqlite import copies as sqlite_copies
+from happysim.sandbox.intercept import here, sandboxed
+
+FILE_TYPES = tuple(LIKE_REAL)
+_OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
+
+
+class Originals:
+    """The real files and databases among `objects`. Raises `ProgramError`.
+
+    `ids` are theirs, and those of their bound methods. `name` is the program's.
+    """
+
+    def __init__(self, objects: Iterable[Any], name: str) -> None:
+        objects = list(objects)
+        databases = [each for each in objects if issubclass(type(each), _OF_SQLITE)]
+        self._databases = sqlite_copies.Originals(databases, name)
+        files = {id(each): _File.of(each) for each in objects if type(each) in LIKE_REAL}
+        self._files = {key: each for key, each in files.items() if each is not None}
+        self.ids = {*map(id, databases), *self._files}
+        self._methods = [
+            each
+            for each in objects
+            if issubclass(type(each), BuiltinMethodType) and id(each.__self__) in self.ids
+        ]
+        self.ids.update(map(id, self._methods))
+
+    def copies(self) -> dict[int, Any]:
+        """Return new copies, by the `id` of their originals."""
+        made = self._databases.copies() | {key: each.copy() for key, each in self._files.items()}
+        for method in self._methods:
+            owner = made[id(method.__self__)]
+            made[id(method)] = MethodType(getattr(type(owner), method.__name__), owner)
+        return made
+
+
+class _File:
+    """A regular file that is open. Without a `path` it was deleted, or never had a name."""
+
+    def __init__(self, real: Any, raw: io.FileIO) -> None:
+        if real.writable():
+            real.flush()
+        descriptor = raw.fileno()
+        self.real, self.raw, self.position = real, raw, real.tell()
+        self.status, self.path = system.fstat(descriptor), ""
+        for name in raw.name, f"/proc/self/fd/{descriptor}":
+            with suppress(OSError, TypeError):
+                if os.path.samestat(system.stat(path := os.path.realpath(name)), self.status):
+                    self.path = path
+
+    @classmethod
+    def of(cls, real: Any) -> _File | None:
+        """Return None for a terminal, a pipe, a closed file, or one in the middle of a loop."""
+        with suppress(OSError, ValueError):
+            buffer = getattr(real, "buffer", real)
+            raw = getattr(buffer, "raw", buffer)
+            is_own = type(raw) is io.FileIO and raw.fileno() > 2
+            if is_own and stat.S_ISREG(system.fstat(raw.fileno()).st_mode):
+                return cls(real, raw)
+        return None
+
+    def copy(self) -> Any:
+        """Return a file object that opens the run's own file when it is first used."""
+        kind: Any = _UNOPENED[type(self.real)]
+        made = kind.__new__(kind)
+        object.__setattr__(made, "original", self)
+        return made
+
+    def _descriptor(self) -> int:
+        raw, size = self.raw, self.status.st_size
+        if not self.path:
+            with tempfile.TemporaryFile() as file:
+                file.write(system.pread(raw.fileno(), size, 0) if raw.readable() else bytes(size))
+                return os.dup(file.fileno())
+        access = os.O_RDONLY if not raw.writable() else os.O_RDWR if raw.readable() else os.O_WRONLY
+        descriptor = os.open(self.path, access | os.O_APPEND * ("a" in raw.mode))
+        # The declared folder may have been copied before the original was flushed.
+        if raw.writable() and (known := os.lseek(descriptor, 0, os.SEEK_END)) < size:
+            os.write(descriptor, sandboxed(None, read_file, self.path)[known:])
+        return descriptor
+
+    def open(self, made: Any) -> None:
+        """Turn the copy `made` into an open file, inside its run."""
+        real, around = self.real, vars(here)["surroundings"]
+        buffering = -1 if type(getattr(real, "buffer", real)) is not io.FileIO else 0
+        file: Any = open(self._descriptor(), self.raw.mode, buffering)  # noqa: PTH123, SIM115
+        getattr(file, "raw", file).name = self.path or file.fileno()
+        if type(real) is io.TextIOWrapper:
+            how = {"line_buffering": real.line_buffering, "write_through": real.write_through}
+            file = LIKE_REAL[type(real)](file, real.encoding, real.errors, **how)
+            file.mode = getattr(real, "mode", self.raw.mode)
+        file.seek(self.position)
+        object.__dict__["__class__"].__set__(made, type(file))
+        vars(made).clear()
+        vars(made).update(vars(file))
+        around.folder.files.discard(file)
+        around.folder.files.add(made)
+
+
+def _unopened(like_real: type) -> type:
+    def opening(self: Any, name: str) -> Any:
+        if name in ("__class__", "__dict__") or here.surroundings is None:
+            return object.__getattribute__(self, name)
+        object.__getattribute__(self, "original").open(self)
+        return getattr(self, name)
+
+    space = {"__getattribute__": opening, "__slots__": (), "happysim_untold": ("original",)}
+    return type(like_real)("Unopened", (like_real,), space)
+
+
+_UNOPENED = {real: _unopened(each) for real, each in LIKE_REAL.items()}

@@ -1,0 +1,453 @@
+"""The virtual disk of one run: its overlay, its open files, and their part of the state.
+
+Inode numbers, times and descriptors are virtual, because the real ones differ between runs.
+"""
+
+# ruff: noqa: PTH100, PTH119 - paths are strings, because each file operation comes here
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+import sys
+import tempfile
+import weakref
+from collections.abc import Iterator
+from functools import cache
+from hashlib import blake2b
+from itertools import count
+from typing import Any
+from zlib import crc32
+
+from happysim.model.note import assumption
+from happysim.programs.fidelity import system as rows
+from happysim.programs.frames import callers, is_aside, package_of
+from happysim.programs.loop import Loop
+from happysim.programs.net.limits import DESCRIPTORS_MAX
+from happysim.programs.shims.files import shared_paths
+from happysim.programs.shims.files.disk_image import Disk, File, after_crash, first_disk
+from happysim.programs.shims.files.inodes import Node, OpenFile, virtual_status
+from happysim.programs.shims.files.overlay import (
+    NotEmulated,
+    Overlay,
+    failure,
+    is_below,
+    parent_of,
+    read_file,
+    status_of,
+    system,
+    write_file,
+)
+from happysim.programs.shims.sqlite.database_file import BESIDE, committed
+from happysim.sandbox.virtual_system import WALL_START_NS
+
+__all__ = ["Disk", "File", "Folder", "IsReal", "Node", "OpenFile", "after_crash", "first_disk"]
+
+# Those of sockets follow.
+DESCRIPTORS = range(1 << 29, 1 << 30)
+# How a step says in which order the folders of a run are listed.
+ASCENDING, DESCENDING = "listings ascend", "listings descend"
+# Only for code with one of these names do writes read the clock, which adds the time to the state.
+_TIME_WORDS = frozenset(
+    {"filecmp", "ST_MTIME"}
+    | {form.format(each) for each in "amc" for form in ("st_{}time", "st_{}time_ns", "get{}time")}
+)
+
+_ONE_ORDER = assumption(
+    "all folders of a run were listed in the same order", "one order for all folders"
+)
+_DURABLE_NAMES = assumption(
+    "a crash did not undo the creation, renaming or deletion of a file", "durable file names"
+)
+
+
+class IsReal(Exception):
+    """The call is not about the virtual disk. It goes to the system, if the sandbox permits."""
+
+
+def disk_of(around: Any) -> Folder:
+    """Return the disk of the run with the sandbox `around`. It is created on first use."""
+    if around.folder is None:
+        around.folder = Folder(around.loop, ())
+    folder: Folder = around.folder
+    return folder
+
+
+class Folder:
+    """The files of one run. Its methods are called outside the program's sandbox."""
+
+    def __init__(self, loop: Loop, disk: Disk) -> None:
+        self.loop, self.overlay = loop, Overlay(self._copied)
+        self.declared = loop.start.folder and os.path.realpath(loop.start.folder)
+        self.open: dict[int, OpenFile] = {}
+        self.inheritable: set[int] = set()
+        # The file objects that it has opened, and its SQLite connections in order, each with the
+        # number of real descriptors that it may use.
+        self.files = weakref.WeakSet[Any]()
+        self.connections = weakref.WeakKeyDictionary[Any, int]()
+        # Empty until the program changes its working directory, or lists a folder.
+        self.cwd = self.order = ""
+        # True while a finalizer closes a file: no thread can pause there.
+        self.is_finalizing = False
+        clocks = loop.start.real_clocks
+        self._start_ns = WALL_START_NS if clocks is None else clocks.wall_ns
+        self._keeps_times = not _TIME_WORDS.isdisjoint(loop.words)
+        # By the inode of the copy.
+        self._nodes: dict[int, Node] = {}
+        # The declared folder, until the first file operation copies it.
+        self._unmounted = disk if self.declared else None
+        # The declared folder and all the rest, until something changes; the rest at first.
+        self._scanned: tuple[Disk, list[Any]] | None = None
+        self._first_rest: list[Any] = []
+
+    # -- paths -----------------------------------------------------------------------------------
+
+    def _mount(self, disk: Disk) -> None:
+        """Copy the declared folder into the overlay."""
+        self._unmounted = None
+        shared_paths.note_own_disk(self.loop)
+        for suffix in ("", *BESIDE):
+            self.overlay.claim(self.declared + suffix)
+        for name, contents, _, link in disk:
+            path = self.declared + "".join(name.partition("/")[1:])
+            real, first = self.overlay.root + path, status_of(path)
+            if link:
+                system.symlink(link, real)
+            elif contents:
+                is_same = first is not None and stat.S_ISREG(first.st_mode)
+                write_file(real, contents[-1], first.st_mode if first and is_same else 0o644)
+            else:
+                system.mkdir(real)
+            node = self._new_node(path, system.lstat(real))
+            if first is not None and self.loop.start.real_clocks:
+                node.times = (first.st_mtime_ns,) * 3
+        self._scanned = None
+        self._first_rest = self._scan()[1]
+
+    def resolve(self, path: Any, dir_fd: int | None = None, follows: bool = True) -> str:
+        """Return the absolute path that the program means. Raises `IsReal` or `OSError`."""
+        if self._unmounted is not None:
+            self._mount(self._unmounted)
+        text = os.fsdecode(path)
+        if not text:
+            raise failure(errno.ENOENT)
+        is_inside = dir_fd is not None and not text.startswith("/")
+        if is_inside:
+            text = f"{self.path_of(self.file(dir_fd)) or '/dev/fd/-1'}/{text}"
+        elif not text.startswith("/"):
+            text = f"{self.cwd or system.getcwd()}/{text}"
+        if text.startswith(("/dev/", "/proc/", "/sys/")) and not text.startswith("/dev/shm/"):
+            raise failure(errno.ENOENT) if is_inside else IsReal
+        found = self.overlay.resolve(text, follows or text.endswith("/"))
+        if self.overlay.owns(found) or is_inside:
+            return found
+        if "files" in self.loop.start.allows or is_aside():
+            raise IsReal
+        shared_paths.record(self.loop, shared_paths.USES, found)
+        return found
+
+    def is_data(self, path: str) -> bool:
+        """Return whether the program may change `path`, unlike code or a file of the system.
+
+        Libraries read those once and cache them, which must leave no trace in a run.
+        """
+        if self.overlay.owns(path):
+            return True
+        if path.endswith((".py", ".pyc")) or any(is_below(path, each) for each in _installed()):
+            return False
+        return is_below(path, system.getcwd()) or is_below(path, _temporary_folder())
+
+    def switch(self) -> None:
+        """Let other threads go first."""
+        if self.loop.threads.all and not self.is_finalizing:
+            self.loop.threads.switch_before_io()
+
+    def reach(self, path: Any, dir_fd: int | None, follows: bool, changes: bool = False) -> str:
+        """Resolve `path` after a switch point."""
+        if self.loop.threads.all:
+            try:
+                found = self.resolve(path, dir_fd, follows)
+            except OSError:
+                found = os.path.abspath(os.fsdecode(path))
+            if changes or self.is_data(found):
+                self.switch()
+        return self.resolve(path, dir_fd, follows)
+
+    def writable(self, path: str, is_entry: bool = False) -> str:
+        """Return the real path at which to change `path`, or with `is_entry` to add or move it."""
+        overlay, start = self.overlay, self.loop.start
+        if not overlay.owns(path):
+            guard = parent_of(path) if is_entry else path
+            if not overlay.has_copy(guard) or is_entry:
+                may_write = overlay.owns(guard) or system.access(guard, os.W_OK)
+                if not may_write and (is_entry or system.lstat(guard).st_uid != system.geteuid()):
+                    raise failure(errno.EACCES)
+            is_temporary = "tempfile" in map(package_of, callers())
+            if (start.faults.crashes or start.may_crash) and not is_temporary:
+                raise NotEmulated(
+                    f"changes {path}, which would not survive a crash",
+                    'name its folder, as in program(..., folder="data") or `try --folder data`',
+                )
+            shared_paths.note_own_disk(self.loop)
+            if not is_temporary:
+                shared_paths.record(self.loop, shared_paths.CHANGES, path)
+        self._scanned = None
+        if is_entry:
+            if start.faults.tracks_writes and self._is_declared(path):
+                self.loop.note(_DURABLE_NAMES)
+            real = overlay.own_tree(path)
+            self.touch(self.node_at(parent_of(path)))
+            return real
+        return overlay.own(path)
+
+    def names(self, path: str) -> list[str]:
+        """Return the entries of a folder, in an order that is a choice."""
+        found = self.overlay.names(path)
+        if not self.overlay.owns(path):
+            shared_paths.record(self.loop, shared_paths.LISTS, path)
+        if len(found) > 1 and self.is_data(path) and _may_notice_order():
+            self.loop.note(rows.LISTING.note() if found[2:] else _ONE_ORDER)
+            self.order = self.order or self.loop.scheduler.choose((ASCENDING, DESCENDING))
+        return found[::-1] if self.order == DESCENDING else found
+
+    # -- inodes ----------------------------------------------------------------------------------
+
+    def _copied(self, path: str, first: os.stat_result) -> None:
+        real = self.overlay.root + path
+        node = self._nodes[system.lstat(real).st_ino] = Node(first.st_ino, self._times_of(first))
+        if path in self.overlay.merged:
+            node.mode, node.first = first.st_mode, (node.times, first.st_mode)
+        for file in dict.fromkeys(self.open.values()):
+            if file.node is None and file.path == path:
+                old, file.real, file.node = file.real, system.open(real, os.O_RDONLY), node
+                if stat.S_ISREG(first.st_mode):
+                    system.lseek(file.real, system.lseek(old, 0, os.SEEK_CUR), os.SEEK_SET)
+                system.close(old)
+
+    def _times_of(self, real: os.stat_result) -> tuple[int, int, int]:
+        """Other processes change the times of folders, and of access."""
+        time_ns = real.st_mtime_ns if stat.S_ISREG(real.st_mode) else self._start_ns
+        return time_ns, time_ns, time_ns
+
+    def _new_node(self, path: str, status: os.stat_result) -> Node:
+        """Number it by its path, so that the order in which files are made does not matter."""
+        self._nodes.pop(status.st_ino, None)
+        wanted = 1 << 40 | crc32(os.fsencode(path.removeprefix(self.declared))) << 8
+        taken = {each.number for each in self._nodes.values()}
+        if wanted in taken:
+            living = [self._nodes.get(each.st_ino) for _, each in self.overlay.walk()]
+            living += [each.node for each in self.open.values()]
+            taken = {each.number for each in living if each is not None}
+        number = next(each for each in count(wanted) if each not in taken)
+        node = self._nodes[status.st_ino] = Node(number, (self._start_ns,) * 3)
+        return node
+
+    def created(self, path: str, descriptor: int | None = None) -> Node:
+        """Return the node of what was just made at `path`, or has no name but `descriptor`."""
+        real = self.overlay.root + path
+        status = system.lstat(real) if descriptor is None else system.fstat(descriptor)
+        node = self._new_node(path, status)
+        node.times = (self.now_ns(),) * 3
+        if "st_ino" in self.loop.words:
+            self.loop.note(rows.INODES.note())
+        return node
+
+    def node_at(self, path: str) -> Node:
+        """Return the node of a path that has a copy."""
+        return self._node(path, system.lstat(self.overlay.root + path))
+
+    def _node(self, path: str, status: os.stat_result) -> Node:
+        # SQLite creates files without going through the shims.
+        return self._nodes.get(status.st_ino) or self._new_node(path, status)
+
+    def now_ns(self) -> int:
+        """Return the time for a file."""
+        elapsed_us = self.loop.clock.read_us(sys._getframe()) if self._keeps_times else 0
+        return self._start_ns + elapsed_us * 1000
+
+    def touch(self, node: Node) -> None:
+        """Record that the content of `node` changes."""
+        self._scanned = node.cached = None
+        if self._keeps_times:
+            self.loop.note(rows.TIMES.note())
+            now_ns = self.now_ns()
+            node.times = node.times[0], now_ns, now_ns
+
+    def changed(self) -> None:
+        """Record that a mode, an owner or a time changes."""
+        self._scanned = None
+
+    def shown(self, status: os.stat_result, node: Node | None) -> os.stat_result:
+        """Return the real `status` of `node`, or of a real file, as the program sees it."""
+        for field in rows.LAYOUT.names:
+            if field in self.loop.words and (field != "st_nlink" or stat.S_ISDIR(status.st_mode)):
+                self.loop.note(rows.LAYOUT.note(field))
+        return virtual_status(status, node or Node(status.st_ino, self._times_of(status)))
+
+    def status(self, path: str) -> os.stat_result:
+        """Emulate `os.lstat` of a resolved path."""
+        status = system.lstat(self.overlay.locate(path))
+        return self.shown(status, self._node(path, status) if self.overlay.has_copy(path) else None)
+
+    def content(self, path: str, node: Node) -> tuple[bytes, str]:
+        """Return the content of a copied file and its hash. A database shows its last commit."""
+        if node.cached is None:
+            data = (committed if node.is_database else read_file)(self.overlay.root + path)
+            node.cached = data, blake2b(data, digest_size=16).hexdigest()
+        return node.cached
+
+    def before_write(self, node: Node, path: str | None) -> None:
+        """Keep the content of the file at `path`, if a fault may bring that back."""
+        faults = self.loop.start.faults
+        if faults.fills and self.loop.scheduler.is_disk_full():
+            raise failure(errno.ENOSPC)
+        if (faults.tracks_writes or faults.images_kept) and path and self._is_declared(path):
+            node.unsynced.append(self.content(path, node)[0])
+        self.touch(node)
+
+    def sync(self, node: Node | None) -> None:
+        """Emulate `os.fsync`."""
+        if node is not None and node.unsynced:
+            if self.loop.start.faults.images_kept:
+                node.older = node.unsynced[0]
+            node.unsynced, self._scanned = [], None
+
+    # -- descriptors -----------------------------------------------------------------------------
+
+    def add(self, file: OpenFile) -> int:
+        """Return a new descriptor for `file`."""
+        descriptor = next(each for each in DESCRIPTORS if each not in self.open)
+        self.open[descriptor] = file
+        if len(self.open) > DESCRIPTORS_MAX:
+            self.loop.note(rows.DESCRIPTORS.note())
+        return descriptor
+
+    def file(self, descriptor: Any) -> OpenFile:
+        """Return what a descriptor, or an object with one, has open. Raises `IsReal`."""
+        number = descriptor.fileno() if hasattr(descriptor, "fileno") else descriptor
+        if not isinstance(number, int) or number < DESCRIPTORS.start:
+            raise IsReal
+        if number >= DESCRIPTORS.stop:
+            raise NotEmulated("uses the descriptor of a socket as a file", "use the socket object")
+        if number not in self.open:
+            raise failure(errno.EBADF)
+        return self.open[number]
+
+    def remove(self, descriptor: int) -> None:
+        """Emulate `os.close`."""
+        file = self.open.pop(descriptor)
+        self.inheritable.discard(descriptor)
+        if file not in self.open.values():
+            system.close(file.real)
+
+    def path_of(self, file: OpenFile) -> str | None:
+        """Return the present path of an open file, or None if it was deleted."""
+        if file.node is None:
+            return file.path
+        inode = system.fstat(file.real).st_ino
+        status = status_of(self.overlay.root + file.path)
+        if status is not None and status.st_ino == inode:
+            return file.path
+        return min(
+            (path for path, each in self.overlay.walk() if each.st_ino == inode), default=None
+        )
+
+    def runs_max(self) -> int | None:
+        """Return how many runs like this one may be alive, given their real descriptors."""
+        used = len(self.open) + sum(self.connections.values())
+        return max(1, system.sysconf("SC_OPEN_MAX") // 8 // used) if used else None
+
+    # -- its part of the state -------------------------------------------------------------------
+
+    def _is_declared(self, path: str) -> bool:
+        return bool(self.declared) and is_below(path, self.declared)
+
+    def _entries(self) -> Iterator[tuple[str, os.stat_result, Node]]:
+        found = dict(sorted(self.overlay.walk()))
+        for path, status in found.items():
+            main, dash, suffix = path.rpartition("-")
+            is_beside = dash + suffix in BESIDE and main in found
+            if not (is_beside and self._node(main, found[main]).is_database):
+                yield path, status, self._node(path, status)
+
+    def _scan(self) -> tuple[Disk, list[Any]]:
+        if self._unmounted is not None:
+            return self._unmounted, []
+        if self._scanned is not None:
+            return self._scanned
+        disk, rest, overlay = [], list[Any](), self.overlay
+        for path, status, node in self._entries():
+            if path in overlay.merged and node.first == (node.times, node.mode):
+                continue
+            data, told = self.content(path, node) if stat.S_ISREG(status.st_mode) else (None, "")
+            link = system.readlink(overlay.root + path) if stat.S_ISLNK(status.st_mode) else ""
+            owner = status.st_uid, status.st_gid
+            rest.append(
+                (path, told, link, node.mode or status.st_mode, node.number, node.times, owner)
+            )
+            if self._is_declared(path):
+                name = os.path.basename(self.loop.start.folder) + path[len(self.declared) :]
+                earlier = node.unsynced * (self.loop.start.faults.tracks_writes > node.is_database)
+                disk.append(File(name, () if data is None else (*earlier, data), node.older, link))
+        deleted = [each for each in overlay.owned if not overlay.status(each) and status_of(each)]
+        self._scanned = tuple(sorted(disk)), rest + sorted(deleted)
+        return self._scanned
+
+    def disk(self) -> Disk:
+        """Return the files of the declared folder."""
+        return self._scan()[0]
+
+    def descriptors(self) -> Any:
+        """Return the rest of its state, such as what is open; None if it is as at first."""
+        rest = self._scan()[1]
+        found: list[Any] = [] if rest == self._first_rest else [_hashed(rest, self.declared)]
+        files = sorted(self.open.items())
+        for descriptor, file in files:
+            first = next(number for number, each in files if each is file)
+            how = file.flags, file.lock, descriptor in self.inheritable
+            found.append((descriptor, first, *how, *self._position(file)))
+        return (found, self.cwd, self.order) if found or self.cwd or self.order else None
+
+    def _position(self, file: OpenFile) -> tuple[Any, ...]:
+        if file.pipe is not None:
+            return bytes(file.pipe), min(n for n, e in self.open.items() if e.pipe is file.pipe)
+        status, node = system.fstat(file.real), file.node
+        offset = system.lseek(file.real, 0, os.SEEK_CUR) if stat.S_ISREG(status.st_mode) else 0
+        if node is None or status.st_nlink:
+            return offset, file.path if node is None else node.number
+        can_read = stat.S_ISREG(status.st_mode) and not file.flags & os.O_WRONLY
+        data = system.pread(file.real, status.st_size, 0) if can_read else status.st_size
+        return offset, node.number, node.times, status.st_mode, data
+
+    def close(self) -> None:
+        """Discard it all. What file objects have buffered is lost, as in a crash."""
+        for connection in list(self.connections):
+            connection.discard()
+        for descriptor in list(self.open):
+            self.remove(descriptor)
+        for file in self.files:
+            if "_fd" in vars(file):
+                file._fd = -1
+        self.overlay.close()
+
+
+def _hashed(entries: list[Any], declared: str) -> str:
+    """Leave out the name of the declared folder, which pytest makes up for each session."""
+    text = ascii(entries).replace(ascii(declared)[1:-1], "")
+    return blake2b(text.encode(), digest_size=16).hexdigest()
+
+
+def _may_notice_order() -> bool:
+    """Return False if `shutil` lists a folder to copy or remove all of it."""
+    return next((p for p in map(package_of, callers()) if p != "happysim"), "") != "shutil"
+
+
+@cache
+def _installed() -> set[str]:
+    return {os.path.realpath(each) for each in (sys.prefix, sys.base_prefix)}
+
+
+@cache
+def _temporary_folder() -> str:
+    return os.path.realpath(tempfile.gettempdir())

@@ -1,0 +1,1 @@
+"""The shim for `sqlite3`: the real library, with state that can be fingerprinted."""

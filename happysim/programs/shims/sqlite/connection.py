@@ -1,0 +1,311 @@
+"""The SQLite shim: the real library, with connections and cursors that can be fingerprinted."""
+
+from __future__ import annotations
+
+import os
+import re
+import sqlite3
+from collections.abc import Callable
+from functools import lru_cache, partial
+from typing import Any, Literal
+
+from happysim.programs.frames import is_aside
+from happysim.programs.heap.fingerprint import Opaque
+from happysim.programs.shims.files.overlay import NotEmulated
+from happysim.programs.shims.files.virtual_disk import IsReal, disk_of
+from happysim.programs.shims.sqlite.cursor import Cursor
+from happysim.programs.shims.sqlite.databases import Database, FileDatabase, locate
+from happysim.programs.shims.sqlite.session import (
+    PRAGMA,
+    Session,
+    noted,
+    refuse,
+    threads_here,
+)
+from happysim.programs.shims.sqlite.sql_functions import lead_functions
+from happysim.sandbox.intercept import here, sandboxed
+
+_REAL = sqlite3.Connection
+_OPTIONS = (
+    *("timeout", "detect_types", "isolation_level", "check_same_thread"),
+    *("factory", "cached_statements", "uri"),
+)
+# The name of the file in ATTACH and in VACUUM INTO.
+_FILE_NAME = re.compile(
+    r"""(?:\battach(?:\s+database)?|\binto)\s*('(?:[^']|'')*'|"[^"]*"|\?)(?=\s*(?:as\b|;|$))""",
+    re.IGNORECASE,
+)
+# By the method that registers a callback: how many of its arguments say which one it replaces.
+_CALLBACKS = {
+    **dict.fromkeys(("create_function", "create_aggregate", "create_window_function"), 2),
+    **dict.fromkeys(("create_collation", "setlimit", "setconfig"), 1),
+    **dict.fromkeys(("set_trace_callback", "set_authorizer", "set_progress_handler"), 0),
+}
+
+
+def connect(around: Any, real: Any, database: Any, *args: Any, **how: Any) -> Any:
+    """Emulate `sqlite3.connect`."""
+    if database == ":memory:" and is_aside():  # What a module makes outlives the run.
+        return real(database, *args, **how)
+    factory = (dict(zip(_OPTIONS, args, strict=False)) | how).get("factory", _REAL)
+    try:
+        made = shimmed(factory, Connection)(database, *args, **how)
+    except IsReal:
+        return real(database, *args, **how)
+    if not isinstance(made, Connection):
+        around.loop.refuse(
+            "gives sqlite3.connect() a factory that is not a class",
+            "pass a subclass of sqlite3.Connection",
+        )
+    return made
+
+
+@lru_cache(maxsize=256)
+def shimmed(factory: Any, shim: type) -> Any:
+    """Return a class like `factory` whose calls of `super()` reach `shim`."""
+    real = shim.__bases__[0]
+    if factory is real:
+        return shim
+    if not isinstance(factory, type) or not issubclass(factory, real) or issubclass(factory, shim):
+        return factory
+    return type(factory.__name__, (factory, shim), {"__module__": __name__})
+
+
+def _located(name: str, is_uri: bool) -> tuple[Database, str]:
+    around: Any = here.surroundings
+    try:
+        return sandboxed(None, lambda: locate(disk_of(around), name, is_uri))
+    except NotEmulated as error:
+        what = error.args
+    return around.loop.refuse(*what)  # type: ignore[no-any-return]
+
+
+class Connection(sqlite3.Connection):
+    """A connection of a program. `Session` has its state, and waits for locks."""
+
+    # For a copy of a connection from before the run: what opens it when it is first used.
+    _opener: Any = None
+
+    def __init__(self, database: Any, *args: Any, **how: Any) -> None:
+        how |= zip(_OPTIONS, args, strict=False)
+        how.pop("factory", None)
+        timeout, checks = how.pop("timeout", 5.0), how.pop("check_same_thread", True)
+        self._session = Session(Database(), timeout, how)
+        threads = threads_here()
+        if threads is None:
+            self._connect(Database(), ":memory:")
+        else:
+            self._session.owner = threads.number if checks else None
+            self._join(os.fsdecode(database))
+
+    def _connect(self, database: Database, real: str) -> None:
+        options = self._session.options | {"timeout": 0, "check_same_thread": False}
+        kept = dict(vars(self))
+        try:
+            sandboxed(None, partial(_REAL.__init__, self, real, **options))
+        finally:
+            vars(self).update(kept)  # A second `__init__` clears them.
+        sandboxed(None, database.opened)
+        self._session.databases = [database]
+        lead_functions(super())  # type: ignore[arg-type]
+
+    def _join(self, name: str) -> None:
+        """Open the database that the running program calls `name`."""
+        self._connect(*_located(name, self._session.options.get("uri", False)))
+        disk_of(here.surroundings).connections[noted(self)] = self.happysim_database.descriptors
+
+    def _open(self) -> None:
+        if self._opener is not None and not self._session.is_closed:
+            opener, self._opener = self._opener, None
+            opener.open(self)
+
+    @property
+    def happysim_database(self) -> Database:
+        return self._session.databases[0]
+
+    @property
+    def may_lock(self) -> bool:
+        return self._session.may_lock(self)
+
+    def is_open_at(self, places: set[str]) -> bool:
+        """Return whether it has one of the shared databases at `places` open."""
+        session = self._session
+        return not session.is_closed and any(
+            each.place and each.place in places for each in session.databases
+        )
+
+    def _redirected(self, word: str, sql: str, parameters: Any, run: Callable[..., Any]) -> None:
+        """Run a statement that would reach a real file or a real clock, or show a real path."""
+        session = self._session
+        if word != "pragma":
+            self._with_file(word, sql, parameters, run)
+            return
+        found = PRAGMA.match(sql)
+        name = found[1].lower().rpartition(".")[2] if found else ""
+        if found and name == "busy_timeout":
+            if found[2] is not None:
+                digits = re.match(r"\d*", found[2])
+                session.timeout = int((digits and digits[0]) or 0) / 1000
+            sql = f"select {round(session.timeout * 1000)} as timeout"
+        elif name == "database_list":
+            root = disk_of(here.surroundings).overlay.root
+            sql = f"select seq, name, replace(file, '{root}', '') as file from pragma_database_list"
+        run(sql, parameters)
+
+    def _with_file(self, word: str, sql: str, parameters: Any, run: Callable[..., Any]) -> None:
+        if word == "vacuum" and not re.search(r"\binto\b", sql, re.IGNORECASE):
+            run(sql, parameters)
+            return
+        found = _FILE_NAME.search(sql)
+        if found is None or (found[1] == "?" and not isinstance(parameters, list | tuple)):
+            refuse(
+                f"computes the file of {word.upper()} in SQL",
+                "pass it as a string literal or a ? parameter",
+            )
+            return
+        name, rest = (found[1][1:-1].replace("''", "'"), parameters)
+        if found[1] == "?":
+            name, *rest = parameters
+        try:
+            database, real = _located(name, self._session.options.get("uri", False))
+        except IsReal:
+            database, real = Database(), name
+        run(f"{sql[: found.start(1)]}?{sql[found.end(1) :]}", (real, *rest))
+        sandboxed(None, database.opened)
+        if word == "attach" and isinstance(database, FileDatabase):
+            self._session.databases.append(database)
+        self._session.keeps_history |= word == "attach"
+
+    def _end(self, word: str, end: Callable[[], None]) -> None:
+        session = self._session
+        session.check_thread()
+        if not self.in_transaction:
+            end()
+            return
+        session.run(self, word, (), end)
+        # With `autocommit=False` the next transaction has begun, and holds no lock yet.
+        if getattr(self, "autocommit", -1) is False and not session.keeps_history:
+            session.history = ""
+            session.may_have_committed("")
+
+    def commit(self) -> None:
+        self._end("commit", super().commit)
+
+    def rollback(self) -> None:
+        self._end("rollback", super().rollback)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        assign = partial(super().__setattr__, name, value)
+        if (name == "isolation_level" and value is None) or (
+            name == "autocommit" and value is True
+        ):
+            self._end("commit", assign)
+        else:
+            assign()
+
+    def __exit__(self, kind: Any, *error: Any) -> Literal[False]:
+        if kind is not None:
+            Connection.rollback(self)
+            return False
+        try:
+            Connection.commit(self)
+        except sqlite3.Error:
+            Connection.rollback(self)
+            raise
+        return False
+
+    def cursor(self, factory: Any = Cursor) -> Any:
+        self._session.check_thread()
+        return super().cursor(shimmed(factory, Cursor))
+
+    def execute(self, *args: Any) -> Any:
+        return Connection.cursor(self).execute(*args)
+
+    def executemany(self, *args: Any) -> Any:
+        return Connection.cursor(self).executemany(*args)
+
+    def executescript(self, *args: Any) -> Any:
+        return Connection.cursor(self).executescript(*args)
+
+    def backup(self, target: Any, **how: Any) -> None:
+        if not isinstance(target, Connection):
+            refuse("backs up into a connection of its own class", "use sqlite3.connect()")
+        self._open()
+        target._open()
+        copy = partial(super().backup, target, **how | {"progress": _progress(how.get("progress"))})
+        target._session.may_have_committed(self._session.run(self, "backup", (), copy))
+
+    def serialize(self, *, name: str = "main") -> bytes:
+        self._open()
+        return super().serialize(name=name)
+
+    def deserialize(self, data: Any, /, *, name: str = "main") -> None:
+        self._open()
+        self._session.keeps_history |= name != "main"
+        self._session.run(self, "deserialize", data, partial(super().deserialize, data, name=name))
+        if name == "main":
+            self._session.databases[0] = Database()
+
+    def blobopen(self, *args: Any, **how: Any) -> Any:
+        refuse("opens a SQLite blob as a file", "read and write it with SQL statements")
+
+    def close(self) -> None:
+        self._session.check_thread()
+        if self.may_lock and (threads := threads_here()) is not None:
+            threads.switch_before_io()
+        with self._session.mutex():
+            self.discard()
+
+    def discard(self) -> None:
+        """Close it, on whichever thread."""
+        self._session.is_closed = True
+        _REAL.close(self)
+        for each in self._session.databases:
+            each.changed("")
+
+    def __del__(self) -> None:
+        """Do not warn about a connection that a discarded run has left open."""
+
+    def parts(self) -> Any:
+        """Return its state."""
+        session = self._session
+        if session.is_closed:
+            return None
+        # A thread that is paused inside SQLite holds its mutex, so SQLite cannot be asked.
+        is_stale = any(each.is_stale for each in session.databases)
+        if session.user is not None and (is_stale or self.total_changes != session.counters[2]):
+            raise Opaque("a SQLite connection that is running a statement")
+        view = None if self._opener else sandboxed(None, session.view, self)
+        settings = session.settings, session.timeout, session.options, session.callbacks
+        modes = self.isolation_level, getattr(self, "autocommit", None), self.in_transaction
+        own = {name: each for name, each in vars(self).items() if name != "_opener"}
+        names = [each.name for each in session.databases]
+        threads = session.owner, session.user
+        return names, view, settings, modes, self.row_factory, self.text_factory, threads, own
+
+
+def _progress(given: Any) -> Callable[[int, int, int], None]:
+    def progress(status: int, remaining: int, total: int) -> None:
+        # Python would sleep in real time, and retry forever.
+        if status in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED):
+            refuse("backs up a database that is locked", "end the open transactions first")
+        if given is not None:
+            given(status, remaining, total)
+
+    return progress
+
+
+def _registering(name: str, naming: int) -> Callable[..., Any]:
+    def register(self: Connection, *args: Any, **how: Any) -> Any:
+        self._session.check_thread()
+        found = getattr(_REAL, name)(self, *args, **how)
+        key = (*args, *how.values())[:naming]
+        self._session.callbacks[name, *key] = args, how
+        return found
+
+    return register
+
+
+for _name, _naming in _CALLBACKS.items():
+    if hasattr(_REAL, _name):
+        setattr(Connection, _name, _registering(_name, _naming))

@@ -1,0 +1,246 @@
+"""Copies, for each run, of the SQLite connections and cursors that existed before a program began.
+
+Python does not show a connection's options or functions. So the options are found by probing, and
+the copy's functions call those of the original.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+from typing import Any
+
+from happysim.programs.errors import ProgramError
+from happysim.programs.shims.files.virtual_disk import IsReal
+from happysim.programs.shims.sqlite.connection import Connection, shimmed
+from happysim.programs.shims.sqlite.cursor import Cursor
+from happysim.programs.shims.sqlite.databases import image
+from happysim.programs.shims.sqlite.session import has_rows_left, threads_here
+from happysim.sandbox.intercept import sandboxed
+
+_PRAGMAS = (
+    *("foreign_keys", "recursive_triggers", "ignore_check_constraints", "read_uncommitted"),
+    *("synchronous", "cache_size", "reverse_unordered_selects", "query_only"),
+)
+_ATTRIBUTES = ("isolation_level", "row_factory", "text_factory")
+_FUNCTIONS = "select distinct name, narg, type, flags from pragma_function_list where not builtin"
+_COLLATIONS = "select name from pragma_collation_list"
+_DETERMINISTIC = 0x800
+_READS = (
+    sqlite3.SQLITE_SELECT,
+    sqlite3.SQLITE_READ,
+    sqlite3.SQLITE_FUNCTION,
+    sqlite3.SQLITE_RECURSIVE,
+)
+
+
+class Originals:
+    """The connections and cursors that the program `name` can reach. Raises `ProgramError`."""
+
+    def __init__(self, found: Iterable[Any], name: str) -> None:
+        found = list(found)
+        self._cursors = [each for each in found if isinstance(each, sqlite3.Cursor)]
+        connections = [each for each in found if isinstance(each, sqlite3.Connection)]
+        connections += [each.connection for each in self._cursors]
+        self._originals = [_Original(each, name) for each in dict.fromkeys(connections)]
+        if any(map(has_rows_left, self._cursors)):
+            raise ProgramError(
+                f"program {name} cannot be isolated: a SQLite cursor that was opened before it "
+                "started has unfetched rows; fetch them, or close it"
+            )
+
+    def copies(self) -> dict[int, Any]:
+        """Return new copies, by the `id` of their originals."""
+        made = {id(each.real): sandboxed(None, each.copy) for each in self._originals}
+        for real in self._cursors:
+            connection = made[id(real.connection)]
+            cursor = made[id(real)] = sqlite3.Cursor.__new__(shimmed(type(real), Cursor))
+            vars(cursor).update(getattr(real, "__dict__", {}))
+            sandboxed(None, Cursor.__init__, cursor, connection)
+            cursor.row_factory, cursor.arraysize = real.row_factory, real.arraysize
+        return made
+
+
+def _rows(connection: sqlite3.Connection, sql: str, *parameters: Any) -> list[Any]:
+    text_factory, connection.text_factory = connection.text_factory, str
+    try:
+        return sqlite3.Cursor(connection).execute(sql, parameters).fetchall()
+    finally:
+        connection.text_factory = text_factory
+
+
+def _is_usable(connection: sqlite3.Connection) -> bool:
+    try:
+        sqlite3.Connection.cursor(connection)
+    except sqlite3.ProgrammingError:
+        return False
+    return True
+
+
+def _checks_thread(connection: sqlite3.Connection) -> bool:
+    found: list[bool] = []
+    other = threading.Thread(target=lambda: found.append(_is_usable(connection)))
+    other.start()
+    other.join()
+    return not found[0]
+
+
+@contextmanager
+def _converting(name: str) -> Iterator[None]:
+    before = dict(sqlite3.converters)
+    sqlite3.converters[name] = lambda data: None
+    try:
+        yield
+    finally:
+        sqlite3.converters.clear()
+        sqlite3.converters.update(before)
+
+
+def _detect_types(connection: sqlite3.Connection) -> int:
+    """Find which kinds of column call a converter for INT, which turns them into None."""
+    with _converting("INT"):
+        by_name = _rows(connection, 'select 1 as "n [int]"') == [(None,)]
+        if not (by_type := _rows(connection, "select rootpage from sqlite_master limit 1")):
+            _rows(connection, "create temp table happysim_probe as select cast(1 as int)")
+            by_type = _rows(connection, "select * from happysim_probe")
+            _rows(connection, "drop table happysim_probe")
+    return by_name * sqlite3.PARSE_COLNAMES | (by_type == [(None,)]) * sqlite3.PARSE_DECLTYPES
+
+
+def _only_reads(file: str, action: int, *details: Any) -> int:
+    """Keep a program from writing the real file by a reference that was not replaced by a copy."""
+    if action not in _READS and (threads := threads_here()) is not None:
+        threads.loop.refuse(
+            f"would change the real {file}, through a connection that cannot be replaced by a copy",
+            "keep the connection in a global or an attribute, or connect inside the program",
+        )
+    return sqlite3.SQLITE_OK
+
+
+class _Original:
+    """What is known of a connection from before the run."""
+
+    def __init__(self, real: sqlite3.Connection, name: str) -> None:
+        self.real, self.is_closed = real, True
+        with suppress(sqlite3.ProgrammingError):
+            self.is_closed = real.total_changes < 0
+        if self.is_closed:
+            return
+        cannot = (
+            f"program {name} cannot be isolated: a SQLite connection that was opened before it "
+            "started"
+        )
+        instead = "connect inside the program"
+        if not _is_usable(real):
+            raise ProgramError(f"{cannot} belongs to another thread; {instead}")
+        (_, _, self.file), *others = _rows(real, "pragma database_list")
+        if any(_rows(real, f'select 1 from "{each[1]}".sqlite_master') for each in others):
+            raise ProgramError(f"{cannot} has temporary or attached tables; {instead}")
+        self.options: dict[str, Any] = {"detect_types": _detect_types(real)}
+        if getattr(real, "autocommit", -1) != -1:
+            self.options["autocommit"] = real.autocommit  # type: ignore[attr-defined, unused-ignore]
+        elif self.file and real.in_transaction:
+            raise ProgramError(f"{cannot} has an open transaction on {self.file}; commit it")
+        self.data = b"" if self.file else image(real)
+        self.timeout = _rows(real, "pragma busy_timeout")[0][0] / 1000
+        self.owner = 0 if _checks_thread(real) else None
+        with closing(sqlite3.Connection(":memory:")) as plain:
+
+            def added(sql: str) -> list[Any]:
+                return sorted({*_rows(real, sql)} - {*_rows(plain, sql)})
+
+            self.functions, self.collations = added(_FUNCTIONS), added(_COLLATIONS)
+            self.pragmas = [(each, row[0]) for each in _PRAGMAS for row in added(f"pragma {each}")]
+        if self.file:
+            sqlite3.Connection.set_authorizer(real, partial(_only_reads, self.file))
+
+    def copy(self) -> Connection:
+        """Return a connection that opens the run's own database when it is first used."""
+        real: Any = self.real
+        kind: Any = type(real)
+        made: Connection = sqlite3.Connection.__new__(shimmed(kind, Connection))
+        vars(made).update(getattr(real, "__dict__", {}))
+        if self.is_closed:
+            Connection.__init__(made, ":memory:")
+            made.discard()
+            return made
+        Connection.__init__(made, ":memory:", self.timeout, **self.options)
+        for name in _ATTRIBUTES:
+            setattr(made, name, getattr(real, name))
+        made._session.owner, made._opener = self.owner, self
+        return made
+
+    def open(self, made: Connection) -> None:
+        """Connect the copy `made`, inside its run."""
+        kept = {name: getattr(made, name) for name in _ATTRIBUTES}
+        session = made._session
+        try:
+            made._join(self.file or ":memory:")
+        except IsReal:
+            threads_here().loop.refuse(
+                f"would share its connection to {self.file} with other runs",
+                "name that file in program(..., folder=...)",
+            )
+        if self.data:
+            sqlite3.Connection.deserialize(made, self.data)
+        # Some pragmas do nothing in a transaction, which `autocommit=False` keeps open.
+        if was_open := made.in_transaction:
+            _rows(made, "commit")
+        for name, value in self.pragmas:
+            _rows(made, f"pragma {name} = {value}")
+        for name, value in kept.items():
+            setattr(made, name, value)
+        if was_open or self.real.in_transaction:
+            _rows(made, "begin")
+        self._forward(made)
+        for (name, *_), (args, how) in session.callbacks.items():
+            getattr(sqlite3.Connection, name)(made, *args, **how)
+
+    def _forward(self, made: Any) -> None:
+        plain: Any = super(Connection, made)
+        for name, count, kind, flags in self.functions:
+            if kind == "s":
+                call = partial(self._call, name)
+                plain.create_function(name, count, call, deterministic=bool(flags & _DETERMINISTIC))
+            else:
+                plain.create_aggregate(name, count, partial(_Aggregate, self, name))
+        for (name,) in self.collations:
+            order = f'(a > b collate "{name}") - (a < b collate "{name}")'
+            sql = f"select {order} from (select ? as a, ? as b)"
+            plain.create_collation(name, partial(self.value_of, sql))
+
+    def _call(self, name: str, *arguments: Any) -> Any:
+        return self.value_of(f'select "{name}"({_places(arguments)})', *arguments)
+
+    def value_of(self, sql: str, *parameters: Any) -> Any:
+        """Return the one value of a query, which the original runs."""
+        if not _is_usable(self.real):
+            threads_here().loop.refuse(
+                "calls a SQL function that was registered before it started, on another real "
+                "thread",
+                "connect with check_same_thread=False, or inside the program",
+            )
+        return _rows(self.real, sql, *parameters)[0][0]
+
+
+class _Aggregate:
+    """Collects rows, and lets the original connection aggregate them."""
+
+    def __init__(self, original: _Original, name: str) -> None:
+        self.original, self.name, self.rows = original, name, list[tuple[Any, ...]]()
+
+    def step(self, *row: Any) -> None:
+        self.rows.append(row)
+
+    def finalize(self) -> Any:
+        columns = ", ".join(f"column{at}" for at, _ in enumerate(self.rows[0], 1))
+        values = ", ".join(f"({_places(row) or 0})" for row in self.rows)
+        sql = f'select "{self.name}"({columns}) from (values {values})'
+        return self.original.value_of(sql, *(each for row in self.rows for each in row))
+
+
+def _places(values: tuple[Any, ...]) -> str:
+    return ", ".join("?" * len(values))

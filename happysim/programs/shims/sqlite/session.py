@@ -1,0 +1,307 @@
+"""What a SQLite connection adds to the state, and how it waits for the locks of others.
+
+SQLite's own busy handler would sleep for real. So it is off, and a statement that is locked out
+waits under the scheduler and is tried again, in the cases in which SQLite calls the handler.
+"""
+
+from __future__ import annotations
+
+import gc
+import re
+import sqlite3
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from hashlib import blake2b
+from typing import Any
+
+from happysim.programs.heap.fingerprint import Opaque, digest
+from happysim.programs.shims.sqlite.databases import Database, image
+from happysim.programs.threads.thread import Wait, ident_of
+from happysim.sandbox.intercept import here
+
+_BEFORE_WORD = r"(?:[\s;]|--[^\n]*|/\*.*?\*/)*+"
+_FIRST_WORD = re.compile(rf"{_BEFORE_WORD}(\w*)", re.DOTALL)
+PRAGMA = re.compile(
+    rf"{_BEFORE_WORD}pragma\s+([\w.]+)\s*(?:[=(]\s*['\"]?([^'\");]*))?", re.I | re.S
+)
+_TEMPORARY = re.compile(r"\bcreate\s+temp|\btemp[\"'`\]]?\s*\.", re.IGNORECASE)
+_WRITES = frozenset({"insert", "update", "delete", "replace", "create", "drop", "alter"})
+_WRITES_INSIDE = re.compile(r"\b(insert|update|delete|replace\s+into)\b", re.IGNORECASE)
+_COMMITS = frozenset({"commit", "end", "release"})
+_REAL = sqlite3.Connection
+# By the method that sets a hook: the arguments that remove it.
+_HOOKS = {
+    "set_trace_callback": (None,),
+    "set_authorizer": (None,),
+    "set_progress_handler": (None, 0),
+}
+
+
+def first_word(sql: str) -> str:
+    """Return the keyword with which a statement begins, in lower case."""
+    found = _FIRST_WORD.match(sql)
+    return found[1].lower() if found else ""
+
+
+def is_write(word: str, sql: str) -> bool:
+    """Return whether `sql`, whose first word is `word`, changes rows or the schema."""
+    return word in _WRITES or (word == "with" and bool(_WRITES_INSIDE.search(sql)))
+
+
+def is_busy(error: BaseException) -> bool:
+    """Return whether `error` says that another connection holds a lock."""
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY
+
+
+def has_rows_left(cursor: sqlite3.Cursor) -> bool:
+    """Return whether `cursor` is in the middle of a query. Python drops a finished statement."""
+    is_query = sqlite3.Cursor.description.__get__(cursor) is not None
+    return is_query and any(type(each).__name__ == "Statement" for each in gc.get_referents(cursor))
+
+
+def threads_here() -> Any:
+    """Return the threads of the running program, or None outside of one."""
+    return getattr(getattr(here.surroundings, "loop", None), "threads", None)
+
+
+def noted(made: Any) -> Any:
+    """Register a connection or cursor with the running program: garbage may hold a lock."""
+    around: Any = here.surroundings
+    if hasattr(around, "of_sqlite"):
+        around.of_sqlite = around.of_sqlite or weakref.WeakSet()
+        around.of_sqlite.add(made)
+    return made
+
+
+def refuse(what: str, instead: str) -> None:
+    """Reject the running program."""
+    threads_here().loop.refuse(what, instead)
+
+
+def _hashed(*parts: Any) -> str:
+    return blake2b(ascii(parts).encode(), digest_size=16).hexdigest()
+
+
+def _text_of(parameters: Any) -> Any:
+    """Their `repr` may have an address, as that of `sqlite3.Binary` does."""
+    if type(parameters) is tuple and {int, str, float, type(None)}.issuperset(
+        map(type, parameters)
+    ):
+        return parameters
+    try:
+        return digest(parameters)[0]
+    except Opaque:
+        return repr(parameters)
+
+
+class Session:
+    """The state of one connection. A transaction is known by its statements and what they found.
+
+    It does not refer to the connection, which must close as soon as the program drops it.
+    """
+
+    def __init__(self, database: Database, timeout: float, options: dict[str, Any]) -> None:
+        # The main one, then those that are attached.
+        self.databases, self.timeout, self.options = [database], timeout, options
+        self.cursors = weakref.WeakSet[Any]()
+        # The thread that alone may use it, unless `check_same_thread` is off.
+        self.owner: int | None = None
+        # The thread that is inside SQLite, which may pause in a function that SQLite calls.
+        self.user: int | None = None
+        self.history, self.keeps_history = "", False
+        # The pragmas that it has set, and the calls that have registered its callbacks.
+        self.settings: dict[str, str] = {}
+        self.callbacks: dict[tuple[Any, ...], tuple[Any, ...]] = {}
+        # `last_insert_rowid()`, `changes()` and `total_changes()`.
+        self.counters = 0, 0, 0
+        self.is_closed = False
+
+    def check_thread(self) -> None:
+        """Raise as `check_same_thread` does."""
+        threads = threads_here()
+        if threads is not None and self.owner not in (None, threads.number):
+            raise sqlite3.ProgrammingError(
+                "SQLite objects created in a thread can only be used in that same thread. The "
+                f"object was created in thread id {ident_of(self.owner)} and this is thread id "
+                f"{threads.ident}."
+            )
+
+    def _is_unused(self) -> bool:
+        return self.user is None
+
+    @contextmanager
+    def mutex(self) -> Iterator[None]:
+        """Emulate the mutex of the connection, which SQLite holds while it runs or waits."""
+        threads, outer = threads_here(), self.user
+        if threads is not None and outer != threads.number:
+            threads.wait(self._is_unused, None, Wait.LOCK)
+            outer, self.user = None, threads.number
+        try:
+            yield
+        finally:
+            self.user = outer
+
+    def _unseen(self, connection: Any, function: Callable[[], Any]) -> Any:
+        """Call `function`, which runs statements of our own, without the program's hooks."""
+        hooks = [name for name in _HOOKS if (name,) in self.callbacks]
+        for name in hooks:
+            getattr(_REAL, name)(connection, *_HOOKS[name])
+        try:
+            return function()
+        finally:
+            for name in hooks:
+                args, how = self.callbacks[name,]
+                getattr(_REAL, name)(connection, *args, **how)
+
+    def ask(self, connection: Any, sql: str) -> Any:
+        """Return the rows of a statement of our own."""
+        sql += " -- happysim"  # The program must not find it in the cache of statements.
+        return self._unseen(connection, lambda: sqlite3.Cursor(connection).execute(sql).fetchall())
+
+    def may_lock(self, connection: Any) -> bool:
+        """Return whether `connection` may hold a lock."""
+        if self.is_closed:
+            return False
+        return bool(self.history and connection.in_transaction) or self.is_reading
+
+    @property
+    def is_reading(self) -> bool:
+        return any(map(has_rows_left, self.cursors))
+
+    def view(self, connection: Any) -> Any:
+        """Return what determines the result of a statement on `connection`."""
+        if connection.total_changes != self.counters[2]:  # by a cursor that bypasses the shim
+            self.count_changes(connection)
+            self.may_have_committed(self.history)
+        read = partial(self._unseen, connection, partial(image, connection))
+        return self.history, self.counters, [each.version(read) for each in self.databases]
+
+    # -- statements ------------------------------------------------------------------------------
+
+    def run(self, connection: Any, sql: str, parameters: Any, attempt: Callable[[], Any]) -> str:
+        """Call `attempt`, which runs `sql`, at a switch point. Return a hash of its inputs."""
+        self.check_thread()
+        if (threads := threads_here()) is not None:
+            threads.switch_before_io()
+        if self.is_closed:
+            attempt()  # It raises.
+        word = first_word(sql)
+        with self.mutex():
+            try:
+                return self._recorded(connection, word, sql, parameters, attempt)
+            except sqlite3.OperationalError as error:
+                if threads is None or self.timeout <= 0 or not is_busy(error):
+                    raise
+            return self._contended(connection, word, sql, parameters, attempt)
+
+    def _recorded(
+        self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
+    ) -> str:
+        inputs = _hashed(self.view(connection), sql, _text_of(parameters))
+        is_locked_out = False
+        self.keeps_history |= word == "create" and bool(_TEMPORARY.search(sql))
+        try:
+            attempt()
+        except sqlite3.OperationalError as error:
+            is_locked_out = is_busy(error)
+            raise
+        finally:
+            is_open = connection.in_transaction
+            if word != "select" and (not is_open or word in _COMMITS):
+                self.may_have_committed(inputs)
+            # A statement that was locked out has no effect, but a commit keeps new readers out.
+            if not is_locked_out or word in _COMMITS:
+                self.history = inputs if is_open or self.keeps_history else ""
+            if is_write(word, sql):
+                self.count_changes(connection)
+        if word == "pragma" and (found := PRAGMA.match(sql)) and found[2]:
+            self.settings[found[1].lower()] = found[2]
+        return inputs
+
+    def count_changes(self, connection: Any) -> None:
+        asked = "select last_insert_rowid(), changes(), total_changes()"
+        try:
+            (self.counters,) = self.ask(connection, asked)
+        except sqlite3.OperationalError as error:
+            # A shared cache whose schema is locked has rejected the program's statement too.
+            if error.sqlite_errorcode & 0xFF != sqlite3.SQLITE_LOCKED:
+                raise
+
+    def may_have_committed(self, inputs: str) -> None:
+        for each in self.databases:
+            each.changed(inputs)
+
+    def _contended(
+        self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
+    ) -> str:
+        """Run a statement that was locked out. SQLite does not wait if that could deadlock."""
+        again = partial(self._recorded, connection, word, sql, parameters, attempt)
+        is_exclusive = is_write(word, sql) or (word == "begin" and "exclusive" in sql.lower())
+        if is_exclusive and not connection.in_transaction:
+            return self._exclusively(connection, again)
+        if word not in _COMMITS and self._holds_lock(connection):
+            return again()
+        return self._patiently(connection, again)
+
+    def _exclusively(self, connection: Any, statement: Callable[[], str]) -> str:
+        """Run a statement that waits first for writers and then, keeping its lock, for readers.
+
+        SQLite gives that lock up with the error, so a write that changes nothing waits for it.
+        """
+
+        def control(sql: str) -> str:
+            return self._recorded(connection, sql, sql, (), partial(self.ask, connection, sql))
+
+        begin = partial(control, "begin immediate")
+        _ = begin() if self._holds_lock(connection) else self._patiently(connection, begin)
+        try:
+            ((version,),) = self.ask(connection, "pragma user_version")
+            self.ask(connection, f"pragma user_version = {int(version)}")
+            self._patiently(connection, partial(control, "commit"))
+        except sqlite3.OperationalError:
+            has_timed_out = True
+        else:
+            has_timed_out = False
+        if connection.in_transaction:
+            control("rollback")
+        # An attached database may still be locked.
+        return statement() if has_timed_out else self._patiently(connection, statement)
+
+    def _holds_lock(self, connection: Any) -> bool:
+        """Ask SQLite, which rejects a checkpoint exactly if the connection has read or written."""
+        try:
+            self.ask(connection, "pragma wal_checkpoint")
+        except sqlite3.OperationalError as error:
+            return not is_busy(error)
+        return False
+
+    def _patiently(self, connection: Any, attempt: Callable[[], str]) -> str:
+        """Call `attempt` again whenever a connection that may be in its way has let go."""
+        has_timed_out = False
+        while True:
+            try:
+                return attempt()
+            except sqlite3.OperationalError as error:
+                if has_timed_out or not is_busy(error):
+                    raise
+            is_free = partial(_has_let_go, self._holders(connection))
+            has_timed_out = not threads_here().wait(is_free, self.timeout)
+
+    def _holders(self, connection: Any) -> list[Any]:
+        places = {each.place for each in self.databases}
+        around: Any = here.surroundings
+        return [
+            (weakref.ref(each), each.in_transaction)
+            for each in around.folder.connections
+            if each is not connection and each.may_lock and each.is_open_at(places)
+        ]
+
+
+def _has_let_go(holders: list[Any]) -> bool:
+    for reference, was_in_transaction in holders:
+        each = reference()
+        if each is None or not each.may_lock or each.in_transaction < was_in_transaction:
+            return True
+    return False

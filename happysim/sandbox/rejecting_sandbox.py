@@ -1,0 +1,172 @@
+"""The sandbox of a handler: rejects clocks, randomness and I/O before they take effect."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Callable, Collection
+from functools import lru_cache, partial
+from pathlib import Path
+from types import CodeType, FrameType, FunctionType
+from typing import Any, TypeVar, cast
+
+from happysim.errors import DeterminismError, HappysimError
+from happysim.sandbox.debugger import DebuggerQuit
+from happysim.sandbox.finalizers import ON_COLLECTION
+from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, here
+from happysim.sandbox.ownership import Owner, owner_of_file
+
+_T = TypeVar("_T")
+_F = TypeVar("_F", bound=Callable[..., Any])
+# A property may have side effects, but may not use randomness.
+_ALLOWED_IN_PROPERTIES = frozenset(KINDS) - {"chance"}
+_INSTEAD = {
+    "time": "use a timer, host.set_timer(name, seconds)",
+    "chance": "use host.choose([...]), so that the search tries every option",
+    "files": "keep data in the node's fields, and make them durable to survive a crash",
+    "network": "send messages with host.send(name, message)",
+    "processes": "processes differ between runs; pass the value to the node in a field",
+    "threads": "a node is single-threaded; set a timer for background work",
+}
+# Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
+# debuggers and coverage tools only observe.
+_FREE = {
+    *("logging", "loguru", "structlog", "warnings", "weakref"),
+    *("importlib", "_frozen_importlib", "_frozen_importlib_external"),
+    *("bdb", "pdb", "coverage", "debugpy", "pydevd", "_pydevd_bundle"),
+}
+
+
+# The functions that install a sandbox. The frames that they call are the sandboxed code.
+_ENTRIES: set[CodeType] = set()
+
+
+def installs_sandbox(function: _F) -> _F:
+    """Mark `function` as installing a sandbox inline, which saves a call at every step."""
+    _ENTRIES.add(cast(FunctionType, function).__code__)
+    return function
+
+
+class RejectingSandbox(Sandbox):
+    """A sandbox that rejects every intercepted call whose kind is not in `allows`.
+
+    `where` names the sandboxed code in the error. If it is empty, the error names the function and
+    its node. `instead` replaces the default advice, which is meant for handlers. `refused` holds
+    the error until `run` raises it.
+    """
+
+    def __init__(self, where: str, allows: Collection[str] = (), instead: str = "") -> None:
+        self.where, self.allows, self.instead = where, allows, instead
+        self.refused: HappysimError | DebuggerQuit | None = None
+
+    @installs_sandbox
+    def run(self, function: Callable[..., _T], *args: Any) -> _T:
+        """Return `function(*args)`, run in this sandbox.
+
+        Raises `DeterminismError` if a call was rejected, even if `function` caught that error.
+        """
+        # `sandboxed`, inlined because this runs at every step.
+        outer = here.surroundings
+        here.surroundings = self
+        try:
+            return function(*args)
+        finally:
+            here.surroundings = outer
+            if self.refused is not None:
+                refused, self.refused = self.refused, None
+                raise refused
+
+    def permit(self, reach: InterceptedCall) -> None:
+        if reach.kind in self.allows:
+            return
+        callers = _callers()
+        if callers is None:
+            return
+        where = self.where or _title(callers)
+        instead = self.instead or (
+            f"{_INSTEAD[reach.kind]}. If its behaviour does not depend on the result, write "
+            f'World.of(..., allows=["{reach.kind}"])'
+        )
+        self.refused = DeterminismError(
+            f"{where} calls {reach.name}(){_lines(callers)}, which is not allowed: {instead}"
+        )
+        raise self.refused
+
+
+def property_sandbox() -> RejectingSandbox:
+    """Return the sandbox for properties and bounds, which rejects only randomness."""
+    return RejectingSandbox(
+        "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
+    )
+
+
+def without_randomness(function: Callable[..., _T]) -> Callable[..., _T]:
+    """Wrap a property or bound so that it raises `DeterminismError` if it uses randomness."""
+    return partial(property_sandbox().run, function)
+
+
+def _callers() -> list[FrameType] | None:
+    """Return the frames from the intercepted call to the handler, or None if the call is exempt."""
+    found = []
+    frame: FrameType | None = sys._getframe(2)
+    while frame is not None and frame.f_code not in _ENTRIES:
+        if is_free(frame) or frame.f_code.co_name == "__del__":
+            return None
+        if owner_of_file(frame.f_code.co_filename) is not Owner.ENGINE:
+            found.append(frame)
+        elif not found and not _is_sandbox_frame(frame):
+            return None
+        frame = frame.f_back
+    return found
+
+
+def _is_sandbox_frame(frame: FrameType) -> bool:
+    """Return whether `frame` belongs to a sandbox or an interceptor."""
+    module = frame.f_globals.get("__name__")
+    gates = Sandbox.__module__, "happysim.programs.shims.install"
+    return module in gates or isinstance(frame.f_locals.get("self"), Sandbox)
+
+
+def _lines(callers: list[FrameType]) -> str:
+    """Describe the calling line, and also the handler's line if that is in another file."""
+    own = [each for each in callers if _top(each) not in sys.stdlib_module_names] or callers
+    if not own:
+        return ""
+    near, handler = own[0], own[-1]
+    if near.f_code.co_filename == handler.f_code.co_filename:
+        return f" ({_place(near)})"
+    return f" ({_place(handler)}, via {_place(near)})"
+
+
+def _title(callers: list[FrameType]) -> str:
+    if not callers:
+        return "a handler"
+    title = callers[-1].f_code.co_qualname
+    name = getattr(callers[-1].f_locals.get("self"), "name", "")
+    return f"{title} on {name}" if name else title
+
+
+@lru_cache(maxsize=4096)
+def is_free_module(name: object) -> bool:
+    """Return whether the module called `name` belongs to a package for which `is_free` holds."""
+    return str(name).partition(".")[0] in _FREE
+
+
+def is_free(frame: FrameType) -> bool:
+    """Return whether `frame` is exempt from the sandbox, because it does not affect a run."""
+    if is_free_module(frame.f_globals.get("__name__")):
+        # A listener is a thread that its user starts and stops.
+        return not frame.f_code.co_qualname.startswith("QueueListener.")
+    # The collector calls these at arbitrary points. Hypothesis uses one to time collections.
+    for each in gc.callbacks:  # A generator would cost more than all the rest.
+        if each is not ON_COLLECTION and getattr(each, "__code__", None) is frame.f_code:
+            return True
+    return False
+
+
+def _top(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__", "")).partition(".")[0]
+
+
+def _place(frame: FrameType) -> str:
+    return f"{Path(frame.f_code.co_filename).name}, line {frame.f_lineno}"

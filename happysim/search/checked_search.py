@@ -1,0 +1,167 @@
+"""The state that all strategies share: a scenario, its property checker, and the report."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from functools import cached_property
+from typing import Any
+
+from happysim.kernel.contract import Exploration
+from happysim.model.choice import BUDGETS, budget_text
+from happysim.model.note import vacuous
+from happysim.search.property_checker import Finding, PropertyJudge
+from happysim.spec.assumptions import ignored_of_links
+from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
+from happysim.spec.determinism.leaks import confirm_violation
+from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.verdict import Broken, Holds, Verdict
+
+Progress = Callable[[Exploration], None]
+
+
+class JudgedSearch:
+    """One search, which starts now. A strategy visits states, checks them by `judge`, and reports.
+
+    `no_handler_raises` is always checked too. The clients' history is part of the state if the
+    bounds say so, and by default only if some property is certain to read it.
+    """
+
+    def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
+        self.scenario, self.bounds = scenario, bounds
+        self.properties = [*properties, no_handler_raises(scenario)]
+        self.history: bool = (
+            any(prop.sort.is_of_clients for prop in properties)
+            if bounds.history is None
+            else bounds.history
+        )
+        self.uses_up: bool = (
+            any(prop.sort is Sort.QUIESCENT for prop in properties)
+            if bounds.uses_up is None
+            else bounds.uses_up
+        )
+        self.starts = scenario.worlds
+        self.tables = next(iter(self.starts.values())).tables
+        record_hidden_state(scenario, self.tables, properties)
+        # The fault budgets that may be used in steps that this search omits.
+        self.hidden: tuple[str, ...] = ()
+        # Coverage and checkpoints are made from the tables, and need whole rows there.
+        self.needs_all_steps = bounds.coverage
+        self.began, self.misses = time.perf_counter(), self.tables.misses
+
+    @cached_property
+    def judge(self) -> PropertyJudge:
+        """The property checker of this search."""
+        return self.judge_of(self.properties)
+
+    def judge_of(self, properties: Sequence[Property]) -> PropertyJudge:
+        """Return a new checker of `properties` for the states of this search."""
+        return PropertyJudge(self.tables, properties, self.bounds.within, self.history)
+
+    def looking(self) -> AbstractContextManager[None]:
+        """Return a context in which consuming an ignored message is a step only if needed."""
+        return self.tables.using_up(self.uses_up)
+
+    def report(
+        self,
+        exploration: Exploration,
+        verdicts: Mapping[Property, Verdict],
+        warnings: Sequence[str] = (),
+    ) -> Report:
+        """Return the report of a finished search, including the strategy's own `warnings`.
+
+        Raises `DeterminismError` if handlers keep state outside their fields, and `PropertyError`
+        if a property depends on more than its worlds.
+        """
+        check_hidden_state(self.scenario, self.tables)
+        if exploration.stopped != "interrupt":
+            self.judge.check_stateless()
+        return Report(
+            self.scenario,
+            verdicts,
+            exploration.worlds,
+            exploration.steps,
+            exploration.depth,
+            time.perf_counter() - self.began,
+            exploration.complete,
+            exploration.stopped,
+            self.tables.misses - self.misses,
+            self.judge.evaluations,
+            self.judge.quiescent_worlds,
+            (*self.tables.assumptions, *warnings, *self.vacuous(exploration)),
+            self.reduction_text(exploration),
+            exploration.in_full,
+            self.starts_outside(exploration),
+            self.tables.allows,
+            ignored_of_links(self.tables, self.properties),
+            held_fixed=self.tables.held_fixed,
+        )
+
+    def starts_outside(self, exploration: Exploration) -> int:
+        """Return how many initial states were skipped because they are outside `within`."""
+        within = self.bounds.within
+        if within is None or not exploration.outside:
+            return 0
+        return sum(not within(world) for world in self.starts.values())
+
+    def reduction_text(self, exploration: Exploration) -> str:
+        """Describe the state-space reduction that was used, or return "" if there was none."""
+        return ""
+
+    def verdict(
+        self,
+        prop: Property,
+        finding: Finding,
+        schedule: tuple[Any, ...],
+        start: str,
+        shortest: bool = False,
+    ) -> Verdict:
+        """Return the verdict on a property that `schedule` violates or reaches from `start`."""
+        if finding.reason not in (self.scenario.errors or ()):
+            confirm_violation(prop, self.starts[start], schedule)
+        if self.scenario.errors is not None:
+            # A replay must record these errors too.
+            noting = replace(prop.scenario, errors=self.scenario.errors)
+            prop = replace(prop, scenario=noting)
+        if prop.sort is Sort.REACHABLE and not finding.reason:
+            return Holds(prop, schedule=schedule, start=start)
+        return Broken(
+            prop,
+            reason=finding.reason,
+            schedule=schedule,
+            start=start,
+            shortest=shortest,
+            within=self.bounds.within,
+        )
+
+    def _fell(self) -> bool:
+        """Return whether some node was ever down. A full disk need not cause a crash."""
+        return any(ledger.down for ledger in self.tables.fault_budgets.values)
+
+    def vacuous(self, exploration: Exploration) -> tuple[str, ...]:
+        """Return warnings for faults never injected, and for properties with nothing to check."""
+        if not exploration.complete:
+            return ()
+        found = []
+        first = self.tables.faults.budgets
+        for at, name in enumerate(BUDGETS):
+            if name == "restarts" and self.tables.faults.fills and not self._fell():
+                continue
+            if first[at] and not self.tables.fault_budgets.was_paid(at) and name not in self.hidden:
+                found.append(vacuous(f"{budget_text(name, first[at])} was never injected"))
+        sorts = {prop.sort for prop in self.properties}
+        histories = self.tables.histories.values
+        unanswered = not any(each.completed for each in histories)
+        for sort in Sort:
+            if sort in sorts and sort.is_of_clients and unanswered:
+                found.append(
+                    vacuous(f"no client was ever answered, so any history is {sort.value}")
+                )
+        # A liveness search does not go beyond a goal, which may be true from the start.
+        if not exploration.steps and sorts - {Sort.NO_RAISE, Sort.EVENTUALLY}:
+            found.append(vacuous("there is no step, so only the initial state was checked"))
+        return tuple(found)

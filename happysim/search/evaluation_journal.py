@@ -1,0 +1,87 @@
+"""Records the evaluations of properties in a checkpoint, so that they can be repeated.
+
+A resumed search does not revisit the states before its checkpoint. If code has changed since, each
+recorded evaluation is repeated. It must give the same result, and read no other parts of the world
+than before. A property depends only on the parts that it reads, so it then gives the same results
+on all those states.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from happysim.errors import CheckpointError
+from happysim.kernel.contract import Numbers
+from happysim.spec.remember import Evaluation, MemoizedProperty
+from happysim.worlds.tables.rows import Cell, Numbering
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+
+class Journaled(MemoizedProperty):
+    """Records each evaluation in order: the number of its result, and its one or two worlds."""
+
+    def __init__(self, *of: Any) -> None:
+        super().__init__(*of)
+        self.judgements = Numbering()
+        self.asked: list[tuple[int, tuple[Numbers, ...]]] = []
+
+    def _evaluate(self, worlds: tuple[World, ...]) -> Evaluation:
+        made = super()._evaluate(worlds)
+        number = self.judgements.number(made)
+        self.asked.append((number, tuple([world.numbers for world in worlds])))
+        return made
+
+
+def as_data(tables: Tables, properties: Sequence[Journaled]) -> dict[str, Any]:
+    """Return the recorded evaluations of `properties` as JSON data."""
+    return {
+        "cells": [cells.values for cells in tables.cells],
+        "properties": [
+            {"judgements": each.judgements.values, "asked": each.asked} for each in properties
+        ],
+    }
+
+
+def restore(
+    tables: Tables, properties: Sequence[Journaled], data: dict[str, Any], ask_again: bool
+) -> None:
+    """Restore the recorded evaluations from `data`, or repeat them if `ask_again` is set.
+
+    Raises `CheckpointError` if a property now gives another result.
+    """
+    cells = [
+        [numbers.number(Cell(state, tuples(inbox))) for state, inbox in saved]
+        for numbers, saved in zip(tables.cells, data["cells"], strict=True)
+    ]
+
+    def numbers_now(world: list[int]) -> Numbers:
+        *local, ledger, history = world
+        return (*[known[at] for known, at in zip(cells, local, strict=True)], ledger, history)
+
+    for prop, saved in zip(properties, data["properties"], strict=True):
+        judgements = [Evaluation(*tuples(each)) for each in saved["judgements"]]
+        asked = [(int(said), tuple(map(numbers_now, worlds))) for said, worlds in saved["asked"]]
+        if ask_again:
+            for said, worlds in asked:
+                _ask_again(tables, prop, worlds, judgements[said])
+        else:
+            for each in judgements:
+                prop.judgements.number(each)
+            prop.asked = asked
+
+
+def _ask_again(
+    tables: Tables, prop: Journaled, worlds: tuple[Numbers, ...], before: Evaluation
+) -> None:
+    now = prop(*[World(tables, world[:-2], world[-2], world[-1]) for world in worlds])
+    if now.wrong != before.wrong or not set(now.reads) <= set(before.reads):
+        raise CheckpointError(
+            f"{prop.name} gives other results than at the checkpoint; start a new search"
+        )
+
+
+def tuples(value: Any) -> Any:
+    """Convert the lists in `value` to tuples, recursively."""
+    return tuple(map(tuples, value)) if isinstance(value, list) else value

@@ -1,0 +1,83 @@
+"""Converts a kernel's path, which is a list of numbered states, to a schedule of choices."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Sequence
+
+from happysim.kernel.contract import Numbers
+from happysim.model.choice import Choice
+from happysim.worlds.lookup import find
+from happysim.worlds.symmetry.symmetry import Symmetry
+from happysim.worlds.tables.rows import Move
+from happysim.worlds.world import World
+
+
+def choices_along(
+    start: World,
+    path: Sequence[Numbers],
+    histories: bool,
+    shown: Callable[[Numbers], Numbers] = lambda numbers: numbers,
+) -> list[Choice]:
+    """Return the choices that lead from `start` along `path`, a list of numbered states.
+
+    `shown` maps a state to the reduced state that the kernel saw. The steps of a reduced state are
+    also steps of the full one. With symmetry reduction, a step of `path` may hold only up to a
+    permutation, so the choices lead through symmetric images of the states of `path`.
+    """
+    end = None if histories else -1
+    symmetry = start.tables.symmetry
+    world, swaps = _bare(start, shown), list[int]()
+    taken: list[Choice] = []
+    for wanted in path[1:]:
+        numbers = wanted
+        for swap in swaps:
+            assert symmetry is not None
+            numbers = symmetry.world(swap, numbers)
+        steps: dict[Numbers, tuple[Choice, World]] = {}
+        for choice, slot, move in world.enabled():
+            if not isinstance(move, Move) or move.raised is None:
+                after = world.take(choice, slot, move)
+                steps.setdefault(shown(after.numbers)[:end], (choice, after))
+        found = steps.get(numbers[:end])
+        if found is None and symmetry is not None:
+            more, reached = _swaps_to(symmetry, numbers, steps.keys(), end)
+            swaps += more
+            found = steps.get(reached[:end])
+        if found is None:
+            raise AssertionError("a path of the kernel holds a step that the world does not have")
+        taken.append(found[0])
+        world = _bare(found[1], shown)
+    return taken
+
+
+def _bare(world: World, shown: Callable[[Numbers], Numbers]) -> World:
+    """Return `world` as the kernel saw it, so that omitted messages do not affect later steps."""
+    cells = shown(world.numbers)[:-2]
+    return World(world.tables, cells, world.ledger, world.history_number)
+
+
+def _swaps_to(
+    symmetry: Symmetry, numbers: Numbers, wanted: Collection[Numbers], end: int | None
+) -> tuple[list[int], Numbers]:
+    """Return the swaps that map `numbers` into `wanted`, and the image; no swaps if impossible."""
+    met: dict[Numbers, list[int]] = {numbers: []}
+    waiting = deque([numbers])
+    while waiting:
+        here = waiting.popleft()
+        if here[:end] in wanted:
+            return met[here], here
+        for swap in range(len(symmetry.swaps)):
+            image = symmetry.world(swap, here)
+            if image not in met:
+                met[image] = [*met[here], swap]
+                waiting.append(image)
+    return [], numbers
+
+
+def raising_here(world: World, wanted: Choice) -> Choice:
+    """Return the raising choice `wanted` if it is enabled, or else another that raises."""
+    if find(world, wanted) is not None:
+        return wanted
+    moves = ((choice, move) for choice, _, move in world.enabled() if isinstance(move, Move))
+    return next((choice for choice, move in moves if move.raised is not None), wanted)

@@ -1,0 +1,440 @@
+"""The property checker: evaluates properties on states and steps, and keeps the first findings.
+
+It converts the kernel's numbers to worlds for the properties, and their results to bits for the
+kernel. A property that has been violated or reached is not evaluated again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from copy import copy
+from dataclasses import dataclass
+from typing import Any
+
+from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
+from happysim.sandbox.rejecting_sandbox import without_randomness
+from happysim.sandbox.type_calls import redirect_type_calls
+from happysim.search.cut_off import is_checked
+from happysim.search.evaluation_journal import Journaled, tuples
+from happysim.spec.memoization.symmetric_property import SymmetricProperty
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.remember import OF_STATES, MemoizedProperty
+from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.tables.rows import Move, Numbering
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+from happysim.worlds.world_parts import IgnoredNotUsedUp
+
+# The parts of a world that include messages in flight.
+_IN_FLIGHT = frozenset({"inbox", "all"})
+Asked = MemoizedProperty | SymmetricProperty
+OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
+
+
+@dataclass(frozen=True)
+class Finding:
+    """Where a property was violated or reached: in the state `at`, or in a step from it."""
+
+    at: int
+    reason: str
+    # For a finding in a step: the state after it, or the move that raised.
+    after: Numbers | None = None
+    raising: tuple[int, Move] | None = None
+
+
+class PropertyJudge:
+    """The kernel's `Judge` for a list of properties."""
+
+    def __init__(
+        self,
+        tables: Tables,
+        properties: Sequence[Property],
+        within: Callable[[World], bool] | None,
+        keeps_history: bool = True,
+        local_only: bool = False,
+        symmetric: bool = False,
+        journaled: bool = False,
+    ) -> None:
+        self.tables, self.keeps_history = tables, keeps_history
+        self.world_class = World
+        # If the search omits some messages from states, no property may read messages.
+        self._local_only = local_only
+        # With symmetry reduction, a property must give the same result throughout an orbit.
+        self._symmetry = tables.symmetry if symmetric else None
+        # For checkpoints: the properties that record their evaluations.
+        self.journaled: list[Journaled] = []
+        self._kind = Journaled if journaled else MemoizedProperty
+        self.properties = list(properties)
+        self.findings: dict[Property, Finding] = {}
+        # The first violation of each property in a state outside `within`, or on a step to one.
+        self.cut_off: dict[Property, Finding] = {}
+        self.checks_cut_off = False
+        self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
+        self._of_worlds = self._open(properties, *OF_WORLDS)
+        self._of_steps = self._open(properties, Sort.STEP_ALWAYS)
+        ends = self._open(properties, Sort.QUIESCENT)
+        self._of_ends = [each for each in ends if not each[0].is_of_deadlock]
+        self._of_deadlocks = [each for each in ends if each[0].is_of_deadlock]
+        self._within = (
+            None if within is None else self._remember(self._kind("within", bound(within)))
+        )
+        lists = self._of_worlds, self._of_steps, self._of_ends, self._of_deadlocks
+        self._opened = [(asked, tuple(asked)) for asked in lists]
+        every = [each for asked in lists for each in asked]
+        self._remembered = [remembered for _, remembered in every]
+        if self._within is not None:
+            self._remembered.append(self._within)
+        self.judges_steps, self.judges_quiescence = bool(self._of_steps), bool(ends)
+        self.judges_quiescence |= bool(tables.joint)
+        # A kernel does not see that a step of one program changes the local states of the others.
+        self._local = 0 if tables.joint else LOCAL
+        # Nor does it see that a world is terminal if a permanent partition blocks its steps.
+        faults = tables.faults
+        self._may_stay_cut = bool(self._of_deadlocks) and faults.partitions > (faults.heals or 0)
+        self.judges_bounds = within is not None
+        self.quiescent_worlds = 0
+        # The number of states in which nothing can happen, but a client awaits a response.
+        self.waiting_worlds = 0
+        # The parts that the last result read, as in `Evaluation`; and each part's number.
+        self._read: list[tuple[tuple[Any, ...], ...]] = []
+        self._parts = Numbering()
+        self._parts_of: dict[tuple[Any, ...], tuple[int, ...] | None] = {}
+        self._last_read: tuple[Any, ...] = ()
+        self._last_parts: tuple[int, ...] | None = ()
+        self._contents: list[Numbering] = []
+        # Every search checks `no_handler_raises`. If the caller also asked for it, it is listed
+        # twice.
+        self._asks_raised = sum(p.sort is Sort.NO_RAISE for p in properties) > 1
+        self._asked = len(properties) - (self.raised_property is not None)
+
+    def _open(self, properties: Sequence[Property], *sorts: Sort) -> list[tuple[Property, Asked]]:
+        return [
+            (each, self._remember(self._kind.of(each))) for each in properties if each.sort in sorts
+        ]
+
+    def _remember(self, remembered: MemoizedProperty) -> Asked:
+        if isinstance(remembered, Journaled):
+            self.journaled.append(remembered)
+        return (
+            remembered if self._symmetry is None else SymmetricProperty(remembered, self._symmetry)
+        )
+
+    def reopen(self, findings: Mapping[Property, Finding]) -> None:
+        """Reset the checker so that only `findings` count as found."""
+        self.findings = dict(findings)
+        self.quiescent_worlds = self.waiting_worlds = 0
+        for asked, every in self._opened:
+            asked[:] = [each for each in every if each[0] not in findings]
+
+    def fork(self) -> PropertyJudge:
+        """Return a checker without findings that shares this one's cached results."""
+        other = copy(self)
+        other._opened = [([], every) for _, every in self._opened]
+        lists = (asked for asked, _ in other._opened)
+        other._of_worlds, other._of_steps, other._of_ends, other._of_deadlocks = lists
+        other._read, other.cut_off, other.checks_cut_off = [], {}, False
+        other.reopen({})
+        return other
+
+    def forget(self, sort: Sort) -> None:
+        """Discard the findings for the properties of this `sort`."""
+        self.findings = {each: at for each, at in self.findings.items() if each.sort is not sort}
+
+    @property
+    def evaluations(self) -> int:
+        """The number of calls of property functions, that is, of cache misses."""
+        return sum(each.evaluations for each in self._remembered)
+
+    @property
+    def last_reads(self) -> Sequence[tuple[tuple[Any, ...], ...]]:
+        """The `Evaluation.reads` of each property that held in the last call."""
+        return self._read
+
+    def check_stateless(self) -> None:
+        """Evaluate some cached results again. Raise `PropertyError` if one has changed."""
+        for each in self._remembered:
+            each.check_stateless()
+
+    def open_checks(self) -> list[list[MemoizedProperty]]:
+        """Return what is still evaluated, as `FieldModel.checks` lists it. Not with symmetry."""
+
+        def parts(asked: Iterable[tuple[Property, Any]]) -> list[MemoizedProperty]:
+            return [part for _, each in asked for part in getattr(each, "parts", [each])]
+
+        def cut_off(asked: list[tuple[Property, Asked]]) -> list[MemoizedProperty]:
+            left = (each for each in asked if self.checks_cut_off and each[0] not in self.cut_off)
+            return parts(each for each in left if is_checked(each[0]))
+
+        bound = [self._within] if isinstance(self._within, MemoizedProperty) else []
+        worlds, steps = self._of_worlds, self._of_steps
+        return [bound, parts(worlds), cut_off(worlds), parts(steps), cut_off(steps)]
+
+    def world_of(self, numbers: Numbers) -> World:
+        """Return the `World` for a kernel's `numbers`."""
+        history = numbers[-1] if self.keeps_history else -1
+        return self.world_class(self.tables, numbers[:-2], numbers[-2], history)
+
+    def world(self, index: int, numbers: Numbers) -> int:
+        """See `Judge.world`."""
+        world = self.world_of(numbers)
+        self._read.clear()
+        bits = self._local
+        if self._within is not None:
+            outside, local, reads = self._within(world)
+            if not local:
+                # A constraint defines which states count, so it may read ignored messages.
+                self._check_reads("the state constraint `within`", ())
+            self._read.append(reads)
+            if outside is not None:
+                local &= self._ask_cut_off(self._of_worlds, index, world)
+                return OUTSIDE | (self._local if local else 0)
+            bits &= local
+        said = self._ask(self._of_worlds, index, world) & (bits | DONE | FOUND)
+        if self._may_stay_cut and self._of_deadlocks:
+            self._check_reads(self._of_deadlocks[0][0].name, ())
+            self._read.append(((0, "all"),))
+            said = said & ~LOCAL | (self._ask_deadlocks(index, world) if world.partition else 0)
+        return said
+
+    def _ask_deadlocks(self, index: int, world: World) -> int:
+        if not self._of_deadlocks or not world.is_terminal:
+            return 0
+        return self._ask(self._of_deadlocks, index, world) & (FOUND | DONE)
+
+    def step(self, index: int, before: Numbers, after: Numbers) -> int:
+        """See `Judge.step`."""
+        worlds = self.world_of(before), self.world_of(after)
+        self._read.clear()
+        if self._within is None or self._within(worlds[1]).wrong is None:
+            return self._ask(self._of_steps, index, *worlds, after=after)
+        return self._local if self._ask_cut_off(self._of_steps, index, *worlds, after=after) else 0
+
+    def _ask_cut_off(
+        self,
+        properties: list[tuple[Property, Asked]],
+        index: int,
+        *worlds: World,
+        after: Numbers | None = None,
+    ) -> bool:
+        """Note violations outside the bound. Return whether only local states were read."""
+        is_local = True
+        for prop, remembered in properties:
+            is_wanted = self.checks_cut_off and prop not in self.cut_off and is_checked(prop)
+            if not is_wanted and after is None:
+                continue
+            try:
+                wrong, local, reads = remembered(*worlds)
+                if not local:
+                    self._check_reads(prop.name, reads)
+            except PropertyError as error:  # The bound may be there to keep it from raising.
+                wrong = str(error)
+            if wrong is not None and is_wanted:
+                self.cut_off[prop] = Finding(index, wrong, after)
+            if wrong is None:
+                is_local &= local
+                self._read.append(reads)
+            elif after is not None:
+                # A kernel must not reuse this result for a similar step inside the bound.
+                is_local = False
+                self._read.append(((0, "all"), (1, "all")))
+        return is_local
+
+    def quiescent(self, index: int, numbers: Numbers) -> int:
+        """See `Judge.quiescent`."""
+        world = self.world_of(numbers)
+        self._read.clear()
+        said = self._ask_deadlocks(index, world)
+        prop = self.raised_property
+        is_open = prop is not None and prop not in self.findings and not said & DONE
+        if self.tables.joint and prop is not None and is_open and (why := stuck_in(world)):
+            self.findings[prop] = Finding(index, why)
+            said |= FOUND | self._done()
+        if not world.is_quiescent:
+            self.waiting_worlds += 1
+            return said
+        said |= self._ask(self._of_ends, index, world)
+        # Count last: after an interrupt the state is checked again, but must count only once.
+        self.quiescent_worlds += 1
+        return said
+
+    def raised(self, index: int, slot: int, move: Any) -> int:
+        """See `Judge.raised`."""
+        finding, said = Finding(index, move.raised.reason, raising=(slot, move)), 0
+        if move.raised.is_deadlock and self._opened[-1][1]:
+            said = FOUND if self._of_deadlocks else 0
+            self.findings |= {prop: finding for prop, _ in self._of_deadlocks}
+            self._of_deadlocks.clear()
+            # If no other property is open, none needs to be marked as incompletely explored.
+            if self._done():
+                return said | DONE
+        prop = self.raised_property
+        if prop is None or prop in self.findings:
+            return said
+        self.findings[prop] = finding
+        is_last = self._asked and is_decided(self.properties, self.findings, self.tables)
+        return FOUND | (DONE if is_last else self._done())
+
+    # -- checkpoints -----------------------------------------------------------------------------
+
+    def as_data(self, worlds: int) -> list[Any]:
+        """Return the findings among the first `worlds` states, as JSON data."""
+        return [
+            {
+                "property": self.properties.index(prop),
+                "at": finding.at,
+                "reason": finding.reason,
+                "after": finding.after and self._content(finding.after),
+                "raising": finding.raising and (finding.raising[0], str(finding.raising[1].choice)),
+                **({"cut_off": True} if found is self.cut_off else {}),
+            }
+            for found in (self.findings, self.cut_off)
+            for prop, finding in found.items()
+            # An interrupt may come after a state is checked but before it is stored.
+            if finding.at < worlds or found is self.cut_off
+        ]
+
+    def from_data(self, data: list[Any]) -> None:
+        """Restore the findings from `data`. Raises `KeyError` or similar if it is inconsistent."""
+        findings: dict[Property, Finding] = {}
+        for found in data:
+            after, raising = found["after"], found["raising"]
+            kept = self.cut_off if found.get("cut_off") else findings
+            kept[self.properties[found["property"]]] = Finding(
+                int(found["at"]),
+                str(found["reason"]),
+                after and self._numbers(after),
+                raising and (raising[0], self._raising(raising[0], raising[1], found["reason"])),
+            )
+        self.reopen(findings)
+
+    def _content(self, numbers: Numbers) -> list[Any]:
+        """Return a world with its cells by value, because cell numbers differ between processes."""
+        inside = self.tables.kernel_view.cell_content
+        return [[inside(slot, cell) for slot, cell in enumerate(numbers[:-2])], *numbers[-2:]]
+
+    def _numbers(self, content: list[Any]) -> Numbers:
+        cells, ledger, history = content
+        cell = self.tables.kernel_view.cell_number
+        made = [cell(slot, state, tuples(inbox)) for slot, (state, inbox) in enumerate(cells)]
+        return (*made, int(ledger), int(history))
+
+    def _raising(self, slot: int, choice: str, reason: str) -> Any:
+        """Return the recomputed step of `slot` that has this `choice` and raises with `reason`."""
+        for effect in self.tables.raising_effects(slot):
+            if (str(effect.choice), str(effect.raised)) == (choice, reason):
+                return effect
+        raise KeyError(choice)
+
+    def reads(self) -> tuple[int, ...] | None:
+        """See `Judge.reads`."""
+        read = tuple(self._read)
+        # These are usually the same objects as last time, so comparing is faster than hashing.
+        if read == self._last_read:
+            return self._last_parts
+        known = self._parts_of.get(read, ())
+        if known == ():
+            keys = dict.fromkeys(key for reads in read for key in reads)
+            whole = any(key[1] == "all" for key in keys)
+            known = None if whole else tuple(map(self._parts.number, keys))
+            self._parts_of[read] = known
+        self._last_read, self._last_parts = read, known
+        return known
+
+    def place(self, part: int) -> int:
+        """See `Judge.place`."""
+        which, what, *of = self._parts.values[part]
+        slots = len(self.tables.processes)
+        rest = {"ledger": slots, "history": slots + 1}
+        place = rest[what] if what in rest else of[0]
+        if what in OF_STATES:
+            place += slots + 2
+        return int(which) * (2 * slots + 2) + int(place)
+
+    def mark(self, part: int, number: int) -> int:
+        """See `Judge.mark`."""
+        _, *key = self._parts.values[part]
+        while len(self._contents) <= part:
+            self._contents.append(Numbering())
+        if key[0] in OF_STATES:
+            # Any cell with that local state will do.
+            number = self.tables.kernel_view.cell_number(key[1], number, ())
+        # Only the requested part of this dummy world is read.
+        world = World(self.tables, (number,) * len(self.tables.processes), number, number)
+        return self._contents[part].number(world.mark(key))
+
+    def _ask(
+        self,
+        properties: list[tuple[Property, Asked]],
+        index: int,
+        *worlds: World,
+        after: Numbers | None = None,
+    ) -> int:
+        bits = self._local
+        found = []
+        for prop, remembered in properties:
+            wrong, local, reads = remembered(*worlds)
+            if not local:
+                self._check_reads(prop.name, reads)
+            if wrong is not None:
+                self.findings[prop] = Finding(index, wrong, after)
+                found.append((prop, remembered))
+            else:
+                bits &= local
+                self._read.append(reads)
+        for each in found:
+            properties.remove(each)
+        return bits | (FOUND | self._done() if found else 0)
+
+    def _check_reads(self, name: str, reads: tuple[tuple[Any, ...], ...]) -> None:
+        """Raise if a property reads more than local states, and this search omits those parts."""
+        if self._local_only:
+            raise PropertyError(
+                f"{name} reads messages in flight or the remaining fault budget, but reduce=True "
+                "removes messages from states; search without it, or let the property read "
+                "only fields, timers and the history"
+            )
+        # On a duplicating network, every message ever sent stays in flight, ignored or not.
+        leaves_out = not self.tables.uses_up and self.tables.network.kind == "unordered"
+        if leaves_out and any(what in _IN_FLIGHT for _, what, *_ in reads):
+            raise IgnoredNotUsedUp
+
+    def _done(self) -> int:
+        """Return `DONE` if no property can still be violated or reached, and otherwise 0.
+
+        Only the first exception in a handler is kept, and `no_handler_raises` alone does not keep a
+        search going once the other properties are decided. A search without properties runs to its
+        end.
+        """
+        found = len(self.findings) - (
+            self.raised_property in self.findings and not self._asks_raised
+        )
+        return DONE if self._asked and found == self._asked else 0
+
+
+def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:
+    """Return whether a search for `properties` may end with these `found`.
+
+    A program that raises fails every property, except one that is expected to break.
+    """
+    left = [each for each in properties if each not in found]
+    has_raised = tables.has_programs and any(each.sort is Sort.NO_RAISE for each in found)
+    return not any(each.must_break for each in left) if has_raised else not left
+
+
+def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
+    """Wrap `within` as a check that returns None inside the bound. It may raise `PropertyError`."""
+    redirect_type_calls([within])
+    is_inside = without_randomness(within)
+
+    def judge(world: World) -> str | None:
+        try:
+            inside = is_inside(world)
+        except (Exception, SystemExit) as error:
+            raise PropertyError(f"within raised {type(error).__name__}: {error}") from error
+        if not isinstance(inside, bool):
+            raise PropertyError(
+                f"within returned {inside!r:.60}; return True to explore a state, or False"
+            )
+        return None if inside else "outside"
+
+    return judge

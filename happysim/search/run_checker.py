@@ -1,0 +1,152 @@
+"""Checkers of one property along one run: on its states, its steps or its end, or by a monitor."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from happysim.content.names import Name
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import FreezeError
+from happysim.model.choice import Choice, Kind
+from happysim.spec.property import Property, PropertyError, Sort, noted
+from happysim.spec.refinement import initial_violation, refinements_in
+from happysim.worlds.client_history.history import Call, History
+from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.views.view_class import ComparedByState
+from happysim.worlds.world import World
+
+# Steps between snapshots of a monitor. A snapshot takes as long as a few steps.
+KEPT_EVERY = 16
+_IMMUTABLE = (Name, Call, History, World, ComparedByState)
+
+
+def snapshot_of(monitor: Any) -> Snapshot:
+    """Return the state of `monitor`, to compare and to copy. May raise `FreezeError`."""
+    snapshot = Snapshot.of(monitor, is_own=True, leaves=_IMMUTABLE)
+    if snapshot.uncopied:
+        name = type(monitor).__name__
+        raise FreezeError(f"{name} holds a {snapshot.uncopied}, which cannot be copied")
+    return snapshot
+
+
+def moves_a_process(choice: Choice) -> bool:
+    """Return whether monitors see `choice`. They do not see faults of the network alone."""
+    return bool(choice.node) and choice.kind not in (Kind.DROP, Kind.DUPLICATE)
+
+
+class RunJudge:
+    """Checks one property along one run. This base class accepts every run."""
+
+    def first(self, world: World) -> str | None:
+        return None
+
+    def step(self, before: World, choice: Choice, after: World) -> str | None:
+        return self.first(after)
+
+    def last(self, world: World) -> str | None:
+        return None
+
+
+@dataclass
+class _WorldJudge(RunJudge):
+    prop: Property
+
+    def first(self, world: World) -> str | None:
+        if self.prop.sort is Sort.QUIESCENT and not self.prop.applies_to(world):
+            return None
+        return self.prop.judge(world)
+
+
+@dataclass
+class _StepJudge(RunJudge):
+    prop: Property
+
+    @cached_property
+    def _starts(self) -> set[str]:
+        return {*map(str, self.prop.scenario.worlds.values())}
+
+    def first(self, world: World) -> str | None:
+        # Shrinking and the search near a trace also begin in the middle of a run.
+        if not any(refinements_in(self.prop)) or str(world) not in self._starts:
+            return None
+        try:
+            return initial_violation(self.prop, world)
+        except PropertyError as error:
+            return noted(error, world)
+
+    def step(self, before: World, choice: Choice, after: World) -> str | None:
+        return self.prop.judge(before, after)
+
+
+@dataclass
+class _LastJudge(RunJudge):
+    """Checks a property only in the last state of a run."""
+
+    prop: Property
+
+    def last(self, world: World) -> str | None:
+        return self.prop.judge(world)
+
+
+class _StuckJudge(RunJudge):
+    def last(self, world: World) -> str | None:
+        return stuck_in(world)
+
+
+class _MonitorJudge(RunJudge):
+    def __init__(self, prop: Property) -> None:
+        self.prop, self.watch = prop, prop.function()
+
+    def first(self, world: World) -> str | None:
+        said = (self._ask(world, name) for name in world.tables.names)
+        return next((wrong for wrong in said if wrong is not None), None)
+
+    def step(self, before: World, choice: Choice, after: World) -> str | None:
+        return self._ask(after, choice.node) if moves_a_process(choice) else None
+
+    def _ask(self, world: World, name: str) -> str | None:
+        try:
+            return self.prop.ask(self.watch, world, name)
+        except PropertyError as error:
+            return noted(error, world)
+
+
+class ResumableMonitor(RunJudge):
+    """Runs a monitor, and keeps snapshots of it in `kept`, by the number of steps it has seen.
+
+    It can start from such a snapshot, `watch`, which it does not modify.
+    """
+
+    def __init__(self, prop: Property, seen: int = 0, watch: Snapshot | None = None) -> None:
+        self.judge = _MonitorJudge(prop)
+        self.kept: dict[int, Snapshot] = {}
+        self.seen = seen
+        if watch is not None:
+            self.judge.watch = watch.copy()
+
+    def first(self, world: World) -> str | None:
+        return None if self.seen else self.judge.first(world)
+
+    def step(self, before: World, choice: Choice, after: World) -> str | None:
+        self.seen += 1
+        said = self.judge.step(before, choice, after)
+        if self.seen % KEPT_EVERY == 0:
+            with suppress(FreezeError):
+                self.kept[self.seen] = snapshot_of(self.judge.watch)
+        return said
+
+
+def judge_of(prop: Property | None) -> RunJudge:
+    """Return the checker of `prop` along one run. Without a property, it accepts every run."""
+    if prop is None:
+        return RunJudge()
+    if prop.sort is Sort.NO_RAISE:
+        return _StuckJudge()
+    if prop.sort is Sort.MONITOR:
+        return _MonitorJudge(prop)
+    if prop.sort is Sort.STEP_ALWAYS:
+        return _StepJudge(prop)
+    return _LastJudge(prop) if prop.sort is Sort.EVENTUALLY else _WorldJudge(prop)

@@ -1,0 +1,1 @@
+"""The history of the clients' operations, as a part of a world."""

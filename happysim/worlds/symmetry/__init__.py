@@ -1,0 +1,1 @@
+"""Symmetry reduction, and the check that it is sound."""

@@ -1,0 +1,362 @@
+"""Symmetry reduction: the effect of swapping two symmetric processes on each numbered value.
+
+A *swap* exchanges two neighbours in a declared set, and any permutation is a sequence of swaps. In
+the *image* of a world under a swap, each of the two processes has the other's state, and every
+`Name` of one is replaced by that of the other. Images are computed once on frozen values, and
+cached by number.
+
+The protocol is not assumed to be symmetric. Whenever a local step is computed, its images are
+compared with the handler's real steps from the image of the state (`worlds/symmetry/symmetry_check.py`).
+
+Source: Ip and Dill, *Better verification through symmetry*, 1996 (scalarsets). They enforce
+symmetry with a type system; we check it at run time.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from itertools import pairwise
+from typing import TYPE_CHECKING, Any
+
+from happysim.content.describe import describe
+from happysim.content.freeze import Frozen, freeze, pairs_in_order, thaw
+from happysim.content.names import Name, holds_name
+from happysim.errors import ScenarioError
+from happysim.model.disk import Image
+from happysim.model.network import Inbox
+from happysim.model.script import Operation
+from happysim.model.timer import DataTimer
+from happysim.step.local_step import NodeState, ScriptState
+from happysim.step.process import NodeProcess
+from happysim.worlds.client_history.history import Call, History
+from happysim.worlds.tables.rows import Cell, Envelope, Ledger, Numbering
+
+if TYPE_CHECKING:
+    from happysim.worlds.tables.tables import Tables
+
+Names = Mapping[str, str]
+_KEYED = (dict, Counter)
+# In a signature, the placeholders for the process's own name and for the process `sought`.
+_OWN, _SOUGHT = "own", "sought"
+
+
+def rename(frozen: Any, names: Names) -> Any:
+    """Return `frozen` with each `Name` replaced according to `names`, in canonical order."""
+    if type(frozen) is not tuple or not frozen:
+        return frozen
+    kind = frozen[0]
+    if kind is Name:
+        return Name, names.get(frozen[1], frozen[1])
+    made = [rename(each, names) for each in frozen]
+    if all(one is other for one, other in zip(made, frozen, strict=True)):
+        return frozen
+    if kind in (set, frozenset):
+        made[1:] = sorted(made[1:], key=describe)
+    elif kind in _KEYED or kind is defaultdict:
+        first = 2 if kind is defaultdict else 1
+        if any(map(holds_name, made[first::2])):
+            made[first:] = pairs_in_order(made[first:])
+    return tuple(made)
+
+
+def rename_state(state: Any, names: Names) -> Any:
+    """Return the local `state` with each `Name` replaced according to `names`."""
+    if isinstance(state, ScriptState):
+        return state._replace(answers=tuple(rename(each, names) for each in state.answers))
+    assert isinstance(state, NodeState)
+    return state._replace(
+        fields=_renamed(state.fields, names),
+        unsynced=_images(state.unsynced, names),
+        synced=_images(state.synced, names),
+        timers=_timers(state.timers, names),
+        past=_renamed(state.past, names),
+    )
+
+
+def _timers(timers: tuple[str, ...], names: Names) -> tuple[str, ...]:
+    """Return `timers`, sorted, with the `names` in their data replaced."""
+    if not any(type(each) is DataTimer for each in timers):
+        return timers
+    made = [
+        DataTimer(each.name, rename(each.data, names)) if type(each) is DataTimer else each
+        for each in timers
+    ]
+    return tuple(sorted(made))
+
+
+def _renamed(values: tuple[Frozen, ...], names: Names) -> tuple[Frozen, ...]:
+    return tuple([rename(each, names) for each in values])
+
+
+def _images(images: tuple[Image, ...], names: Names) -> tuple[Image, ...]:
+    return tuple(image._replace(values=_renamed(image.values, names)) for image in images)
+
+
+def _rename_operation(operation: Operation | None, names: Names) -> Operation | None:
+    if operation is None or operation.client not in names:
+        return operation
+    return Operation(Name(names[operation.client]), operation.number)
+
+
+def _rename_lane(lane: str, names: Names) -> str:
+    # An abandoned call has its own lane, such as `c1~1`.
+    client, mark, number = lane.partition("~")
+    return names.get(client, client) + mark + number
+
+
+def rename_history(history: History, names: Names) -> History:
+    """Return `history` with `names` replaced, both as clients and inside calls."""
+
+    def value(given: Any) -> Any:
+        return thaw(rename(freeze(given), names))
+
+    lanes = []
+    for lane, calls in history.lanes:
+        renamed = _rename_lane(lane, names)
+        made = [
+            Call(
+                renamed,
+                value(call.operation),
+                tuple(sorted((_rename_lane(other, names), last) for other, last in call.after)),
+                call.done,
+                value(call.result),
+            )
+            for call in calls
+        ]
+        lanes.append((renamed, tuple(made)))
+    return History(tuple(sorted(lanes, key=lambda entry: entry[0])))
+
+
+class Symmetry:
+    """The declared sets of symmetric processes of one `Tables`, and their swaps.
+
+    `sets` holds slots in ascending order, and `swaps` the pairs of neighbours in each set. Methods
+    take a swap as its index in `swaps`, and work on the numbers of the tables. Raises
+    `ScenarioError` if two processes of a set differ in class, function or initial values.
+    """
+
+    def __init__(self, tables: Tables, names: tuple[tuple[str, ...], ...]) -> None:
+        self.tables = tables
+        self.names = names
+        self.sets = tuple(tuple(sorted(tables.slot_of[name] for name in each)) for each in names)
+        self.swaps = [pair for slots in self.sets for pair in pairwise(slots)]
+        self._set_of = {slot: at for at, slots in enumerate(self.sets) for slot in slots}
+        self._names = [
+            {tables.names[a]: tables.names[b], tables.names[b]: tables.names[a]}
+            for a, b in self.swaps
+        ]
+        self._known: list[dict[tuple[Any, ...], int]] = [{} for _ in self.swaps]
+        self._seen: dict[tuple[Any, ...], int] = {}
+        self._signatures = Numbering()
+        for swap in range(len(self.swaps)):
+            self._check_kinds(swap)
+            for side in tables.fault_budgets.splits:
+                tables.fault_budgets.side_like(frozenset(self.slot(swap, slot) for slot in side))
+
+    def __str__(self) -> str:
+        return ", ".join(" ".join(names) for names in self.names)
+
+    def _check_kinds(self, swap: int) -> None:
+        one, other = (self.tables.processes[slot] for slot in self.swaps[swap])
+        if isinstance(one, NodeProcess) and isinstance(other, NodeProcess):
+            same = one.kind is other.kind
+            same = same and _renamed(one.made_with, self._names[swap]) == other.made_with
+        else:
+            same = type(one) is type(other) and (
+                one.script.function,  # type: ignore[union-attr]
+                rename(one.script.arguments, self._names[swap]),  # type: ignore[union-attr]
+            ) == (other.script.function, other.script.arguments)  # type: ignore[union-attr]
+        if not same:
+            raise ScenarioError(
+                f"World.of(symmetric=...): {one.name} and {other.name} are not symmetric: they "
+                'have different classes, functions or initial values; write Name("n1") for a '
+                "value that refers to one of them, and a frozenset for several"
+            )
+
+    # -- images ----------------------------------------------------------------------------------
+
+    def slot(self, swap: int, slot: int) -> int:
+        """Return the slot that process `slot` has after `swap`."""
+        one, other = self.swaps[swap]
+        return other if slot == one else one if slot == other else slot
+
+    def state(self, swap: int, slot: int, state: int) -> int:
+        """Return the image of the local `state`, in the numbering of the image of `slot`."""
+        known = self._known[swap].get(("state", slot, state))
+        if known is None:
+            tables = self.tables
+            value = rename_state(tables.states[slot].values[state], self._names[swap])
+            known = tables.states[self.slot(swap, slot)].number(value)
+            self._known[swap]["state", slot, state] = known
+        return known
+
+    def envelope(self, swap: int, number: int) -> int:
+        """Return the number of the image of message `number`."""
+        known = self._known[swap].get(("envelope", number))
+        if known is None:
+            names, each = self._names[swap], self.tables.envelopes.values[number]
+            known = self.tables.envelopes.sent(
+                self.slot(swap, each.source),
+                self.slot(swap, each.target),
+                rename(each.message, names),
+                _rename_operation(each.operation, names),
+            )
+            self._known[swap]["envelope", number] = known
+        return known
+
+    def cell(self, swap: int, slot: int, cell: int) -> int:
+        """Return the image of `cell`, in the numbering of the image of `slot`."""
+        known = self._known[swap].get(("cell", slot, cell))
+        if known is None:
+            at = self.tables.cells[slot].values[cell]
+            image = Cell(self.state(swap, slot, at.state), self._inbox(swap, at.inbox))
+            known = self.tables.cells[self.slot(swap, slot)].number(image)
+            self._known[swap]["cell", slot, cell] = known
+        return known
+
+    def _inbox(self, swap: int, inbox: Inbox) -> Inbox:
+        tables, made = self.tables, ()
+        for number, copies in tables.network.waiting(inbox):
+            image = self.envelope(swap, number)
+            source = tables.envelopes.values[image].source
+            for _ in range(copies):
+                made = tables.network.put(made, image, source, tables.envelopes.rank)
+        return made
+
+    def batch(self, swap: int, number: int) -> tuple[Any, ...]:
+        """Return the image of batch `number` (messages or a link cut) as a value, not a number."""
+        batch = self.tables.batches.values[number]
+        if batch and batch[0] == "cut":
+            return ("cut", self.slot(swap, batch[1]))
+        return tuple(self.envelope(swap, each) for each in batch)
+
+    def records(self, swap: int, number: int) -> tuple[Any, ...]:
+        """Return the image of the batch `number` of history records as a value, not a number."""
+        names = self._names[swap]
+        return tuple(
+            (what, names.get(client, client), rename(frozen, names))
+            for what, client, frozen in self.tables.record_batches.values[number]
+        )
+
+    def history(self, swap: int, history: int) -> int:
+        """Return the number of the image of `history`."""
+        known = self._known[swap].get(("history", history))
+        if known is None:
+            value = rename_history(self.tables.histories.values[history], self._names[swap])
+            known = self._known[swap]["history", history] = self.tables.histories.number(value)
+        return known
+
+    def ledger(self, swap: int, ledger: int) -> int:
+        """Return the image of `ledger`. Raises `ScenarioError` if its partition is undeclared."""
+        known = self._known[swap].get(("ledger", ledger))
+        if known is None:
+            value: Ledger = self.tables.fault_budgets.values[ledger]
+            side = frozenset(self.slot(swap, slot) for slot in value.cut)
+            image = value._replace(cut=self.tables.fault_budgets.side_like(side))
+            known = self._known[swap]["ledger", ledger] = self.tables.fault_budgets.number(image)
+        return known
+
+    def world(self, swap: int, numbers: tuple[int, ...]) -> tuple[int, ...]:
+        """Return the image of the world `numbers`. A history of -1 (not tracked) stays -1."""
+        made = [*numbers]
+        for slot, cell in enumerate(numbers[:-2]):
+            made[self.slot(swap, slot)] = self.cell(swap, slot, cell)
+        made[-2] = self.ledger(swap, numbers[-2])
+        made[-1] = numbers[-1] if numbers[-1] < 0 else self.history(swap, numbers[-1])
+        return tuple(made)
+
+    # -- signatures ------------------------------------------------------------------------------
+
+    def state_signature(self, slot: int, state: int, sought: int) -> int:
+        """Return a number for how `state` refers to the symmetric process `sought`.
+
+        `sought` may be `slot` itself. If a permutation maps one pair of a state and a process to
+        another, both pairs have the same number. The converse need not be true.
+        """
+        known = self._seen.get(("state", slot, state, sought))
+        if known is None:
+            value = rename_state(self.tables.states[slot].values[state], self._view(slot, sought))
+            known = self._signatures.number((self._set_of.get(slot, -1 - slot), value))
+            self._seen["state", slot, state, sought] = known
+        return known
+
+    def envelope_signature(self, number: int, sought: int) -> int:
+        """Like `state_signature`, for the message `number` and its receiver."""
+        known = self._seen.get(("envelope", number, sought))
+        if known is None:
+            each: Envelope = self.tables.envelopes.values[number]
+            view = self._view(each.target, sought)
+            client = each.operation.client if each.operation else ""
+            known = self._signatures.number(
+                (
+                    view.get(self.tables.names[each.source], each.source),
+                    rename(each.message, view),
+                    each.operation and (view.get(client, client), each.operation.number),
+                )
+            )
+            self._seen["envelope", number, sought] = known
+        return known
+
+    def signature(self, slot: int, cell: int, sought: int) -> int:
+        """Like `state_signature`, for a cell: a local state and its inbox."""
+        known = self._seen.get(("cell", slot, cell, sought))
+        if known is None:
+            at: Cell = self.tables.cells[slot].values[cell]
+            state = self.state_signature(slot, at.state, sought)
+            inbox = self._inbox_signature(at.inbox, sought)
+            known = self._signatures.number(("cell", state, inbox))
+            self._seen["cell", slot, cell, sought] = known
+        return known
+
+    def _inbox_signature(self, inbox: Inbox, sought: int) -> tuple[Any, ...]:
+        waiting = [
+            (self.envelope_signature(number, sought), copies)
+            for number, copies in self.tables.network.waiting(inbox)
+        ]
+        # Ignore the order within FIFO queues. That makes the signature coarser, which is safe.
+        return tuple(sorted(waiting))
+
+    def _view(self, slot: int, sought: int) -> Names:
+        """Map each symmetric name to a placeholder, relative to `slot` and `sought`."""
+        names = self.tables.names
+        view = {names[other]: f"set {at}" for other, at in self._set_of.items()}
+        view[names[sought]] = _SOUGHT
+        if slot in self._set_of:
+            view[names[slot]] = _OWN
+        return view
+
+    # -- symmetry of initial states --------------------------------------------------------------
+
+    def check_first(self, numbers: tuple[int, ...]) -> None:
+        """Raise `ScenarioError` unless every swap leaves the initial state `numbers` unchanged."""
+        for swap in range(len(self.swaps)):
+            image = self.world(swap, numbers)
+            if image != numbers:
+                one, other = (self.tables.names[slot] for slot in self.swaps[swap])
+                raise ScenarioError(
+                    f"World.of(symmetric=...): {one} and {other} are not symmetric: after all "
+                    f"nodes have started, {next(self._differences(numbers, image))}; anything "
+                    "that depends on the order of names (a list of them, the first peer) breaks "
+                    "symmetry: use a set, or a dict keyed by name"
+                )
+
+    def is_closed(self, worlds: Collection[tuple[int, ...]]) -> bool:
+        """Return whether the set `worlds` is closed under all swaps."""
+        swaps = range(len(self.swaps))
+        return all(self.world(swap, world) in worlds for world in worlds for swap in swaps)
+
+    def _differences(self, numbers: tuple[int, ...], image: tuple[int, ...]) -> Iterator[str]:
+        tables = self.tables
+        for slot, cell in enumerate(numbers[:-2]):
+            other = image[slot]
+            is_in, was_in = (tables.cells[slot].values[each].state for each in (cell, other))
+            name, texts = tables.names[slot], tables.state_text(slot, is_in)
+            for (field, text), (_, swapped) in zip(
+                texts, tables.state_text(slot, was_in), strict=True
+            ):
+                if text != swapped:
+                    yield f"{name}.{field} is {text:.80}, but {swapped:.80} if they are swapped"
+            if cell != other:
+                yield f"the messages in flight to {name} differ when they are swapped"
+        yield "the faults or the history differ when they are swapped"

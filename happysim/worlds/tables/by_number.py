@@ -1,0 +1,40 @@
+"""Caches for frequent lookups by number. Each is a dict that computes its missing entries."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from happysim.content.freeze import Frozen
+from happysim.worlds.tables.envelopes import Envelopes
+from happysim.worlds.tables.rows import Envelope, Numbering
+
+
+class FieldsByCell(dict[int, tuple[Frozen, ...]]):
+    """Maps a cell of one node to the frozen values of its fields."""
+
+    def __init__(self, cells: Numbering, states: Numbering) -> None:
+        super().__init__()
+        self.cells, self.states = cells, states
+
+    def __missing__(self, cell: int) -> tuple[Frozen, ...]:
+        fields: tuple[Frozen, ...] = self.states.values[self.cells.values[cell].state].fields
+        self[cell] = fields
+        return fields
+
+
+class LetterLines(dict[tuple[int, int], str]):
+    """Maps a message in flight to one process, and its count, to its line in a world's text."""
+
+    def __init__(self, envelopes: Envelopes, names: Sequence[str], target: str) -> None:
+        super().__init__()
+        self.envelopes, self.names, self.target = envelopes, names, target
+
+    def __missing__(self, waiting: tuple[int, int]) -> str:
+        line = self[waiting] = f"in flight: {self.text(waiting)}"
+        return line
+
+    def text(self, waiting: tuple[int, int]) -> str:
+        """Return the route and the text of a message."""
+        envelope: Envelope = self.envelopes.values[waiting[0]]
+        times = f" ({waiting[1]} times)" if waiting[1] > 1 else ""
+        return f"{self.names[envelope.source]} -> {self.target} {envelope.text}{times}"

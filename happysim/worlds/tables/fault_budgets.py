@@ -1,0 +1,150 @@
+"""The fault state of a world, called its ledger: the remaining budgets and the partition."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import combinations
+
+from happysim.errors import ScenarioError
+from happysim.model.choice import BUDGETS, Choice, Faults, Kind
+from happysim.step.process import NodeProcess, Process
+from happysim.worlds.tables.rows import (
+    CRASHES,
+    FAIL,
+    HEAL,
+    IGNORED,
+    PAID,
+    PARTITION,
+    RESTARTS,
+    Ledger,
+    Numbering,
+)
+
+
+class FaultBudgets(Numbering):
+    """Numbers the ledgers of one `Tables`. In ledger 0, no budget has been used."""
+
+    def __init__(self, processes: Sequence[Process], faults: Faults) -> None:
+        super().__init__(Ledger(faults.budgets))
+        self.faults = faults
+        self.names = [each.name for each in processes]
+        # Slots of nodes: client scripts reach both sides of a partition.
+        self._nodes = [at for at, each in enumerate(processes) if isinstance(each, NodeProcess)]
+        self.splits = self._sides()
+        self.paid: dict[tuple[int, int], int] = {}
+        self.known_moves: dict[int, tuple[int, ...]] = {}
+
+    def pay(self, ledger: int, cost: int) -> int:
+        """Return the ledger after a fault of this `cost`, or -1 if no budget is left."""
+        known = self.paid.get((ledger, cost))
+        if known is None:
+            known = self.paid[ledger, cost] = self._pay(self.values[ledger], cost)
+        return known
+
+    def _pay(self, ledger: Ledger, cost: int) -> int:
+        if cost == IGNORED:
+            return self.number(ledger)
+        if cost == FAIL:
+            return self.number(ledger._replace(down=ledger.down + 1))
+        down = ledger.down + (cost in CRASHES) - (cost in RESTARTS)
+        left = zip(BUDGETS, ledger.budgets, strict=True)
+        budgets = tuple(budget - (name in PAID[cost]) for name, budget in left)
+        if min(budgets) < 0 or (cost in CRASHES and down > self.faults.down_max):
+            return -1
+        return self.number(ledger._replace(budgets=budgets, down=down))
+
+    def was_paid(self, budget: int) -> bool:
+        """Return whether a fault with index `budget` in `Faults.budgets` was ever injected."""
+        name = list(BUDGETS)[budget]
+        return any(
+            name in PAID.get(cost, ()) and after >= 0 for (_, cost), after in self.paid.items()
+        ) or (
+            budget + 1 in (PARTITION, HEAL)
+            and any(ledger.budgets[budget] != self.faults.budgets[budget] for ledger in self.values)
+        )
+
+    def network_faults(self, ledger: int) -> list[tuple[int, Choice]]:
+        """Return the enabled partitions and heals, each as (next ledger, choice)."""
+        value: Ledger = self.values[ledger]
+        made = []
+        if value.budgets[PARTITION - 1] and not value.cut:
+            for side in self.splits:
+                after = Ledger(_less(value.budgets, PARTITION), value.down, side)
+                choice = Choice(Kind.PARTITION, what=self.cut_text(side))
+                made.append((self.number(after), choice))
+        if value.budgets[HEAL - 1] and value.cut:
+            after = Ledger(_less(value.budgets, HEAL), value.down)
+            made.append((self.number(after), Choice(Kind.HEAL)))
+        return made
+
+    def moves(self, ledger: int) -> tuple[int, ...]:
+        """Return the ledgers that a partition or a heal leads to from `ledger`."""
+        known = self.known_moves.get(ledger)
+        if known is None:
+            known = tuple(after for after, _ in self.network_faults(ledger))
+            self.known_moves[ledger] = known
+        return known
+
+    def cut_text(self, side: frozenset[int]) -> str:
+        """Format the partition that isolates `side`, as in `n1 | n2 n3`."""
+        return " | ".join(map(" ".join, self.sides(side)))
+
+    def sides(self, side: frozenset[int]) -> tuple[tuple[str, ...], ...]:
+        """Return the names of the nodes in `side`, and those of the others."""
+        here = tuple(self.names[slot] for slot in self._nodes if slot in side)
+        return here, tuple(self.names[slot] for slot in self._nodes if slot not in side)
+
+    def blocked(self, ledger: int, source: int, target: int) -> bool:
+        """Return whether a partition blocks messages from `source` to `target`."""
+        cut = self.values[ledger].cut
+        if not cut or source not in self._nodes or target not in self._nodes:
+            return False
+        return (source in cut) != (target in cut)
+
+    def side_like(self, side: frozenset[int]) -> frozenset[int]:
+        """Return the side that represents the partition between `side` and the other nodes.
+
+        Raises `ScenarioError` if that partition is not declared.
+        """
+        if not side:
+            return side
+        rest = frozenset(self._nodes) - side
+        known = next((each for each in self.splits if each in (side, rest)), None)
+        if known is None:
+            raise ScenarioError(
+                f"Faults(splits=...) lacks the partition {self.cut_text(side)}, but lists a "
+                "symmetric one; list both, or leave splits out"
+            )
+        return known
+
+    def _sides(self) -> list[frozenset[int]]:
+        """Return one side of each distinct partition to explore."""
+        nodes = self._nodes
+        if not self.faults.partitions:
+            return []
+        if self.faults.splits:
+            sides = [self._named_side(names) for names in self.faults.splits]
+        else:
+            # The first node is always on the far side, so each split is listed once.
+            rest = nodes[1:]
+            sizes = range(1, len(nodes))
+            sides = [frozenset(side) for size in sizes for side in combinations(rest, size)]
+        once: dict[frozenset[frozenset[int]], frozenset[int]] = {}
+        for side in sides:
+            once.setdefault(frozenset({side, frozenset(nodes) - side}), side)
+        return list(once.values())
+
+    def _named_side(self, names: tuple[str, ...]) -> frozenset[int]:
+        slots = {self.names[slot]: slot for slot in self._nodes}
+        for name in names:
+            if name not in slots:
+                raise ScenarioError(f"Faults(splits=...): {name!r} is not a node of this world")
+        side = frozenset(slots[name] for name in names)
+        if not side or side == set(self._nodes):
+            where = "is empty" if not side else "leaves no node on the other side"
+            raise ScenarioError(f"Faults(splits=...): the side {names!r} {where}")
+        return side
+
+
+def _less(budgets: tuple[float, ...], cost: int) -> tuple[float, ...]:
+    return tuple(budget - (at == cost - 1) for at, budget in enumerate(budgets))

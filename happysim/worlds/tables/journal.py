@@ -1,0 +1,155 @@
+"""A journal of the local steps that the tables have computed, in order, for checkpoints.
+
+Numbers depend on the order of discovery. To reproduce them in another process, `redo` computes the
+same steps in the same order, and compares their effects by value.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from hashlib import blake2b
+from typing import TYPE_CHECKING, Any
+
+from happysim.content.describe import describe
+from happysim.errors import CheckpointError
+from happysim.worlds.tables.rows import Effect, Ledger
+from happysim.worlds.texts import state_texts
+
+if TYPE_CHECKING:
+    from happysim.worlds.tables.tables import Tables
+
+# The kinds of entries: DELIVER (slot, local state, message), OWN (slot, local state, 0) and RECORD
+# (history, batch, 0).
+DELIVER, OWN, RECORD = range(3)
+Entry = tuple[int, int, int, int]
+
+_DIGEST_BYTES = 8
+
+
+class HasCrashPoints(CheckpointError):
+    """A step differs from the journal, and its node can crash inside that step."""
+
+
+def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> None:
+    """Recompute the journal's `entries` in `tables`, and compare them with `digests`.
+
+    Raises `CheckpointError` if a step now has other effects, or if `tables` have already been used
+    for other steps.
+    """
+    known = tables.journal
+    if any(ours != theirs for ours, theirs in zip(known, entries, strict=False)):
+        raise CheckpointError(
+            "this world has already been used by another kind of search; create a new one"
+        )
+    for entry, digest in zip(entries, digests, strict=True):
+        try:
+            _compute(tables, entry)
+            again = digest_of(tables, entry)
+        except (IndexError, KeyError):
+            again = ""
+        if again != digest:
+            kind = HasCrashPoints if again and _has_crash_points(tables, entry) else CheckpointError
+            raise kind(
+                f"{_entry_text(tables, entry)} behaves differently than when the checkpoint was "
+                "written: the protocol has changed, or is not deterministic; start a new search"
+            )
+
+
+def _has_crash_points(tables: Tables, entry: Entry) -> bool:
+    return entry[0] != RECORD and any(each.choice.crashing for each in _effects(tables, entry))
+
+
+def _effects(tables: Tables, entry: Entry) -> Iterable[Effect]:
+    what, one, other, third = entry
+    if what == DELIVER:
+        return tables.delivery_effects(one, other, third)
+    own, faults = tables.own_effects(one, other)
+    return [*own, *faults]
+
+
+def _compute(tables: Tables, entry: Entry) -> None:
+    if entry[0] == RECORD:
+        tables.record(*entry[1:3])
+    else:
+        _effects(tables, entry)
+
+
+def digest_of(tables: Tables, entry: Entry) -> str:
+    """Return a short hash of the effects of `entry`, covering both values and numbers."""
+    what, one, other, _ = entry
+    made = blake2b(repr(entry).encode(), digest_size=_DIGEST_BYTES)
+    if what == RECORD:
+        made.update(repr(tables.record(one, other)).encode())
+        return made.hexdigest()
+    for effect in _effects(tables, entry):
+        made.update(_effect_text(tables, one, effect).encode())
+    return made.hexdigest()
+
+
+def _effect_text(tables: Tables, slot: int, effect: Effect) -> str:
+    parts: list[Any] = [*effect[:5], str(effect.choice), str(effect.raised), effect.idle]
+    if effect.raised is None:
+        parts += state_texts(tables.processes[slot], tables.states[slot].values[effect.state])
+        parts += [_envelope_text(tables, envelope) for envelope in effect.own]
+        for _, batch in effect.sends:
+            numbers = tables.batches.values[batch]
+            cut = bool(numbers) and numbers[0] == "cut"
+            parts += [numbers] if cut else [_envelope_text(tables, each) for each in numbers]
+        for what, client, frozen in tables.record_batches.values[effect.record]:
+            parts.append((what, client, describe(frozen)))
+    return repr(parts)
+
+
+def _envelope_text(tables: Tables, envelope: int) -> tuple[int, int, str]:
+    value = tables.envelopes.values[envelope]
+    return value.source, value.target, value.text
+
+
+def _entry_text(tables: Tables, entry: Entry) -> str:
+    """Describe `entry` for an error message."""
+    what, slot, _, envelope = entry
+    if what == RECORD:
+        return "the history"
+    if slot not in range(len(tables.names)):
+        return "a process"
+    name = tables.names[slot]
+    if what == DELIVER and envelope < len(tables.envelopes):
+        return f"{name}, given {tables.envelopes.values[envelope].text},"
+    return name
+
+
+# -- ledgers, which are small enough to be saved by value ------------------------------------------
+
+
+def ledgers_as_data(tables: Tables) -> dict[str, Any]:
+    """Return the numbered ledgers and the transitions between them, as JSON data."""
+    ledgers = tables.fault_budgets
+    values = [
+        [[None if math.isinf(each) else each for each in value.budgets], value.down, [*value.cut]]
+        for value in ledgers.values
+    ]
+    return {
+        "values": values,
+        "paid": [[*key, after] for key, after in ledgers.paid.items()],
+        "moves": list(ledgers.known_moves.items()),
+    }
+
+
+def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
+    """Restore the numbering of ledgers from `data`. Raises `CheckpointError` on a mismatch."""
+    ledgers = tables.fault_budgets
+    for number, (budgets, down, cut) in enumerate(data["values"]):
+        left = tuple(math.inf if each is None else each for each in budgets)
+        # A checkpoint of an earlier release lacks the budgets that were added since.
+        left += (0,) * (len(tables.budgets) - len(left))
+        if ledgers.number(Ledger(left, down, frozenset(cut))) != number:
+            raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
+    for ledger, cost, after in data["paid"]:
+        if ledgers.pay(ledger, cost) != after:
+            raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
+    for ledger, after in data.get("moves", ()):
+        if ledgers.moves(ledger) != tuple(after):
+            raise CheckpointError(
+                "the partitions of the scenario differ from those of the checkpoint"
+            )

@@ -1,0 +1,404 @@
+"""The transition cache: each local step of a process is computed once.
+
+    (process, local state, event) -> (new local state, messages sent, history records)
+
+A protocol has many global states but few local ones, so its Python code runs only on a cache miss.
+Related techniques are LTSmin's transition caching and local model checking (Guerraoui and
+Yabandeh, 2011). `tables.py` combines these steps with inboxes, fault budgets and histories.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from typing import Any
+
+from happysim.content.freeze import Frozen
+from happysim.errors import HappysimError, NoClock, ProtocolError
+from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
+from happysim.model.disk import DiskFault
+from happysim.model.network import Delivery
+from happysim.model.note import joined, unexplored
+from happysim.model.program_control import RunsDiffer
+from happysim.model.raised import Misused
+from happysim.model.script import Operation
+from happysim.step.field_cache import FieldCache, can_cache
+from happysim.step.guard_error import GuardError
+from happysim.step.interrupted import interrupted
+from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
+from happysim.step.process import NodeProcess, Process
+from happysim.worlds.tables.envelopes import Envelopes
+from happysim.worlds.tables.journal import DELIVER, OWN, Entry
+from happysim.worlds.tables.past_keeper import PastKeeper
+from happysim.worlds.tables.rows import (
+    COST_OF,
+    COSTS,
+    CRASH,
+    FAIL,
+    FREE,
+    IGNORED,
+    NOWHERE,
+    RESTART,
+    Effect,
+    Envelope,
+    Numbering,
+)
+
+# The messages that a process sends to itself, and the batch that it sends to each other one.
+_Posted = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
+# Builds a named tuple from all its items in half the time of its constructor.
+_new = tuple.__new__
+# Aliases, because looking up an enum member is slow in Python 3.11.
+_DELIVER, _INVOKE, _CRASH = Kind.DELIVER, Kind.INVOKE, Kind.CRASH
+# A node with `MANY_STATES` local states gets a `FieldCache`. The count is checked once every
+# `_MISSES_A_LOOK` cache misses.
+MANY_STATES, _MISSES_A_LOOK = 1000, 512
+
+
+class LocalSteps:
+    """The numbered local states and messages of some processes, and the steps between them."""
+
+    def __init__(self, processes: Sequence[Process], network: Delivery, faults: Faults) -> None:
+        self.processes = tuple(processes)
+        # The object that computes the steps of each process.
+        self._runners: list[Process | FieldCache] = list(processes)
+        self.names = tuple(process.name for process in processes)
+        self.slot_of = {name: slot for slot, name in enumerate(self.names)}
+        self.network, self.faults, self.budgets = network, faults, faults.budgets
+        self._has_faults = any(faults.budgets)
+        slots = range(len(processes))
+        self.states = [Numbering() for _ in slots]
+        self.envelopes = Envelopes()
+        self.batches = Numbering(())
+        self.record_batches = Numbering(())
+        self.misses = 0
+        self.pasts: PastKeeper | None = None
+        # Called with the slot, the state and the delivered message, or None, of each new step.
+        self.on_computed: Callable[[int, int, int | None], None] | None = None
+        # Which steps were computed, in order.
+        self.journal: list[Entry] = []
+        # If set, a `ProtocolError` ends its step instead of the search, and is stored here under
+        # its message. See `Scenario`.
+        self.errors: dict[str, HappysimError] | None = None
+        self._deliveries: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
+        # Whether consuming an ignored message is a step. A search omits those steps if none of its
+        # properties depends on them; see `using_up`.
+        self.uses_up = True
+        # The outcomes of each delivery that change nothing.
+        self._ignored: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
+        self._own: list[dict[int, tuple[list[Effect], list[Effect]]]] = [{} for _ in slots]
+        self._events: list[dict[int, tuple[Event, ...]]] = [{} for _ in slots]
+        self._by_event: list[dict[tuple[int, Event], list[Effect]]] = [{} for _ in slots]
+        # Maps the messages that a step sends to `Effect.own` and `Effect.sends`.
+        self._posted: list[dict[tuple[Any, Any], _Posted]] = [{} for _ in slots]
+        # Maps an envelope to the event and the choice of its delivery.
+        self._arrivals: dict[int, tuple[Event, Choice]] = {}
+
+    @property
+    def assumptions(self) -> tuple[str, ...]:
+        """The assumptions that the node classes and their adopted objects report."""
+        nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
+        adopted = sorted({text for each in nodes for text in each.assumed})
+        return (*filter(None, (each.kind.happysim_assumption() for each in nodes)), *adopted)
+
+    @property
+    def held_fixed(self) -> tuple[str, ...]:
+        """Notes on the bounds within which programs were explored, and on omitted crashes."""
+        nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
+        found = [text for each in nodes for text in each.kind.happysim_held_fixed()]
+        if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
+            text = (
+                f"crashes inside the first on_start of {', '.join(names)} were not explored, "
+                "because it runs before the initial state; Faults(partial_sends=1) includes them"
+            )
+            found.append(unexplored(text))
+        return tuple(found)
+
+    def _hides_crashes(self, slot: int) -> bool:
+        """Return whether `World.of` has run an `on_start` of this node that has crash points."""
+        own, faults = self._own[slot].get(0, ([], []))
+        starts = [each for each in faults if each.choice.kind is Kind.START]
+        return len(own) == 1 and bool(starts) and not self.faults.partial_sends
+
+    @property
+    def gap(self) -> str:
+        """Why the exploration is incomplete, so that no property can hold; empty if it is not."""
+        nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
+        return joined(each.kind.happysim_gap() for each in nodes)
+
+    @property
+    def allows(self) -> tuple[str, ...]:
+        """The kinds of side effects that handlers may have; see `World.of`."""
+        return tuple(sorted(self.processes[0].site.allows))
+
+    @contextmanager
+    def using_up(self, uses_up: bool) -> Iterator[None]:
+        """Set, within a `with` block, whether consuming an ignored message is a step."""
+        before, self.uses_up = self.uses_up, uses_up
+        try:
+            yield
+        finally:
+            self.uses_up = before
+
+    def crash_effects(self, slot: int, state: int, wanted: str | None = None) -> list[Effect]:
+        """Return a process's possible crashes, if budgeted, or only the one with text `wanted`."""
+        made: list[Effect] = []
+        value = self.states[slot].values[state]
+        fails = isinstance(value, NodeState) and value.status == FAILING
+        if self.budgets[CRASH - 1] or fails:
+            for event in self.processes[slot].crashes(value):
+                assert isinstance(event.what, DiskFault)
+                choice = Choice(Kind.CRASH, self.names[slot], "", event.text)
+                if wanted in (None, event.text):
+                    is_free = fails and event.what.budget == "crashes"
+                    cost = FAIL if is_free else COSTS[event.what.budget]
+                    made += self.effects_of(slot, state, event, choice, cost)
+        return made
+
+    def disk_fills(self, slot: int, value: Any) -> Iterator[tuple[Event, Choice, int]]:
+        """Yield the steps that fill or free the disk of a process, if `Faults.fills` is set."""
+        process = self.processes[slot]
+        if self.faults.fills and isinstance(process, NodeProcess):
+            for event in process.disk_fills(value):
+                choice = Choice(Kind(event.kind), self.names[slot])
+                yield event, choice, COSTS[BUDGET_OF[choice.kind]]
+
+    def restarts(self, slot: int, value: Any) -> Iterator[tuple[Event, Choice, int]]:
+        """Yield each way in which a process can restart, if restarts have a budget."""
+        process = self.processes[slot]
+        if self.budgets[RESTART - 1] and isinstance(process, NodeProcess):
+            for event in process.restarts(value):
+                choice = Choice(Kind.RESTART, self.names[slot], "", event.text)
+                cost = COSTS[event.what.budget] if isinstance(event.what, DiskFault) else RESTART
+                yield event, choice, cost
+
+    def ignored_effects(self, slot: int, state: int, number: int) -> list[Effect]:
+        """Return the effects that only consume the ignored message `number`, if these are steps.
+
+        Call `delivery_effects` first.
+        """
+        if not self.uses_up:
+            return []
+        made = self._ignored[slot].get((state, number), [])
+        if made and made[0].cost != IGNORED:
+            # Converted lazily, because many searches do not need these.
+            made = [each._replace(cost=IGNORED) for each in made]
+            self._ignored[slot][state, number] = made
+        return made
+
+    def receives(self, slot: int, state: int) -> bool:
+        """Return whether process `slot` can receive messages in `state`, that is, is up."""
+        value = self.states[slot].values[state]
+        return not isinstance(value, NodeState) or value.status == UP
+
+    def delivery_effects(self, slot: int, state: int, number: int) -> list[Effect]:
+        """Return the cached effects of delivering message `number`, except those that ignore it.
+
+        Effects with a cost are crashes inside the handler.
+        """
+        known = self._deliveries[slot].get((state, number))
+        if known is None:
+            event, choice = self._arrivals.get(number) or self._arrival(number)
+            known = made = self.effects_of(slot, state, event, choice, FREE)
+            if (len(made) != 1 or made[0].idle) and not self.network.consumes_no_ops:
+                idle = made if len(made) == 1 else [each for each in made if each.idle]
+                if idle:
+                    self._ignored[slot][state, number] = idle
+                    known = [each for each in made if not each.idle] if len(made) > 1 else []
+            self._deliveries[slot][state, number] = known
+            self.journal.append((DELIVER, slot, state, number))
+            if self.on_computed is not None:
+                self.on_computed(slot, state, number)
+        return known
+
+    def _arrival(self, number: int) -> tuple[Event, Choice]:
+        envelope: Envelope = self.envelopes.values[number]
+        source, target = self.names[envelope.source], self.names[envelope.target]
+        event = Event("deliver", envelope.message, source, envelope.operation, (), envelope.stamp)
+        made = self._arrivals[number] = event, Choice(_DELIVER, target, source, envelope.text)
+        return made
+
+    def raising_effects(self, slot: int) -> Iterator[Effect]:
+        """Yield the steps of process `slot` computed so far in which a handler raised."""
+        known = [*self._deliveries[slot].values(), *(own for own, _ in self._own[slot].values())]
+        known += [faults for _, faults in self._own[slot].values()]
+        return (effect for effects in known for effect in effects if effect.raised is not None)
+
+    def free_effects(self, slot: int) -> Iterator[tuple[int, int, Effect]]:
+        """Yield the steps of process `slot` computed so far, other than faults.
+
+        Each is (local state before it, delivered message or `NOWHERE`, effect).
+        """
+        for known in (self._deliveries[slot], self._ignored[slot]):
+            for (state, envelope), effects in known.items():
+                yield from ((state, envelope, e) for e in effects if not e.choice.crashing)
+        for state, (own, _) in self._own[slot].items():
+            yield from ((state, NOWHERE, effect) for effect in own)
+
+    def own_effects(self, slot: int, state: int) -> tuple[list[Effect], list[Effect]]:
+        """Return the steps that a process can take by itself, and its faults, such as crashes."""
+        known = self._own[slot].get(state)
+        if known is None:
+            value = self.states[slot].values[state]
+            own: list[Effect] = []
+            for event in self.events(slot, state):
+                own += self.event_effects(slot, state, event)
+            faults: list[Effect] = []
+            if self._has_faults or getattr(value, "status", UP) == FAILING:
+                faults += [each for each in own if each.cost]
+                own = [each for each in own if not each.cost] if faults else own
+                faults += self.fault_effects(slot, state)
+            known = self._own[slot][state] = own, faults
+            self.journal.append((OWN, slot, state, 0))
+            if self.on_computed is not None:
+                self.on_computed(slot, state, None)
+        return known
+
+    def fault_effects(self, slot: int, state: int) -> list[Effect]:
+        """Compute the crashes between handlers, the restarts and the disk faults of a process."""
+        value, faults = self.states[slot].values[state], self.crash_effects(slot, state)
+        for event, choice, cost in (*self.restarts(slot, value), *self.disk_fills(slot, value)):
+            faults += self.effects_of(slot, state, event, choice, cost)
+        return faults
+
+    def events(self, slot: int, state: int) -> tuple[Event, ...]:
+        """Return the spontaneous events that process `slot` has in `state`. They are cached."""
+        known = self._events[slot].get(state)
+        if known is None:
+            value = self.states[slot].values[state]
+            try:
+                known = tuple(self._runners[slot].events(value))
+            except GuardError as error:
+                known = (Event("act", error.action),)
+                choice = Choice(Kind.ACT, self.names[slot], "", error.action)
+                ended = self._numbered(slot, state, self._misused(error), choice, FREE)
+                self._by_event[slot][state, known[0]] = [ended]
+            self._events[slot][state] = known
+        return known
+
+    def event_effects(self, slot: int, state: int, event: Event) -> list[Effect]:
+        """Return the cached effects of one of `events`, without computing the others."""
+        key = state, event
+        known = self._by_event[slot].get(key)
+        if known is None:
+            what = str(event.what) if event.kind in ("fire", "act") else ""
+            choice = Choice(Kind(event.kind), self.names[slot], "", what)
+            known = self._by_event[slot][key] = self.effects_of(slot, state, event, choice, FREE)
+        return known
+
+    def effects_of(
+        self, slot: int, state: int, event: Event, choice: Choice, cost: int
+    ) -> list[Effect]:
+        """Run process `slot` on `event`, and return its numbered effects.
+
+        Crashes inside the handler come last, and only those with a new outcome are included. If
+        `choice.crashing` is set, only that crash is returned.
+        """
+        self.misses += 1
+        if not self.misses % _MISSES_A_LOOK:
+            self._cache_by_field()
+        before = self.states[slot].values[state]
+        made, crashes, wanted = [], list[Effect](), choice.crashing
+        if wanted:
+            choice = replace(choice, crashing="")
+        try:
+            outcomes = self._runners[slot].run(before, event)
+        except ProtocolError as error:
+            outcomes = [self._misused(error)]
+        for outcome in outcomes:
+            taken = choice
+            if choice.kind is _INVOKE and outcome.sends:
+                to, sent, operation = outcome.sends[0]
+                what = f"{to} {self.envelopes.text(sent, operation)}"
+                taken = Choice(_INVOKE, choice.node, choice.source, what, outcome.choosing)
+            elif outcome.choosing:
+                what = choice.what
+                taken = Choice(choice.kind, choice.node, choice.source, what, outcome.choosing)
+            made.append(self._numbered(slot, state, outcome, taken, cost))
+            if outcome.progress is not None:
+                crashes += self._crashes_inside(slot, state, outcome, taken, wanted)
+        if crashes and not wanted:
+            # Merge runs that differ only in choices that the handler made after the crash.
+            made += reversed({each[:5]: each for each in reversed(crashes)}.values())
+        return crashes if wanted else made
+
+    def _cache_by_field(self) -> None:
+        """Put a `FieldCache` in front of each node that has come to have many local states."""
+        for slot, process in enumerate(self.processes):
+            is_large = len(self.states[slot]) >= MANY_STATES
+            if is_large and self._runners[slot] is process and can_cache(process):
+                assert isinstance(process, NodeProcess)
+                with suppress(HappysimError):  # Its calls of `type` cannot be redirected.
+                    self._runners[slot] = FieldCache(process)
+
+    def _crashes_inside(
+        self, slot: int, state: int, outcome: Outcome, choice: Choice, wanted: str
+    ) -> Iterator[Effect]:
+        process = self.processes[slot]
+        assert isinstance(process, NodeProcess)
+        disk, is_ordered = process.at(outcome.state).disk, self.network.kind == "ordered"
+        for point, left in interrupted(disk, outcome, is_ordered, wanted):
+            crash = replace(choice, crashing=point.text)
+            effect = self._numbered(slot, state, left, crash, COST_OF[crash.budgets])
+            if is_ordered:
+                # Keep a link that carries a message from this handler, so that it can arrive.
+                sends = {**dict(self._cuts(slot)), **dict(effect.sends)}
+                effect = effect._replace(sends=tuple(sends.items()))
+            yield effect
+
+    def _cuts(self, slot: int) -> tuple[tuple[int, int], ...]:
+        """Return the sends that empty the links from `slot` on an ordered network."""
+        cut = self.batches.number(("cut", slot))
+        return tuple([(other, cut) for other in range(len(self.names)) if other != slot])
+
+    def _misused(self, error: ProtocolError) -> Outcome:
+        """Record `error` and return it as an outcome if `errors` is set. Otherwise raise it."""
+        if self.errors is None or isinstance(error, NoClock | RunsDiffer):
+            raise error
+        self.errors[str(error)] = error
+        return Outcome(None, raised=Misused("", str(error), ""))
+
+    def _numbered(
+        self, slot: int, before: int, outcome: Outcome, choice: Choice, cost: int
+    ) -> Effect:
+        """Convert `outcome` to an `Effect`. `before` is the number of the preceding state."""
+        # Unpack and build the tuples in one operation each: for many steps that is the only cost.
+        value, sent, records, _, raised, _, forged, _ = outcome
+        if raised is not None:
+            return Effect(-1, (), (), 0, cost, choice, raised, False)
+        states = self.states[slot]
+        # Most handler calls leave the node as it was.
+        if value is states.values[before]:
+            state = before
+        elif self.pasts is None:
+            state = states.number(value)
+        else:
+            state = self.pasts.number_after(slot, before, value)
+        if not (sent or records or forged or choice.kind is _CRASH):
+            return _new(Effect, (state, (), (), 0, cost, choice, None, state == before))
+        own, sends = self._posted[slot].get((sent, forged)) or self._post(slot, sent, forged)
+        if choice.kind is _CRASH and self.network.kind == "ordered":
+            sends = self._cuts(slot)
+        record = self.record_batches.number(records) if records else 0
+        return _new(Effect, (state, own, sends, record, cost, choice, None, False))
+
+    def _post(
+        self,
+        slot: int,
+        sent: tuple[tuple[str, Frozen, Operation | None], ...],
+        forged: tuple[tuple[str, str, Frozen], ...],
+    ) -> _Posted:
+        batches: dict[int, list[int]] = {}
+        for to, message, operation in sent:
+            target = self.slot_of[to]
+            number = self.envelopes.sent(slot, target, message, operation)
+            batches.setdefault(target, []).append(number)
+        for source, to, message in forged:
+            sender, target = self.slot_of[source], self.slot_of[to]
+            number = self.envelopes.sent(sender, target, message, None)
+            batches.setdefault(target, []).append(number)
+        own = tuple(batches.pop(slot, ()))
+        sends = [(target, self.batches.number(tuple(batch))) for target, batch in batches.items()]
+        made = self._posted[slot][sent, forged] = own, tuple(sends)
+        return made

@@ -1,0 +1,115 @@
+"""Translates a world into other tables, so that several initial states can share one set."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from happysim.errors import ScenarioError
+from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Faults, Kind, unlimited
+from happysim.step.process import NodeProcess
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.past import Past
+from happysim.worlds.tables.past_keeper import PastKeeper
+from happysim.worlds.tables.rows import Cell
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+
+def renumber(world: World, tables: Tables, loose: bool = False) -> World:
+    """Return `world` in the numbering of `tables`, which must have the same shape.
+
+    With `loose`, `tables` are the world's own with other fault budgets. Raises `ScenarioError` if
+    the shapes differ.
+    """
+    own = world.tables
+    if not loose and _shape(own) != _shape(tables):
+        raise ScenarioError(
+            "the initial states of a scenario must have the same nodes, classes, network, links "
+            "and faults; only field values may differ (and if nodes can crash, not the "
+            "constructor values of fields that are not durable, because a crash restores those)"
+        )
+    numbers = {}
+    for number, (source, target, message, operation, _, stamp) in enumerate(own.envelopes.values):
+        plain = tables.envelopes.sent(source, target, message, operation)
+        numbers[number] = plain if stamp is None else tables.envelopes.stamped(plain, stamp)
+    cells = []
+    for slot in range(len(world.cells)):
+        state = own.states[slot].values[world._cell(slot).state]
+        process = tables.processes[slot]
+        if loose and isinstance(process, NodeProcess):
+            state = process.at(state).disk.tracked(state)
+        if tables.pasts is not None:
+            state = tables.pasts.started(slot, state, own.pasts.pasts if own.pasts else ())
+        elif own.pasts is not None and isinstance(process, NodeProcess):
+            state = state._replace(past=())
+        cell = tables.cells[slot].number(Cell(tables.states[slot].number(state), ()))
+        waiting = own.network.waiting(world._cell(slot).inbox)
+        batch = tuple(numbers[number] for number, copies in waiting for _ in range(copies))
+        cells.append(tables.put(slot, cell, tables.batches.number(batch)) if batch else cell)
+    value = own.fault_budgets.values[world.ledger]
+    ledger = tables.fault_budgets.number(
+        value._replace(budgets=tables.faults.budgets) if loose else value
+    )
+    history = tables.histories.number(world.history)
+    made = World(tables, tuple(cells), ledger, history)
+    if own.first == world.numbers and not tables.first:
+        # It is the initial state of its own tables, so it is the initial state of these too.
+        tables.first = made.numbers
+    return made
+
+
+def loosened(tables: Tables) -> Tables:
+    """Return tables of the same shape, but with unlimited budgets for the faults of single nodes.
+
+    Disk faults are enabled only if `tables` declare them, because tracking them takes memory.
+    Partitions are not added, because their only effect is that messages are not delivered.
+    """
+    free: dict[str, Any] = {
+        name: unlimited
+        for name, kind in BUDGETS.items()
+        if kind not in (Kind.PARTITION, Kind.HEAL)
+        and (name not in NAMED_BUDGETS or getattr(tables.faults, name))
+    }
+    free["down_max"] = unlimited
+    faults = replace(tables.faults, **free, crashable=(), droppable=(), atlas=None)
+    return with_faults(tables, faults)
+
+
+def with_faults(tables: Tables, faults: Faults) -> Tables:
+    """Return new tables of the same shape as `tables`, but with these `faults`."""
+    processes = [
+        replace(each, faults=faults) if isinstance(each, NodeProcess) else replace(each)
+        for each in tables.processes
+    ]
+    made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
+    made.in_form = tables.in_form
+    if tables.pasts is not None:
+        made.pasts = PastKeeper(tables.pasts.pasts, made.processes, made.states)
+    return made
+
+
+def with_pasts(tables: Tables, pasts: Sequence[Past[Any]]) -> Tables:
+    """Return `tables` if they keep all of `pasts`, or else new ones of the same shape that do."""
+    kept = tables.pasts.pasts if tables.pasts else ()
+    if all(each in kept for each in pasts):
+        return tables
+    made = with_faults(tables, tables.faults)
+    made.pasts = PastKeeper([*dict.fromkeys((*kept, *pasts))], made.processes, made.states)
+    return made
+
+
+def _shape(tables: Tables) -> list[Any]:
+    shape: list[Any] = [tables.network.kind, tables.topology.content, tables.faults]
+    shape += [tables.symmetric, tables.allows]
+    for each in tables.processes:
+        if isinstance(each, ScriptProcess):
+            shape.append((each.name, each.script.function, each.script.arguments))
+        else:
+            # A crash restores a node's constructor values, so they are then part of the shape.
+            fields = zip(each.made_with, each.kind.happysim_durable, strict=True)
+            wipes = tables.faults.wipes
+            kept = [m for m, keeps in fields if wipes or (not keeps and tables.faults.crashes)]
+            shape.append((each.name, each.kind, kept))
+    return shape

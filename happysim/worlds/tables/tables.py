@@ -1,0 +1,286 @@
+"""Tables: every part of a world as a small number, as in SPIN's COLLAPSE compression.
+
+A process's *cell* is its local state together with its inbox. A world is one cell number for each
+process, one number for the *ledger* (remaining fault budgets, partition) and one for the history.
+A step of a world is a few lookups, built from the cached steps of `local_steps.py`.
+
+Numbers are private to one `Tables` and depend on the order of discovery. Nothing that a user sees
+may depend on them, so everything is ordered by value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from happysim.model.choice import Choice, Faults, Kind
+from happysim.model.network import Delivery, Inbox
+from happysim.model.node import Node
+from happysim.model.topology import Network
+from happysim.sandbox.hidden_state import HiddenState
+from happysim.step.process import NodeProcess, Process
+from happysim.worlds.client_history.history_table import HistoryTable
+from happysim.worlds.symmetry.symmetry import Symmetry
+from happysim.worlds.symmetry.symmetry_check import SymmetryCheck
+from happysim.worlds.tables.by_number import FieldsByCell, LetterLines
+from happysim.worlds.tables.fault_budgets import FaultBudgets
+from happysim.worlds.tables.journal import RECORD
+from happysim.worlds.tables.kernel_view import KernelView
+from happysim.worlds.tables.local_steps import LocalSteps
+from happysim.worlds.tables.rows import (
+    DROP,
+    DUPLICATE,
+    NOWHERE,
+    Cell,
+    Effect,
+    Envelope,
+    Move,
+    Numbering,
+)
+from happysim.worlds.texts import state_texts
+
+
+class Tables(LocalSteps):
+    """The numberings and cached transitions of all worlds of one shape.
+
+    A *shape* is the part of a scenario that never changes: the processes, their symmetry, the kind
+    of network, the fault budgets, and the topology with its links, which only a simulation uses.
+    """
+
+    def __init__(
+        self,
+        processes: Sequence[Process],
+        network: Delivery,
+        faults: Faults,
+        topology: Network | None = None,
+        symmetric: tuple[tuple[str, ...], ...] = (),
+    ) -> None:
+        super().__init__(processes, network, faults)
+        self.topology = Network(delivery=network) if topology is None else topology
+        slots = range(len(processes))
+        # How many local states of each process the search had visited before random runs added
+        # more. None if there were no random runs.
+        self.states_in_order: list[int] | None = None
+        # Set if a search stores the only node's states itself. Returns the first n of them.
+        self.first_states: Callable[[int], list[Any]] | None = None
+        self.cells = [Numbering() for _ in slots]
+        self.fields_by_cell = list(map(FieldsByCell, self.cells, self.states))
+        self.fault_budgets = FaultBudgets(processes, faults)
+        # Methods of the kernel's `Model` interface.
+        self.pay = self.fault_budgets.pay
+        self.blocked = self.fault_budgets.blocked
+        self.ledger_moves = self.fault_budgets.moves
+        self.histories = HistoryTable(self.record_batches)
+        # Whether a scenario has returned worlds that use these tables.
+        self.in_use = False
+        # A snapshot of the state that handlers can reach outside their fields, taken when a search
+        # began.
+        self.hidden_state: HiddenState | None = None
+        # The numbers of the initial state that `World.of` returned.
+        self.first: tuple[int, ...] = ()
+        # One cache for each value of `uses_up`.
+        self._moves: dict[bool, list[dict[int, tuple[tuple[Move, ...], tuple[Move, ...]]]]] = {
+            uses_up: [{} for _ in slots] for uses_up in (True, False)
+        }
+        self._recorded: dict[tuple[int, int], int] = {}
+        # The class of each node that cannot be upgraded, otherwise None.
+        self.fixed_kinds = tuple(
+            each.kind if isinstance(each, NodeProcess) and not each.upgrades else None
+            for each in self.processes
+        )
+        self._slots_of: dict[type[Node], tuple[int, ...]] = {}
+        self.letter_lines = [LetterLines(self.envelopes, self.names, name) for name in self.names]
+        self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
+        self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
+        self.costly_slots = frozenset(
+            slot for slot, kind in enumerate(self.fixed_kinds) if kind and kind.happysim_is_costly
+        )
+        controls = (kind.happysim_control for kind in self.fixed_kinds if kind)
+        self.programs = next(filter(None, controls), None)
+        self.externals = {
+            slot: kind.happysim_external
+            for slot, each in enumerate(self.processes)
+            if (kind := getattr(each, "kind", None)) and kind.happysim_external
+        }
+        # See `Scenario`.
+        self.kept_apart: dict[str, str] = {}
+        # The programs that share a state, by slot (`joint.py`), and a function that returns the
+        # initial state with the programs in a given form.
+        self.joint: dict[int, Any] = {}
+        self.in_form: Callable[[str], Any] | None = None
+        self.symmetric = symmetric
+        self.symmetry = Symmetry(self, symmetric) if symmetric else None
+        self.symmetry_check = None if self.symmetry is None else SymmetryCheck(self, self.symmetry)
+        self.on_computed = self.symmetry_check.note if self.symmetry_check else None
+
+    def __getstate__(self) -> dict[str, Any]:
+        """Leave out the caches by fields, whose classes and kernel cannot be pickled."""
+        return vars(self) | {"first_states": None, "_runners": list(self.processes)}
+
+    @property
+    def kernel_view(self) -> KernelView:
+        """The local steps, for a kernel that manages inboxes itself."""
+        return KernelView(self)
+
+    def checking_symmetry(self, symmetric: bool) -> AbstractContextManager[None]:
+        """Return a context that compares each local step with its images, if `symmetric` is set.
+
+        Inside it, an asymmetric step raises `ScenarioError`.
+        """
+        if self.symmetry_check is None or not symmetric:
+            return nullcontext()
+        return self.symmetry_check.at_once()
+
+    def states_seen(self, slot: int, count: int) -> list[Any]:
+        """Return the first `count` local states of a process that a search has visited."""
+        if self.first_states is not None:
+            return self.first_states(count)
+        if self.states_in_order is not None:
+            count = min(count, self.states_in_order[slot])
+        return self.states[slot].values[:count]
+
+    def slots_of(self, kind: type[Node]) -> tuple[int, ...] | None:
+        """Return the slots of the nodes that are a `kind`, or None if any node can be upgraded."""
+        known = self._slots_of.get(kind, ())
+        if known == ():
+            nodes = [(n, p) for n, p in enumerate(self.processes) if isinstance(p, NodeProcess)]
+            if any(process.upgrades for _, process in nodes):
+                return None
+            found = tuple(slot for slot, process in nodes if issubclass(process.kind, kind))
+            known = self._slots_of[kind] = found
+        return known
+
+    # -- moves of a cell -------------------------------------------------------------------------
+
+    def moves(self, slot: int, cell: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
+        """Return the free steps and the faults of process `slot` from `cell`, in value order."""
+        moves = self._moves[self.uses_up][slot]
+        known = moves.get(cell)
+        if known is None:
+            known = moves[cell] = self._compute_moves(slot, cell)
+        return known
+
+    def message_named(self, source: int, slot: int, text: str, inbox: Inbox) -> int:
+        """Return the message that a choice with this text means in `inbox`, or `NOWHERE`."""
+        return self.envelopes.with_text(source, slot, text)
+
+    def fault_texts(self, slot: int, cell: int, kind: Kind) -> list[str]:
+        """Return the text of each way in which a process can crash or restart, as `kind` says."""
+        process, value = self.processes[slot], self.states[slot].values[self.state(slot, cell)]
+        if not isinstance(process, NodeProcess):
+            return []
+        ways = process.crashes(value) if kind is Kind.CRASH else process.restarts(value)
+        return [event.text for event in ways]
+
+    def _compute_moves(self, slot: int, number: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
+        state, inbox = self.cells[slot].values[number]
+        network = self.network
+        free: list[Move] = []
+        # Deliveries with a cost: the node crashes in the handler, or ignores the message.
+        costly: list[Move] = []
+        if self.receives(slot, state):
+            known = self._deliveries[slot]
+            for envelope in network.heads(inbox):
+                effects = known.get((state, envelope))
+                if effects is None:
+                    effects = self.delivery_effects(slot, state, envelope)
+                if effects:
+                    source = self.envelopes.values[envelope].source
+                    rest = network.take(inbox, envelope, source)
+                    for effect in effects:
+                        move = self.move(slot, rest, effect, source)
+                        (costly if effect.cost else free).append(move)
+                if self.uses_up and (unused := self.ignored_effects(slot, state, envelope)):
+                    source = self.envelopes.values[envelope].source
+                    rest = network.drop(inbox, envelope, source)
+                    costly += [self.move(slot, rest, effect, source) for effect in unused]
+        own, faults = self.own_effects(slot, state)
+        free += [self.move(slot, inbox, effect) for effect in own]
+        return tuple(free), (*costly, *self.faults_of(slot, state, inbox, faults))
+
+    def move(self, slot: int, inbox: Inbox, effect: Effect, source: int = NOWHERE) -> Move:
+        """Apply `effect` to a cell. `inbox` is the inbox without any message just delivered."""
+        if effect.raised is not None:
+            return Move(-1, (), 0, effect.cost, source, effect.choice, effect.raised)
+        if effect.cost and effect.choice.is_crash:
+            inbox = self.network.cut(inbox, None)
+        for number in effect.own:
+            inbox = self.network.put(inbox, number, slot, self.envelopes.rank)
+        after = self.cells[slot].number(Cell(effect.state, inbox))
+        return Move(after, effect.sends, effect.record, effect.cost, source, effect.choice)
+
+    def faults_of(
+        self,
+        slot: int,
+        state: int,
+        inbox: Inbox,
+        own: list[Effect],
+        messages: Iterable[int] | None = None,
+    ) -> Iterator[Move]:
+        """Yield the drops and duplications of the messages in `inbox`, then the faults `own`.
+
+        If `messages` is given, only those messages are considered.
+        """
+        network, cells = self.network, self.cells[slot]
+        drops, duplicates = self.budgets[DROP - 1], self.budgets[DUPLICATE - 1]
+        messages = network.heads(inbox) if messages is None else messages
+        for number in messages if drops or duplicates else ():
+            envelope: Envelope = self.envelopes.values[number]
+            about = (self.names[slot], self.names[envelope.source], envelope.text)
+            if drops and self.faults.may_drop(about[1], about[0]):
+                rest = network.drop(inbox, number, envelope.source)
+                choice = Choice(Kind.DROP, *about)
+                yield Move(cells.number(Cell(state, rest)), (), 0, DROP, NOWHERE, choice)
+            more = network.copy(inbox, number, envelope.source, self.envelopes.rank)
+            if duplicates and more != inbox:
+                choice = Choice(Kind.DUPLICATE, *about)
+                yield Move(cells.number(Cell(state, more)), (), 0, DUPLICATE, NOWHERE, choice)
+        for effect in own:
+            yield self.move(slot, inbox, effect)
+
+    # -- the rest of a world ---------------------------------------------------------------------
+
+    def put(self, slot: int, cell: int, batch: int) -> int:
+        """Return the cell that results if the messages of `batch` are added to its inbox."""
+        state, inbox = self.cells[slot].values[cell]
+        numbers = self.batches.values[batch]
+        if numbers and numbers[0] == "cut":
+            return self.cells[slot].number(Cell(state, self.network.cut(inbox, numbers[1])))
+        for number in numbers:
+            source = self.envelopes.values[number].source
+            inbox = self.network.put(inbox, number, source, self.envelopes.rank)
+        return self.cells[slot].number(Cell(state, inbox))
+
+    def can_take(self, ledger: int, move: Move, slot: int) -> bool:
+        """Return whether no partition blocks `move`, and `ledger` has the budget for it."""
+        if self.blocked(ledger, move.source, slot):
+            return False
+        return not move.cost or self.pay(ledger, move.cost) >= 0
+
+    def state(self, slot: int, cell: int) -> int:
+        """Return the number of the local state in `cell`."""
+        found: int = self.cells[slot].values[cell].state
+        return found
+
+    def record(self, history: int, batch: int) -> int:
+        """Return the history after the records of `batch` are appended to `history`."""
+        known = self._recorded.get((history, batch))
+        if known is None:
+            known = self._recorded[history, batch] = self.histories.after(history, batch)
+            self.journal.append((RECORD, history, batch, 0))
+        return known
+
+    # -- as text ---------------------------------------------------------------------------------
+
+    def network_facts(self, cells: Sequence[Cell]) -> Iterable[tuple[str, str]]:
+        """Return the state of the network, other than its messages, as labels and texts."""
+        return ()
+
+    def state_text(self, slot: int, state: int) -> tuple[tuple[str, str], ...]:
+        """Return a local state as (field, text) pairs, in order of declaration."""
+        known = self._state_texts[slot].get(state)
+        if known is None:
+            value = self.states[slot].values[state]
+            known = self._state_texts[slot][state] = state_texts(self.processes[slot], value)
+        return known

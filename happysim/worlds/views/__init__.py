@@ -1,0 +1,1 @@
+"""Read-only views of nodes and messages, which properties read."""

@@ -1,0 +1,204 @@
+"""Read-only views of a world's nodes and of its messages in flight."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable
+from functools import cache, lru_cache
+from typing import TYPE_CHECKING, Any
+
+from happysim.content.codec import native_part
+from happysim.content.describe import describe
+from happysim.content.freeze import Frozen, thaw
+from happysim.model.node import Node
+from happysim.step.local_step import UP, NodeState
+from happysim.step.process import NodeProcess
+from happysim.step.tracked_node import NO_CONTENT
+from happysim.worlds.tables.by_number import FieldsByCell
+from happysim.worlds.views.view_class import NodeView as NodeView  # noqa: PLC0414 - its public home
+from happysim.worlds.views.view_class import view_class
+
+if TYPE_CHECKING:
+    from happysim.worlds.world import World
+
+
+class Message:
+    """A read-only message in flight, with `source`, `target` and `message` (a copy of the payload).
+
+    Messages are compared by value.
+    """
+
+    __slots__ = ("_frozen", "source", "target")
+
+    def __init__(self, source: str, target: str, frozen: Frozen) -> None:
+        self.source = source
+        self.target = target
+        self._frozen = frozen
+
+    @property
+    def message(self) -> Any:
+        return thaw(self._frozen)
+
+    def _content(self) -> tuple[str, str, Frozen]:
+        return self.source, self.target, self._frozen
+
+    def __eq__(self, other: object) -> bool:
+        return self._content() == other._content() if isinstance(other, Message) else NotImplemented
+
+    def __hash__(self) -> int:
+        return hash(self._content())
+
+    def __repr__(self) -> str:
+        return f"<{self.source} -> {self.target} {describe(self._frozen)}>"
+
+
+class _StateView(NodeView):
+    """A node in one immutable world. Its names are prefixed, so they hide none of the node's."""
+
+    __slots__ = ()
+    # The world, the slot and the frozen fields, in one tuple because attributes are slow here.
+    _happysim_at: tuple[World, int, tuple[Frozen, ...]]
+
+    @property
+    def name(self) -> str:
+        world, slot, _ = self._happysim_at
+        name: str = world.tables.names[slot]
+        return name
+
+    @property
+    def is_up(self) -> bool:
+        world, slot, _ = self._happysim_at
+        up: bool = world._read(("status", slot)) == UP
+        return up
+
+    @property
+    def timers(self) -> tuple[str, ...]:
+        world, slot, _ = self._happysim_at
+        timers: tuple[str, ...] = world._read(("timers", slot))
+        return timers
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, _StateView):
+            return NotImplemented
+        return self.name == other.name and _state_of(self) == _state_of(other)
+
+    def __hash__(self) -> int:
+        return hash((self.name, _state_of(self)))
+
+    def __copy__(self) -> NodeView:
+        return self
+
+    def __deepcopy__(self, memo: object) -> NodeView:
+        return self
+
+    def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
+        return operator.getitem, (self._happysim_at[0], self.name)
+
+    def __repr__(self) -> str:
+        world, slot, _ = self._happysim_at
+        texts = world.tables.state_text(slot, world._read_state(slot))
+        return f"<{self.name}: {', '.join(f'{field}={text}' for field, text in texts)}>"
+
+
+def _state_of(view: _StateView) -> NodeState:
+    """Return the local state, and log it as read."""
+    world, slot, _ = view._happysim_at
+    state: NodeState = world.tables.states[slot].values[world._read_state(slot)]
+    return state
+
+
+_new, _set = object.__new__, object.__setattr__
+
+
+def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
+    """Return the views of the nodes at `slots`. Each world caches one view per node."""
+    views, tables = world._views, world.tables
+    if views is None:
+        views = world._views = {}
+    classes, upgradable = _view_classes(tables.fixed_kinds)
+    for slot in upgradable:
+        if slot in slots and slot not in views:
+            views[slot] = _upgradable_view(world, slot)
+    return _make(world, slots, views, classes, tables.fields_by_cell)
+
+
+def _upgradable_view(world: World, slot: int) -> NodeView:
+    """Return a view of the class that the node runs now.
+
+    Reads by `isinstance` are not logged, so the state that decides the class is logged here.
+    """
+    tables = world.tables
+    process = tables.processes[slot]
+    assert isinstance(process, NodeProcess)
+    state = tables.states[slot].values[world._read_state(slot)]
+    kind: Any = process.at(state).kind
+    view = _new(_view_class(kind))
+    _set(view, "_at", (world, slot, state.fields))
+    return view
+
+
+def _make_views(
+    world: World,
+    slots: tuple[int, ...],
+    views: dict[int, NodeView],
+    classes: tuple[Any, ...],
+    fields_by_cell: list[FieldsByCell],
+) -> tuple[NodeView, ...]:
+    for slot in slots:
+        if slot not in views:
+            view = _new(classes[slot])
+            _set(view, "_at", (world, slot, fields_by_cell[slot][world.cells[slot]]))
+            views[slot] = view
+    return tuple(map(views.__getitem__, slots))
+
+
+_make: Callable[..., tuple[NodeView, ...]] = native_part("make_views") or _make_views
+
+
+@lru_cache(maxsize=64)
+def _view_classes(kinds: tuple[Any, ...]) -> tuple[tuple[Any, ...], tuple[int, ...]]:
+    """Return the view class of each slot, and the slots without a fixed class."""
+    classes = tuple(None if kind is None else _view_class(kind) for kind in kinds)
+    return classes, tuple(slot for slot, kind in enumerate(kinds) if kind is None)
+
+
+@lru_cache(maxsize=256)
+def _view_class(kind: type[Node]) -> type[NodeView]:
+    # The native library knows the slot as `_at`, and cannot read it if the node has that name too.
+    is_taken = "_at" in kind.happysim_fields or hasattr(kind, "_at")
+    fields: dict[str, Any] = {
+        name: property(_reader(index)) if is_taken else _field(index)
+        for index, name in enumerate(kind.happysim_fields)
+    }
+    made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields)
+    at = vars(made)["_happysim_at"]
+    if is_taken:
+        read = fields["_at"].fget if "_at" in fields else lambda view: super(made, view)._at
+        at = property(read, at.__set__)
+    type.__setattr__(made, "_at", at)
+    return made
+
+
+def view_class_with(kind: type[Node], fields: dict[str, Any]) -> type[NodeView]:
+    """Return a view class whose `fields` have other descriptors. Set `_happysim_at` on a view."""
+    made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields | NO_CONTENT)
+    return made
+
+
+def _field(index: int) -> object:
+    native = native_part("FieldReader")
+    return property(_reader(index)) if native is None else native(index, thaw)
+
+
+@cache
+def _reader(index: int) -> Callable[[_StateView], Any]:
+    """Return the getter of field `index`. It is `World._read`, inlined for speed."""
+
+    def read(view: _StateView) -> Any:
+        world, slot, fields = view._happysim_at
+        frozen = fields[index]
+        if world._log is not None:
+            world._log.append(("field", slot, index))
+        return thaw(frozen) if type(frozen) is tuple else frozen
+
+    return read
