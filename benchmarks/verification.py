@@ -44,7 +44,7 @@ def title(scenario: Scenario) -> str:
     return f"{scenario.function.__qualname__}({given})"
 
 
-def surroundings(scenario: Scenario) -> str:
+def sandbox(scenario: Scenario) -> str:
     """Format the fault budgets of `scenario`, and its network unless that is unordered."""
     world = next(iter(scenario.worlds.values()))
     faults = world.tables.faults
@@ -72,7 +72,7 @@ def row(scenario: Scenario, properties: Sequence[Property]) -> tuple[Row, bool]:
     verdicts = Counter(each.text.partition("\n")[0] for each in results)
     made = (
         title(scenario),
-        surroundings(scenario),
+        sandbox(scenario),
         bounds(scenario),
         f"{report.worlds:,}",
         str(report.depth),

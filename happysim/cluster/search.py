@@ -28,7 +28,7 @@ from tempfile import mkdtemp
 from happysim.cluster import files, tasks
 from happysim.cluster.executors import Workers
 from happysim.cluster.tasks import Chunk, Gathered, Job
-from happysim.kernel.contract import Exploration, Judge, Model, Numbers, Plan, Search
+from happysim.kernel.contract import Checker, Exploration, Model, Numbers, Plan, Search
 from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import native
 
@@ -55,13 +55,23 @@ class ClusterKernel:
     found: Exploration | None = None
 
     def start(
-        self, model: Model, starts: Sequence[Numbers], judge: Judge, plan: Plan, progress: _Progress
+        self,
+        model: Model,
+        starts: Sequence[Numbers],
+        judge: Checker,
+        plan: Plan,
+        progress: _Progress,
     ) -> Search:
         """Run the whole search at once, because it cannot pause between rounds."""
         return _Ended(self.explore(model, starts, judge, plan, progress))
 
     def explore(
-        self, model: Model, starts: Sequence[Numbers], judge: Judge, plan: Plan, progress: _Progress
+        self,
+        model: Model,
+        starts: Sequence[Numbers],
+        judge: Checker,
+        plan: Plan,
+        progress: _Progress,
     ) -> Exploration:
         """Run the search; see `happysim.kernel.reference.explore`."""
         search = _Search(self, model, len(starts[0]) - 2, judge, plan, progress)
@@ -98,7 +108,7 @@ class _Search:
         on: ClusterKernel,
         model: Model,
         slots: int,
-        judge: Judge,
+        judge: Checker,
         plan: Plan,
         progress: _Progress,
     ) -> None:

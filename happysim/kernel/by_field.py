@@ -28,8 +28,8 @@ class FieldModel(Protocol):
     """The actions (*rules*) and the properties (*checks*) of a model, both numbered from 0.
 
     A state has `width` columns. A step is the state before it followed by the state after it.
-    `world`, `step`, `quiescent` and `raised` return the bits of `contract.Judge`. The first two are
-    called only if a check does not pass.
+    `world`, `step`, `quiescent` and `raised` return the bits of `contract.Checker`. The first two
+    are called only if a check does not pass.
     """
 
     width: int

@@ -2,8 +2,8 @@
 
 A kernel sees a world (a global state) as a tuple of numbers: one *cell* (local state and inbox) for
 each of the `slots` processes, then the *ledger* (remaining fault budgets and partition), then the
-history. The `Model` gives the transitions, and the `Judge` checks the properties. The kernel never
-learns the values behind the numbers. All kernels must agree on every count.
+history. The `Model` gives the transitions, and the `Checker` checks the properties. The kernel
+never learns the values behind the numbers. All kernels must agree on every count.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ class KernelView(Protocol):
         """Return the local state and the inbox of `cell`."""
 
     def cell_number(self, slot: int, state: int, inbox: tuple[Any, ...]) -> int:
-        """Return the number of the cell with `state` and `inbox`, for a `Judge` or a path."""
+        """Return the number of the cell with `state` and `inbox`, for a `Checker` or a path."""
 
     @property
     def forgetful(self) -> bool:
@@ -180,7 +180,7 @@ class Symmetry(Protocol):
         """Like `signature`, for a message and its receiver."""
 
 
-# The bits that a `Judge` returns.
+# The bits that a `Checker` returns.
 # LOCAL: the result depends only on the local states and the history.
 # OUTSIDE: the world is outside the bounds.
 # DONE: every property is decided.
@@ -188,7 +188,7 @@ class Symmetry(Protocol):
 LOCAL, OUTSIDE, DONE, FOUND = 1, 2, 4, 8
 
 
-class Judge(Protocol):
+class Checker(Protocol):
     """The property checker, as a kernel sees it. Each check returns some of the bits above."""
 
     judges_steps: bool

@@ -20,8 +20,8 @@ from happysim.kernel.contract import (
     DONE,
     LOCAL,
     OUTSIDE,
+    Checker,
     Exploration,
-    Judge,
     Model,
     Numbers,
     Plan,
@@ -129,7 +129,7 @@ class _Search:
         self,
         model: Model,
         starts: Sequence[Numbers],
-        judge: Judge,
+        judge: Checker,
         plan: Plan,
         progress: Callable[[Exploration], None] | None,
     ) -> None:
@@ -433,7 +433,7 @@ class _Search:
 def start(
     model: Model,
     starts: Sequence[Numbers],
-    judge: Judge,
+    judge: Checker,
     plan: Plan | None = None,
     progress: Callable[[Exploration], None] | None = None,
 ) -> Search:
@@ -448,7 +448,7 @@ def start(
 def explore(
     model: Model,
     starts: Sequence[Numbers],
-    judge: Judge,
+    judge: Checker,
     plan: Plan | None = None,
     progress: Callable[[Exploration], None] | None = None,
 ) -> Exploration:

@@ -42,9 +42,9 @@ class _Call(NamedTuple):
     def repeat(self, *target: Any) -> Any:
         assert self.given is not None
         function, arguments, keywords = self.given.copy()
-        surroundings = AdoptedSandbox(self.outside, repeated=self.drawn)
+        sandbox = AdoptedSandbox(self.outside, repeated=self.drawn)
         with suppress(*[Exception] * self.has_raised):
-            return sandboxed(surroundings, partial(function, *target, *arguments, **keywords))
+            return sandboxed(sandbox, partial(function, *target, *arguments, **keywords))
 
 
 class _Held:

@@ -47,7 +47,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self.now_ns, self.draws = outside.now_ns, outside.draws
         self.seeded = outside.seeded.copy() if outside.seeded else None
         self.drawn: list[int] = []
-        self._seed, self._outer = seed, here.surroundings
+        self._seed, self._outer = seed, here.sandbox
         self._repeated = None if repeated is None else iter(repeated)
         self._caller: FrameType | None = sys._getframe(2)
 

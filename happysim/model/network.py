@@ -6,7 +6,7 @@ envelope. `rank` orders messages by value, so that no order depends on which one
 - unordered: a multiset. Any message may be next; delivery takes one copy.
 - ordered: a queue for each sender (FIFO per link). The head of each may be next.
 - duplicating: a set. A message once sent may arrive any number of times; only a drop takes it out.
-- causal: a multiset too, but a message waits for those in its causal past (`worlds/tables/causal_tables.py`).
+- causal: a multiset too, but a message waits for those in its causal past (`CausalTables`).
 
 None of them loses a message by itself. A search models loss and delay by not delivering it.
 """

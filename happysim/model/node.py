@@ -33,7 +33,7 @@ _OnTimer = TypeVar(
 _Action = TypeVar("_Action", bound="Callable[[Any, Host], object]")
 Guard = Callable[[Any], object]
 # How programs become nodes: for a search, for a simulation, or always all in a single node.
-SEARCHED, IN_TIME, ONE_NODE = "searched", "in time", "one node"
+SEARCHED, TIMED, ONE_NODE = "searched", "in time", "one node"
 _TAKEN = {
     "name": "every node already has this field; remove it",
     "timers": "this name is reserved for the node's pending timers; rename the field",
@@ -368,7 +368,7 @@ class Node:
         """Describe the choices that were too many to try, which rules out `Holds`, or return ""."""
         return ""
 
-    def happysim_stuck(self) -> Raised | None:
+    def happysim_deadlock(self) -> Raised | None:
         """For a program: return its deadlock if it would stay in this state forever, or None."""
         return None
 

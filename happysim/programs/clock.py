@@ -15,7 +15,7 @@ from typing import Any
 from happysim.model.note import assumption
 from happysim.programs.config import (
     US_PER_S,
-    Start,
+    ProgramConfig,
     microseconds,
     whole_milliseconds,
     without_ticks,
@@ -59,7 +59,7 @@ def _records_metrics(code: CodeType) -> bool:
     return any(name.startswith("record_") for name in code.co_names)
 
 
-def monotonic_start_ns(start: Start) -> int:
+def monotonic_start_ns(start: ProgramConfig) -> int:
     """Return the first reading of the monotonic clock of the program `start`."""
     return start.real_clocks.monotonic_ns if start.real_clocks else UPTIME_NS * bool(start.servers)
 

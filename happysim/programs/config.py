@@ -14,9 +14,9 @@ from happysim.sandbox.ownership import Ownership
 
 # Times are whole microseconds, because equal sums of floats can differ in their last digits.
 US_PER_S = 1_000_000
-# In `Start.slow`: the sleeps of all functions.
+# In `ProgramConfig.slow`: the sleeps of all functions.
 EVERYWHERE = "*"
-# The default of `Start.window`, in bytes.
+# The default of `ProgramConfig.window`, in bytes.
 WINDOW = 256 * 1024
 
 
@@ -40,7 +40,7 @@ class RealClocks(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Start:
+class ProgramConfig:
     """A program's configuration. It runs `main(*arguments)`; `target` is what `program` got."""
 
     name: str
@@ -80,7 +80,7 @@ class Start:
     servers: Mapping[str, Any] = field(default_factory=dict)
 
 
-def in_one_world(starts: Sequence[Start], **world: Any) -> list[Start]:
+def in_one_world(starts: Sequence[ProgramConfig], **world: Any) -> list[ProgramConfig]:
     """Return `starts` as programs of one world, with its other fields given by name."""
     names = tuple(each.name for each in starts)
     ownership = reduce(or_, (each.ownership for each in starts))

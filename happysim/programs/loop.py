@@ -21,7 +21,7 @@ from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
 from happysim.programs.blame import own_error, rejection
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
 from happysim.programs.other_loop import OtherLoop
@@ -53,7 +53,7 @@ class Loop(TimedLoop):
 
     _stopping: bool
 
-    def __init__(self, start: Start) -> None:
+    def __init__(self, start: ProgramConfig) -> None:
         super().__init__(start)
         self.threads = Threads(self)
         self.tasks: list[Any] = []
@@ -89,7 +89,7 @@ class Loop(TimedLoop):
         self.logged: deque[Stack] = deque(maxlen=_LOGGED_MAX)
         self.set_task_factory(Task)
 
-    def refuse(self, what: str, instead: str) -> NoReturn:
+    def reject(self, what: str, instead: str) -> NoReturn:
         """Raise `ProgramError` with the calling line. The step fails even if it is caught."""
         at = place(own_caller(self.start.ownership))
         error = ProgramError(f"program {self.start.name} {what}{at and f' ({at})'}: {instead}")
@@ -187,7 +187,7 @@ class Loop(TimedLoop):
     # -- errors that asyncio only logs -----------------------------------------------------------
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """`Running` reports tasks when they end, because the collector may get to them late."""
+        """`Instance` reports tasks when they end, because the collector may get to them late."""
         is_ours = self._is_collecting or type(context.get("future")) is not Task
         if self.is_entered and not self.is_over and is_ours:
             self.report(context)
@@ -255,7 +255,7 @@ class Loop(TimedLoop):
 
     def _check_running(self) -> None:
         if self.is_running():
-            self.refuse(*OWN_LOOP)
+            self.reject(*OWN_LOOP)
 
     def run_forever(self) -> None:
         self._check_running()
@@ -263,7 +263,7 @@ class Loop(TimedLoop):
 
     def stop(self) -> None:
         if not self.start.is_plain:
-            self.refuse("stops its loop", "return from the main coroutine instead")
+            self.reject("stops its loop", "return from the main coroutine instead")
         self._stopping = True
 
     def close(self) -> None:

@@ -67,7 +67,7 @@ def declare(kind: type[Engine]) -> None:
 
 def scenario_guard() -> ScenarioGuard | None:
     """Return the guard of the scenario on whose behalf this thread runs, unless it is a program."""
-    if not (RUNNING or _OF_THREADS) or hasattr(here.surroundings, "loop"):
+    if not (RUNNING or _OF_THREADS) or hasattr(here.sandbox, "loop"):
         return None
     return _OF_THREADS.get(threading.current_thread()) or next(reversed(RUNNING), None)
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.clock import EXACTLY
-from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.heap.fingerprint import register_rules
 from happysim.programs.tasks import Future, Task
 from happysim.programs.threads.thread import Wait
 
@@ -99,4 +99,4 @@ class OtherLoop(asyncio.BaseEventLoop):
         """Its thread wakes as soon as a callback is ready."""
 
 
-tell_by({f"{__name__}.OtherLoop": OtherLoop.parts})
+register_rules({f"{__name__}.OtherLoop": OtherLoop.parts})

@@ -72,7 +72,7 @@ def _intercept(stream: Any, name: str) -> None:
 
 
 def _muted() -> Output | None:
-    output: Output | None = getattr(here.surroundings, "output", None)
+    output: Output | None = getattr(here.sandbox, "output", None)
     return None if output is None or output.is_shown or _is_debugged() else output
 
 

@@ -17,14 +17,14 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
-from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, RealClocks, Start
+from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
 from happysim.programs.heap.fingerprint_rules import tell_parts
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files.install import lead_files
 from happysim.programs.shims.libraries import lead_libraries
-from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.early_bindings import intercepted
 from happysim.sandbox.intercept import here, sandboxed, watch
@@ -159,7 +159,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if shutdown_after is not None and not is_app:
         raise ProtocolError(f"{where}: shutdown_after= only applies to an ASGI app; remove it")
     made = Program(name)
-    vars(made)["happysim_start"] = Start(
+    vars(made)["happysim_config"] = ProgramConfig(
         name,
         target,
         main,
@@ -274,8 +274,8 @@ async def recorded(operation: Any, call: Awaitable[_T]) -> _T:
         operation: The operation to record, such as `Write(1)`. It must be immutable.
         call: The awaitable that performs it. Its result must be immutable.
     """
-    around = here.surroundings
-    if not isinstance(around, ProgramSurroundings):
+    around = here.sandbox
+    if not isinstance(around, ProgramSandbox):
         return await call
     name = around.loop.start.name
     check_immutable(operation, f"program {name}: the operation")

@@ -10,17 +10,17 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError, HappysimError, ProtocolError, ScenarioError
-from happysim.programs.config import US_PER_S, Start, in_one_world
+from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.engine import Engine
 from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
-from happysim.programs.schedulers.runs.server_run import ServedRun
+from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.servers.machine import Machine, State
 from happysim.programs.servers.outside import guard_drivers, relay_of
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.script import run_script
 from happysim.programs.servers.redis.engine import Redis
-from happysim.programs.states.instance import TURNS_MAX, Running
+from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.ownership import Ownership
 
@@ -161,12 +161,12 @@ def server(
             ) from error
 
     start = replace(
-        made.happysim_start,
+        made.happysim_config,
         server=Machine(kind, name, prepare),
         is_app=True,
         ownership=Ownership.of(caller),
     )
-    vars(made)["happysim_start"] = replace(start, main=partial(_result, start, {}))
+    vars(made)["happysim_config"] = replace(start, main=partial(_result, start, {}))
     return made
 
 
@@ -182,7 +182,11 @@ async def _no_code() -> None:
 
 
 def _result(
-    of: Start, known: dict[Any, Isolation], state: State, function: Any, arguments: tuple[Any, ...]
+    of: ProgramConfig,
+    known: dict[Any, Isolation],
+    state: State,
+    function: Any,
+    arguments: tuple[Any, ...],
 ) -> Any:
     """`known` has the last isolation, which is slow to make."""
     key = function, repr(arguments)
@@ -196,16 +200,18 @@ def _result(
     return _run(of, state, known[key])[0]
 
 
-def _isolation(of: Start, function: Any, arguments: tuple[Any, ...]) -> Isolation:
-    helper = replace(program("setup", function, *arguments, latency=0).happysim_start, name=_HELPER)
+def _isolation(of: ProgramConfig, function: Any, arguments: tuple[Any, ...]) -> Isolation:
+    helper = replace(
+        program("setup", function, *arguments, latency=0).happysim_config, name=_HELPER
+    )
     return Isolation(in_one_world([helper, replace(of, latency=(0, 0))])[0])
 
 
-def _run(of: Start, state: State, isolation: Isolation) -> tuple[Any, State]:
+def _run(of: ProgramConfig, state: State, isolation: Isolation) -> tuple[Any, State]:
     """Run a program against `state`. Return its result and the next state."""
     served = in_one_world([isolation.start, replace(of, latency=(0, 0))])[1]
     while True:
-        run = ServedRun([Running(isolation, TURNS_MAX)], 0, [served], state)
+        run = ServerRun([Instance(isolation, TURNS_MAX)], 0, [served], state)
         try:
             result = run.to_the_end(_DAY_US)[_HELPER]
         except StartAgain:

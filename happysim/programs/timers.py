@@ -16,7 +16,7 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.clock import ROUGH_READERS, ROUGHLY, Clock
-from happysim.programs.config import EVERYWHERE, Start, seconds
+from happysim.programs.config import EVERYWHERE, ProgramConfig, seconds
 from happysim.programs.frames import own_caller, own_frame, package_of
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
@@ -36,7 +36,7 @@ class TimedLoop(asyncio.BaseEventLoop):
 
     _ready: Any
 
-    def __init__(self, start: Start) -> None:
+    def __init__(self, start: ProgramConfig) -> None:
         self.start = start
         super().__init__()
         self.scheduler: Scheduler = UNSCHEDULED

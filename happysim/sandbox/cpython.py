@@ -193,7 +193,7 @@ def local_values(objects: Iterable[threading.local]) -> list[dict[str, Any]]:
 def _without_init(kind: type) -> Iterator[None]:
     """Block the `__init__` that runs at a thread's first access, so that it has no effect."""
 
-    def refuse(*args: object, **how: object) -> None:
+    def reject(*args: object, **how: object) -> None:
         raise _Unused
 
     owner = next(each for each in kind.__mro__ if "__init__" in vars(each))
@@ -201,7 +201,7 @@ def _without_init(kind: type) -> Iterator[None]:
         yield
         return
     real = vars(owner)["__init__"]
-    type.__setattr__(owner, "__init__", refuse)
+    type.__setattr__(owner, "__init__", reject)
     try:
         yield
     finally:

@@ -89,7 +89,7 @@ def _is_called_by_engine(frame: FrameType) -> bool:
 def _interact(debugger: Any, prompt: Callable[[], None]) -> None:
     # The sandbox of a handler, or the loop of a program, raises `refused` at the end of the step,
     # even if the user's code or a task has caught it.
-    sandbox: Any = getattr(here.surroundings, "loop", here.surroundings)
+    sandbox: Any = getattr(here.sandbox, "loop", here.sandbox)
     # Other tasks of a program may reach a breakpoint before the step that was quit has ended.
     has_quit = isinstance(getattr(sandbox, "refused", None), DebuggerQuit)
     if not has_quit and PROMPT.may_stop is not None and not PROMPT.may_stop():

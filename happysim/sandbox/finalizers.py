@@ -48,7 +48,7 @@ class _Silence:
 class _Anchor:
     """Puts an object in a cycle, so that only the collector frees it. A copy is empty."""
 
-    happysim_untold = ("held",)
+    happysim_unhashed = ("held",)
 
     def __init__(self, held: object) -> None:
         self.held = held

@@ -51,20 +51,20 @@ class Sandbox:
 
 
 class _Here(threading.local):
-    surroundings: Sandbox | None = None
+    sandbox: Sandbox | None = None
 
 
 here = _Here()
 
 
-def sandboxed(surroundings: Sandbox | None, function: Callable[..., _T], *args: Any) -> _T:
-    """Return `function(*args)`, run in the sandbox `surroundings`, or unsandboxed for None."""
-    outer = here.surroundings
+def sandboxed(sandbox: Sandbox | None, function: Callable[..., _T], *args: Any) -> _T:
+    """Return `function(*args)`, run in the sandbox `sandbox`, or unsandboxed for None."""
+    outer = here.sandbox
     try:
-        here.surroundings = surroundings
+        here.sandbox = sandbox
         return function(*args)
     finally:
-        here.surroundings = outer
+        here.sandbox = outer
 
 
 # -- the tables ----------------------------------------------------------------------------------
@@ -184,12 +184,12 @@ class _Interceptor:
         self._is_clock = self._reach.name in clock_log.CLOCKS
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        surroundings = here.surroundings
-        if self._is_clock and (surroundings is None or surroundings.logs_clocks):
+        sandbox = here.sandbox
+        if self._is_clock and (sandbox is None or sandbox.logs_clocks):
             return _logged(self._reach, self._real(*args, **kwargs))
-        if surroundings is None or _is_given(self._reach, args):
+        if sandbox is None or _is_given(self._reach, args):
             return self._real(*args, **kwargs)
-        return surroundings.answer(self._reach, self._real, *args, **kwargs)
+        return sandbox.answer(self._reach, self._real, *args, **kwargs)
 
     def __repr__(self) -> str:
         return repr(self._real)
@@ -205,11 +205,11 @@ def _method_interceptor(method: Any, reach: InterceptedCall, is_of_class: bool) 
         for each in checks:
             each()
         real = method.__get__(None, owner) if is_of_class else method.__get__(owner)
-        if is_of_class and (here.surroundings is None or here.surroundings.logs_clocks):
+        if is_of_class and (here.sandbox is None or here.sandbox.logs_clocks):
             return _logged(reach, real(*args, **kwargs))
-        if here.surroundings is None or _is_given(reach, args):
+        if here.sandbox is None or _is_given(reach, args):
             return real(*args, **kwargs)
-        return here.surroundings.answer(reach, real, *args, **kwargs)
+        return here.sandbox.answer(reach, real, *args, **kwargs)
 
     update_wrapper(gate, method)
     return classmethod(gate) if is_of_class else gate
@@ -301,8 +301,8 @@ def _patch_methods(owner: type, kind: str, names: list[str]) -> None:
 
 
 def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
-    if event in LISTENERS and here.surroundings is not None:
-        LISTENERS[event](here.surroundings, args)
+    if event in LISTENERS and here.sandbox is not None:
+        LISTENERS[event](here.sandbox, args)
     if event == "import":
         if args[0] in _missing:
             # Patch the module before the importer can bind its functions.
@@ -315,5 +315,5 @@ def _audit_hook(event: str, args: tuple[Any, ...]) -> None:
         if EVENTS[event] == "network" and event not in _LOCAL_EVENTS:
             for each in BEFORE_NETWORK:
                 each()
-        if here.surroundings is not None and not _is_harmless(event, args):
-            here.surroundings.permit(InterceptedCall(EVENTS[event], event))
+        if here.sandbox is not None and not _is_harmless(event, args):
+            here.sandbox.permit(InterceptedCall(EVENTS[event], event))

@@ -66,12 +66,12 @@ class RejectingSandbox(Sandbox):
         Raises `DeterminismError` if a call was rejected, even if `function` caught that error.
         """
         # `sandboxed`, inlined because this runs at every step.
-        outer = here.surroundings
-        here.surroundings = self
+        outer = here.sandbox
+        here.sandbox = self
         try:
             return function(*args)
         finally:
-            here.surroundings = outer
+            here.sandbox = outer
             if self.refused is not None:
                 refused, self.refused = self.refused, None
                 raise refused

@@ -12,7 +12,7 @@ from typing import Any
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS, budget_text
 from happysim.model.note import vacuous
-from happysim.search.property_checker import Finding, PropertyJudge
+from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
@@ -24,7 +24,7 @@ from happysim.spec.verdict import Broken, Holds, Verdict
 Progress = Callable[[Exploration], None]
 
 
-class JudgedSearch:
+class CheckedSearch:
     """One search, which starts now. A strategy visits states, checks them by `judge`, and reports.
 
     `no_handler_raises` is always checked too. The clients' history is part of the state if the
@@ -54,13 +54,13 @@ class JudgedSearch:
         self.began, self.misses = time.perf_counter(), self.tables.misses
 
     @cached_property
-    def judge(self) -> PropertyJudge:
+    def judge(self) -> PropertyChecker:
         """The property checker of this search."""
-        return self.judge_of(self.properties)
+        return self.checker_of(self.properties)
 
-    def judge_of(self, properties: Sequence[Property]) -> PropertyJudge:
+    def checker_of(self, properties: Sequence[Property]) -> PropertyChecker:
         """Return a new checker of `properties` for the states of this search."""
-        return PropertyJudge(self.tables, properties, self.bounds.within, self.history)
+        return PropertyChecker(self.tables, properties, self.bounds.within, self.history)
 
     def looking(self) -> AbstractContextManager[None]:
         """Return a context in which consuming an ignored message is a step only if needed."""

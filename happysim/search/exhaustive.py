@@ -22,12 +22,12 @@ from happysim.model.note import info
 from happysim.sandbox.watchdog import interruptible
 from happysim.search import cut_off
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
-from happysim.search.checked_search import JudgedSearch, Progress
+from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.dict_order import dict_order_hint
 from happysim.search.kernel_path import choices_along, raising_here
 from happysim.search.nontermination import places_round, way_round
-from happysim.search.property_checker import Finding, PropertyJudge
+from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -70,7 +70,7 @@ def check_reduce(policy: str, reduce: bool) -> bool:
     return reduce
 
 
-class Exhaustive(JudgedSearch):
+class Exhaustive(CheckedSearch):
     """A search that visits every reachable state, in the order that a `Plan` gives.
 
     With `reduce`, dead messages are removed from states. Raises `ScenarioError` or `PropertyError`
@@ -101,15 +101,15 @@ class Exhaustive(JudgedSearch):
             self.hidden = ("drops", "duplicates")
         self._plan: Plan | None = None
 
-    def judge_of(self, properties: Sequence[Property]) -> PropertyJudge:
+    def checker_of(self, properties: Sequence[Property]) -> PropertyChecker:
         judge = self._judge_within(properties, self.bounds.within)
         judge.checks_cut_off = True
         return judge
 
     def _judge_within(
         self, properties: Sequence[Property], within: Callable[[World], bool] | None
-    ) -> PropertyJudge:
-        return PropertyJudge(
+    ) -> PropertyChecker:
+        return PropertyChecker(
             self.tables,
             properties,
             within,
@@ -272,11 +272,13 @@ class Exhaustive(JudgedSearch):
         ):
             yield
 
-    def _start_kernel(self, judge: PropertyJudge, progress: Progress | None, plan: Plan) -> Search:
+    def _start_kernel(
+        self, judge: PropertyChecker, progress: Progress | None, plan: Plan
+    ) -> Search:
         return self._start_on(self.kernel_for(plan), judge, progress, plan)
 
     def _start_on(
-        self, kernel: Any, judge: PropertyJudge, progress: Progress | None, plan: Plan
+        self, kernel: Any, judge: PropertyChecker, progress: Progress | None, plan: Plan
     ) -> Search:
         model, starts = self.tables if self.reduced is None else self.reduced, self._initial()
         start: Callable[..., Search] = partial(kernel.start, model, starts, judge)
@@ -309,7 +311,7 @@ class Exhaustive(JudgedSearch):
         """Repeat the search of `plan` up to the state at index `last`, and record the paths."""
         again = replace(plan, traces=True, worlds=last + 1, seconds=None, memory_mib=None)
         with self._searching(again, patience=math.inf):
-            search = self._start_kernel(self.judge_of([]), None, again)
+            search = self._start_kernel(self.checker_of([]), None, again)
             search.advance()
             visited = search.finish()
         if visited.stopped == "interrupt":
@@ -367,7 +369,7 @@ class Exhaustive(JudgedSearch):
             prop, within = cut_off.past_the_bound(prop, self.bounds.within)
             judge = self._judge_within([prop], within)
         else:
-            judge = self.judge_of([prop])
+            judge = self.checker_of([prop])
         plan = replace(self._plan, traces=True, checkpointer=None, resume=None)
         plan = replace(plan, worlds=exploration.worlds + 1)
         with self._searching(plan, _PATIENCE):
@@ -422,7 +424,7 @@ class Exhaustive(JudgedSearch):
         if places == []:
             return ()
         model: Any = self.tables if self.reduced is None else self.reduced
-        judge = self.judge_of([])
+        judge = self.checker_of([])
         starts = self._initial()
         misses = self.tables.misses
         with self.looking():

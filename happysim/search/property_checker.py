@@ -19,7 +19,7 @@ from happysim.search.evaluation_journal import Journaled, tuples
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import OF_STATES, MemoizedProperty
-from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move, Numbering
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -42,8 +42,8 @@ class Finding:
     raising: tuple[int, Move] | None = None
 
 
-class PropertyJudge:
-    """The kernel's `Judge` for a list of properties."""
+class PropertyChecker:
+    """The kernel's `Checker` for a list of properties."""
 
     def __init__(
         self,
@@ -126,7 +126,7 @@ class PropertyJudge:
         for asked, every in self._opened:
             asked[:] = [each for each in every if each[0] not in findings]
 
-    def fork(self) -> PropertyJudge:
+    def fork(self) -> PropertyChecker:
         """Return a checker without findings that shares this one's cached results."""
         other = copy(self)
         other._opened = [([], every) for _, every in self._opened]
@@ -175,7 +175,7 @@ class PropertyJudge:
         return self.world_class(self.tables, numbers[:-2], numbers[-2], history)
 
     def world(self, index: int, numbers: Numbers) -> int:
-        """See `Judge.world`."""
+        """See `Checker.world`."""
         world = self.world_of(numbers)
         self._read.clear()
         bits = self._local
@@ -202,7 +202,7 @@ class PropertyJudge:
         return self._ask(self._of_deadlocks, index, world) & (FOUND | DONE)
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
-        """See `Judge.step`."""
+        """See `Checker.step`."""
         worlds = self.world_of(before), self.world_of(after)
         self._read.clear()
         if self._within is None or self._within(worlds[1]).wrong is None:
@@ -240,13 +240,13 @@ class PropertyJudge:
         return is_local
 
     def quiescent(self, index: int, numbers: Numbers) -> int:
-        """See `Judge.quiescent`."""
+        """See `Checker.quiescent`."""
         world = self.world_of(numbers)
         self._read.clear()
         said = self._ask_deadlocks(index, world)
         prop = self.raised_property
         is_open = prop is not None and prop not in self.findings and not said & DONE
-        if self.tables.joint and prop is not None and is_open and (why := stuck_in(world)):
+        if self.tables.joint and prop is not None and is_open and (why := deadlock_in(world)):
             self.findings[prop] = Finding(index, why)
             said |= FOUND | self._done()
         if not world.is_quiescent:
@@ -258,7 +258,7 @@ class PropertyJudge:
         return said
 
     def raised(self, index: int, slot: int, move: Any) -> int:
-        """See `Judge.raised`."""
+        """See `Checker.raised`."""
         finding, said = Finding(index, move.raised.reason, raising=(slot, move)), 0
         if move.raised.is_deadlock and self._opened[-1][1]:
             said = FOUND if self._of_deadlocks else 0
@@ -326,7 +326,7 @@ class PropertyJudge:
         raise KeyError(choice)
 
     def reads(self) -> tuple[int, ...] | None:
-        """See `Judge.reads`."""
+        """See `Checker.reads`."""
         read = tuple(self._read)
         # These are usually the same objects as last time, so comparing is faster than hashing.
         if read == self._last_read:
@@ -341,7 +341,7 @@ class PropertyJudge:
         return known
 
     def place(self, part: int) -> int:
-        """See `Judge.place`."""
+        """See `Checker.place`."""
         which, what, *of = self._parts.values[part]
         slots = len(self.tables.processes)
         rest = {"ledger": slots, "history": slots + 1}
@@ -351,7 +351,7 @@ class PropertyJudge:
         return int(which) * (2 * slots + 2) + int(place)
 
     def mark(self, part: int, number: int) -> int:
-        """See `Judge.mark`."""
+        """See `Checker.mark`."""
         _, *key = self._parts.values[part]
         while len(self._contents) <= part:
             self._contents.append(Numbering())

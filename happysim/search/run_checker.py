@@ -14,7 +14,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.spec.property import Property, PropertyError, Sort, noted
 from happysim.spec.refinement import initial_violation, refinements_in
 from happysim.worlds.client_history.history import Call, History
-from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.views.view_class import ComparedByState
 from happysim.worlds.world import World
 
@@ -37,7 +37,7 @@ def moves_a_process(choice: Choice) -> bool:
     return bool(choice.node) and choice.kind not in (Kind.DROP, Kind.DUPLICATE)
 
 
-class RunJudge:
+class RunChecker:
     """Checks one property along one run. This base class accepts every run."""
 
     def first(self, world: World) -> str | None:
@@ -51,7 +51,7 @@ class RunJudge:
 
 
 @dataclass
-class _WorldJudge(RunJudge):
+class _StateChecker(RunChecker):
     prop: Property
 
     def first(self, world: World) -> str | None:
@@ -61,7 +61,7 @@ class _WorldJudge(RunJudge):
 
 
 @dataclass
-class _StepJudge(RunJudge):
+class _StepChecker(RunChecker):
     prop: Property
 
     @cached_property
@@ -82,7 +82,7 @@ class _StepJudge(RunJudge):
 
 
 @dataclass
-class _LastJudge(RunJudge):
+class _FinalStateChecker(RunChecker):
     """Checks a property only in the last state of a run."""
 
     prop: Property
@@ -91,12 +91,12 @@ class _LastJudge(RunJudge):
         return self.prop.judge(world)
 
 
-class _StuckJudge(RunJudge):
+class _DeadlockChecker(RunChecker):
     def last(self, world: World) -> str | None:
-        return stuck_in(world)
+        return deadlock_in(world)
 
 
-class _MonitorJudge(RunJudge):
+class _MonitorChecker(RunChecker):
     def __init__(self, prop: Property) -> None:
         self.prop, self.watch = prop, prop.function()
 
@@ -114,14 +114,14 @@ class _MonitorJudge(RunJudge):
             return noted(error, world)
 
 
-class ResumableMonitor(RunJudge):
+class ResumableMonitor(RunChecker):
     """Runs a monitor, and keeps snapshots of it in `kept`, by the number of steps it has seen.
 
     It can start from such a snapshot, `watch`, which it does not modify.
     """
 
     def __init__(self, prop: Property, seen: int = 0, watch: Snapshot | None = None) -> None:
-        self.judge = _MonitorJudge(prop)
+        self.judge = _MonitorChecker(prop)
         self.kept: dict[int, Snapshot] = {}
         self.seen = seen
         if watch is not None:
@@ -139,14 +139,14 @@ class ResumableMonitor(RunJudge):
         return said
 
 
-def judge_of(prop: Property | None) -> RunJudge:
+def checker_of(prop: Property | None) -> RunChecker:
     """Return the checker of `prop` along one run. Without a property, it accepts every run."""
     if prop is None:
-        return RunJudge()
+        return RunChecker()
     if prop.sort is Sort.NO_RAISE:
-        return _StuckJudge()
+        return _DeadlockChecker()
     if prop.sort is Sort.MONITOR:
-        return _MonitorJudge(prop)
+        return _MonitorChecker(prop)
     if prop.sort is Sort.STEP_ALWAYS:
-        return _StepJudge(prop)
-    return _LastJudge(prop) if prop.sort is Sort.EVENTUALLY else _WorldJudge(prop)
+        return _StepChecker(prop)
+    return _FinalStateChecker(prop) if prop.sort is Sort.EVENTUALLY else _StateChecker(prop)

@@ -10,7 +10,7 @@ from typing import Any
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.disk import budget_of
-from happysim.search.run_checker import RunJudge, judge_of
+from happysim.search.run_checker import RunChecker, checker_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.lookup import find, not_enabled
@@ -75,7 +75,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
     skip_missing: bool = False,
     similar: bool = False,
     within: Callable[[World], bool] | None = None,
-    judge: RunJudge | None = None,
+    judge: RunChecker | None = None,
 ) -> Run:
     """Replay `schedule` from `world` until `prop` is violated or reached, and return the run.
 
@@ -91,7 +91,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
     has_times = any(getattr(each, "at", None) is not None for each in schedule[:1])
     world = at_time(world, getattr(world, "now", 0) if has_times else None)
     worlds = [world]
-    judge = judge or judge_of(prop)
+    judge = judge or checker_of(prop)
     wrong = judge.first(world)
     left_in_flight = _left_in_flight(world, schedule, prop)
     for number, wanted in enumerate(schedule, 1):

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.sandbox.debugger import PROMPT
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 
 
 class Traversal:
@@ -28,7 +28,7 @@ class Traversal:
         self,
         start: Callable[[Plan], Search],
         plan: Plan,
-        judge: PropertyJudge,
+        judge: PropertyChecker,
         has_whole_orbits: Callable[[], bool],
     ) -> None:
         self._has_whole_orbits = has_whole_orbits

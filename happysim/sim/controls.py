@@ -26,7 +26,7 @@ class Controls:
 
     def __init__(self, cluster: Cluster, recorder: Recorder | None) -> None:
         self.cluster, self.recorder = cluster, recorder
-        self.agenda, self.processes = cluster.agenda, cluster.processes
+        self.event_queue, self.processes = cluster.event_queue, cluster.processes
         # For each degraded link: the original, followed by the link of each active fault.
         self._degraded: dict[tuple[str, str], list[Link | None]] = {}
 
@@ -37,7 +37,7 @@ class Controls:
     @property
     def now(self) -> int:
         """The virtual time in nanoseconds."""
-        return self.agenda.now
+        return self.event_queue.now
 
     @property
     def nodes(self) -> tuple[LiveNode, ...]:

@@ -80,7 +80,7 @@ def unmet_after(
     unmet = [_Unmet(simulation, prop) for prop in properties if not prop.liveness.stays]
     staying = [_Unmet(simulation, prop) for prop in properties if prop.liveness.stays]
     while (unmet := [each for each in unmet if not each.is_satisfied()]) or staying:
-        due = simulation.agenda.next_at
+        due = simulation.event_queue.next_at
         lapsed = [
             each for each in staying if (due is None or due > half) and not each.is_satisfied()
         ]

@@ -165,7 +165,7 @@ class Nemesis:
     """Injects the faults of one run. `active` holds those that have begun and not ended."""
 
     def __init__(self, target: FaultTarget, plans: Sequence[At | Randomly], seed: int) -> None:
-        self._target, self._agenda = target, target.agenda
+        self._target, self._event_queue = target, target.event_queue
         self.active: list[tuple[Fault, End]] = []
         self.count = 0
         self._stopped = False
@@ -181,11 +181,11 @@ class Nemesis:
             if isinstance(plan, At):
                 lasting = None if plan.lasting is None else ns_of(plan.lasting)
                 time = ns_of(plan.seconds)
-                if time < self._agenda.now:
+                if time < self._event_queue.now:
                     raise ScenarioError(
-                        f"at({plan.seconds}): it is already {seconds_text(self._agenda.now)} s"
+                        f"at({plan.seconds}): it is already {seconds_text(self._event_queue.now)} s"
                     )
-                self._agenda.at(time, self._begin, plan.fault, random, lasting)
+                self._event_queue.at(time, self._begin, plan.fault, random, lasting)
             else:
                 draw = floats(seed, stream)
                 gap = exponential(plan.every).sampler(draw)
@@ -197,12 +197,12 @@ class Nemesis:
 
     def _plan(self, wait: int, plan: Randomly, draws: Any, random: Random, rest: int = 0) -> None:
         """Plan the next fault in `wait` nanoseconds. A crash may come early, after `rest`."""
-        now = self._agenda.now
+        now = self._event_queue.now
         again: Callable[[], None] = partial(self._again, plan, draws, random)
         nodes = [live for live in self._target.nodes if _may_interrupt(plan, live)]
         if nodes and not self._stopped:
             again = self._early.offer(plan.fault, nodes, now + rest, again)
-        self._agenda.at(now + wait, optional, again)
+        self._event_queue.at(now + wait, optional, again)
 
     def _again(
         self, plan: Randomly, draws: Any, random: Random, early: Fault | None = None
@@ -229,7 +229,7 @@ class Nemesis:
         if self._waiting:
             waiting, self._waiting = self._waiting, []
             for each in waiting:
-                self._agenda.at(self._agenda.now, self._begin_at, each, name)
+                self._event_queue.at(self._event_queue.now, self._begin_at, each, name)
 
     def _begin_at(self, waiting: _Waiting, name: str, _: None) -> None:
         fault, random, lasting, go_on = waiting
@@ -251,7 +251,7 @@ class Nemesis:
         entry = (drawn, end)
         self.active.append(entry)
         if lasting is not None:
-            self._agenda.at(self._agenda.now + lasting, self._expire, entry)
+            self._event_queue.at(self._event_queue.now + lasting, self._expire, entry)
 
     def _expire(self, entry: tuple[Fault, End], *_: Any) -> None:
         if not self._stopped:

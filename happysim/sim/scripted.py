@@ -149,7 +149,7 @@ class ScriptedSimulation(Simulation):
         where = f"step {number} at {seconds_text(wanted.at)} s, {wanted}"
         if wanted.at < self.now:
             raise ScheduleError(f"{where}: the time is already {self.seconds} s")
-        self.agenda.run_until(wanted.at)
+        self.event_queue.run_until(wanted.at)
         try:
             self._check_due(wanted.at)
             if wanted.crashing:

@@ -120,11 +120,11 @@ class Simulation(Controls):
         faults, world = _of_each_program(plans_of(faults), world), in_form(world)
         reject_causal(world.tables.network, "a simulation", "sample it with by=guided()")
         check_timeouts(world)
-        agenda, delivery = EventQueue(), world.tables.network.kind
+        event_queue, delivery = EventQueue(), world.tables.network.kind
         # Entered once for many steps, because entering it for each handler would be slow.
         self._refusal = RejectingSandbox("", world.tables.allows)
-        recorder = Recorder(agenda, delivery, world, self._keeps_losses) if trace else None
-        super().__init__(self._new_cluster(world, agenda, seed, link, recorder), recorder)
+        recorder = Recorder(event_queue, delivery, world, self._keeps_losses) if trace else None
+        super().__init__(self._new_cluster(world, event_queue, seed, link, recorder), recorder)
         self.first_world, self.seed = world, seed
         self.world = LiveWorld(self.cluster)
         self.broken: tuple[Property, str] | None = None
@@ -149,12 +149,12 @@ class Simulation(Controls):
     def _new_cluster(
         self,
         world: World,
-        agenda: EventQueue,
+        event_queue: EventQueue,
         seed: int,
         link: Callable[[Link], Link] | None,
         recorder: Recorder | None,
     ) -> Cluster:
-        return self._cluster_class(world, agenda, seed, link, recorder)
+        return self._cluster_class(world, event_queue, seed, link, recorder)
 
     def _prepare(
         self, disks: Disk | Mapping[str, Disk] | None, faults: Sequence[At | Randomly]
@@ -212,7 +212,7 @@ class Simulation(Controls):
         if self._checker is not None and process.raised is None:
             self._checker.after(kind, process)
             if self._checker.violation is not None:
-                self.agenda.stopped = True
+                self.event_queue.stopped = True
         is_watched = self._nemesis_watches and isinstance(process, LiveNode)
         if is_watched and not (kind.is_fault or process.crashing):
             self.nemesis.after_step(process.name)
@@ -227,19 +227,19 @@ class Simulation(Controls):
                 if prop is None:
                     raise HandlerRaised(f"at {self.seconds} s: {live.raised}")
                 self.broken = prop, live.raised.reason
-        self.agenda.stopped = self.broken is not None
+        self.event_queue.stopped = self.broken is not None
 
     # -- running ---------------------------------------------------------------------------------
 
     @property
     def seconds(self) -> str:
         """The virtual time in seconds, as exact text."""
-        return seconds_text(self.agenda.now)
+        return seconds_text(self.event_queue.now)
 
     @property
     def is_over(self) -> bool:
         """Whether a property is violated or no event is left."""
-        return self.broken is not None or not self.agenda.queue
+        return self.broken is not None or not self.event_queue.queue
 
     def __bool__(self) -> bool:
         """True, but an assertion raises `TypeError` if a property is violated."""
@@ -284,7 +284,7 @@ class Simulation(Controls):
         limit = self.now + _duration(within, "run_until(within=...)")
         with rare_collection(_OBJECTS_A_COLLECTION):
             while not wanted(self.world):
-                due = self.agenda.next_at
+                due = self.event_queue.next_at
                 if self.broken is not None or due is None or due > limit:
                     return False
                 self.step()
@@ -292,7 +292,7 @@ class Simulation(Controls):
 
     def step(self) -> bool:
         """Process the next event. Return False if there is none, or a property is violated."""
-        if self.broken is not None or not self._refusal.run(self.agenda.step):
+        if self.broken is not None or not self._refusal.run(self.event_queue.step):
             return False
         self._note_end()
         return True
@@ -300,7 +300,7 @@ class Simulation(Controls):
     def _run_to(self, limit: int) -> Simulation:
         if self.broken is None:
             with rare_collection(_OBJECTS_A_COLLECTION):
-                self._refusal.run(self.agenda.run_until, limit)
+                self._refusal.run(self.event_queue.run_until, limit)
             self._note_end()
         return self
 
@@ -316,7 +316,7 @@ class Simulation(Controls):
             and self.cluster.is_terminal
         ):
             for live in self.nodes:
-                live.raised = live.node.happysim_stuck()
+                live.raised = live.node.happysim_deadlock()
             self._note_end()
         if self._checker is not None and self.broken is None:
             self._checker.check_final()
@@ -383,7 +383,7 @@ class FullyRecorded(Simulation):
     def coming(self) -> tuple[Choice, ...]:
         """Return the next pending deliveries, each with its time."""
         found: list[Choice] = []
-        for at, _, call, message, operation, epoch in self.agenda.queue.entries():
+        for at, _, call, message, operation, epoch in self.event_queue.queue.entries():
             route = getattr(call, "__self__", None)
             if isinstance(route, Route) and epoch == route.epoch and len(found) < _COMING_MAX:
                 shown = None if isinstance(message, Response) else operation

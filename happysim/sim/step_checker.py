@@ -110,8 +110,8 @@ class StepChecker:
     @installs_sandbox
     def _run_monitors(self, name: str) -> None:
         self._steps_watched += 1
-        world, refusal, outer = self.world, self._refusal, here.surroundings
-        here.surroundings = refusal
+        world, refusal, outer = self.world, self._refusal, here.sandbox
+        here.sandbox = refusal
         try:
             for monitor, prop in self._monitors:
                 try:
@@ -126,7 +126,7 @@ class StepChecker:
                 if violation is not None:
                     self._record_violation(prop, violation)
         finally:
-            here.surroundings = outer
+            here.sandbox = outer
 
     @property
     def judged(self) -> dict[Property, int]:

@@ -49,7 +49,7 @@ class Summary:
             received = sum(each.delivered for (_, to), each in links.items() if to == name)
             handled = live.calls if isinstance(live, LiveNode) else received
             nodes[name] = NodeCounts(handled, sent, received, live.is_up)
-        return cls(cluster.agenda.now, nodes, links, len(cluster.history.so_far().calls))
+        return cls(cluster.event_queue.now, nodes, links, len(cluster.history.so_far().calls))
 
     @property
     def traffic(self) -> Traffic:

@@ -112,7 +112,7 @@ def _unanswered(world: World) -> Iterator[str]:
 
 def _blocked_programs(world: World) -> Iterator[Raised]:
     for name, (kind, *_) in world.node_classes.items():
-        if kind.happysim_is_program and (blocked := world[name].happysim_stuck()) is not None:
+        if kind.happysim_is_program and (blocked := world[name].happysim_deadlock()) is not None:
             yield blocked
 
 

@@ -127,7 +127,7 @@ class Property:
         self.name = self.name or getattr(self.function, "__name__", "property")
         self.__doc__ = self.function.__doc__
         self.scenario = self.scenario.keeping(pasts_of(self.function))
-        self._surroundings = property_sandbox()
+        self._sandbox = property_sandbox()
         self._prepared_in: object = None
         self._may_return_none = False
         self.declaration = declare_property(self, self.declaration)
@@ -220,7 +220,7 @@ class Property:
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
         try:
-            said = self._surroundings.run(function, *arguments)
+            said = self._sandbox.run(function, *arguments)
         except BaseException as error:
             return self.meaning_of_error(error, function)
         return self.meaning(said, arguments[0])

@@ -12,7 +12,7 @@ from typing import Any, Protocol, TypeVar
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
-from happysim.model.node import IN_TIME
+from happysim.model.node import TIMED
 from happysim.sandbox.intercept import watch
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.past import Past
@@ -228,7 +228,7 @@ class Scenario:
         if not worlds:
             raise ScenarioError(f"{self} returned no worlds; return at least one")
         if self.loose or self.form:
-            worlds = {name: in_form(each, self.form or IN_TIME) for name, each in worlds.items()}
+            worlds = {name: in_form(each, self.form or TIMED) for name, each in worlds.items()}
         first = next(iter(worlds.values()))
         name, times = Counter(map(str, worlds)).most_common(1)[0]
         if times > 1:

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable
 
 from happysim.errors import NotReproduced, ScenarioError
 from happysim.model.choice import OF_HANDLERS, Choice
-from happysim.model.node import IN_TIME
+from happysim.model.node import TIMED
 from happysim.model.raised import Raised
 from happysim.worlds.lookup import find, find_uncached, run_again
 from happysim.worlds.world import World
 
 
-def in_form(world: World, form: str = IN_TIME) -> World:
+def in_form(world: World, form: str = TIMED) -> World:
     """Return the initial state `world` with its programs in `form`, or unchanged without any.
 
     Raises `ScenarioError` if `world` mixes programs with nodes and is not an initial state.
@@ -34,10 +34,10 @@ def in_form(world: World, form: str = IN_TIME) -> World:
     return world
 
 
-def stuck_in(world: World) -> str | None:
+def deadlock_in(world: World) -> str | None:
     """Describe the deadlock if a program is blocked and no step, restart or heal is enabled."""
     nodes = world.own_nodes() if world.tables.has_programs else ()
-    wrong: Raised | None = next(filter(None, (each.happysim_stuck() for each in nodes)), None)
+    wrong: Raised | None = next(filter(None, (each.happysim_deadlock() for each in nodes)), None)
     return wrong.reason if wrong is not None and world.is_terminal else None
 
 

@@ -41,7 +41,7 @@ from happysim.step.script_process import ScriptProcess
 from happysim.worlds.assembly import tables_of
 from happysim.worlds.client_history.history import History
 from happysim.worlds.lookup import find, find_by_prefix, not_enabled
-from happysim.worlds.tables.rows import Cell, Envelope, Ledger, Move, is_ignored
+from happysim.worlds.tables.rows import Cell, Envelope, FaultState, Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.views.view import Message, NodeView, views_of
@@ -359,7 +359,7 @@ class World(WorldParts, NodesByName):
     @property
     def faults_left(self) -> dict[str, float]:
         """The remaining fault budgets, keyed by their names in `Faults`."""
-        ledger: Ledger = self._read(("ledger",))
+        ledger: FaultState = self._read(("ledger",))
         left = dict(zip(BUDGETS, ledger.budgets, strict=True))
         return left | self._of_programs()[0]
 
@@ -370,7 +370,7 @@ class World(WorldParts, NodesByName):
 
     def happysim_sides(self) -> tuple[tuple[str, ...], ...]:
         """For the engine: the names on each side of the partition, or () if there is none."""
-        ledger: Ledger = self._read(("ledger",))
+        ledger: FaultState = self._read(("ledger",))
         return self.tables.fault_budgets.sides(ledger.cut) if ledger.cut else self._of_programs()[1]
 
     def _of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:

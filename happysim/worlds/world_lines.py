@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from happysim.model.choice import BUDGETS, NAMED_BUDGETS
-from happysim.worlds.tables.rows import Cell, Ledger
+from happysim.worlds.tables.rows import Cell, FaultState
 from happysim.worlds.tables.tables import Tables
 
 IN_FLIGHT, FAULTS_LEFT = "in flight", "faults left"
@@ -37,7 +37,7 @@ def lines_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) ->
     for slot, cell in enumerate(cells):
         found += map(tables.letter_lines[slot].__getitem__, tables.network.waiting(cell.inbox))
     found += (f"{label}: {text}" for label, text in tables.network_facts(cells))
-    ledger: Ledger = tables.fault_budgets.values[ledger_number]
+    ledger: FaultState = tables.fault_budgets.values[ledger_number]
     found.append(f"faults left: {_budgets_text(tables.faults.budgets, ledger.budgets)}")
     if ledger.cut:
         found.append(f"partition: {tables.fault_budgets.cut_text(ledger.cut)}")
@@ -53,7 +53,7 @@ def facts_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) ->
         waiting = tables.network.waiting(cell.inbox)
         yield from (Fact(None, IN_FLIGHT, letters.text(each)) for each in waiting)
     yield from (Fact(None, *each) for each in tables.network_facts(cells))
-    ledger: Ledger = tables.fault_budgets.values[ledger_number]
+    ledger: FaultState = tables.fault_budgets.values[ledger_number]
     yield Fact(None, FAULTS_LEFT, _budgets_text(tables.faults.budgets, ledger.budgets))
     if ledger.cut:
         yield Fact(None, "partition", tables.fault_budgets.cut_text(ledger.cut))

@@ -19,7 +19,7 @@ from happysim.errors import CheckpointError, HappysimError
 from happysim.front.cli import main
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
 from properties.support.sizes import sized, thinned
@@ -187,7 +187,7 @@ def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
 
     def found(threads: int, left: int) -> Any:
         world = two_phase.messages(5)
-        judge = PropertyJudge(world.tables, [], None, False)
+        judge = PropertyChecker(world.tables, [], None, False)
         plan = Plan(fingerprints=fingerprints, threads=threads)
         FUSE.left = left
         with world.tables.using_up(False):

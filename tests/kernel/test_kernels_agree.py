@@ -33,7 +33,7 @@ from happysim import (
 from happysim.kernel import contract, reference
 from happysim.kernel.contract import Exploration, Numbers, Plan
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.delays import delays
 from happysim.search.strategies.pct import pct
 from happysim.spec.policy import Policy
@@ -183,7 +183,7 @@ def test_random_runs_are_the_same_choice_by_choice(
     ran()
 
 
-class Recorder(PropertyJudge):
+class Recorder(PropertyChecker):
     """A checker that records the kernel's callbacks in order, except those a kernel may cache."""
 
     def __init__(self, *of: Any) -> None:
@@ -268,7 +268,7 @@ def test_a_step_to_a_visited_state_is_checked_on_any_number_of_threads() -> None
             on = [sum(world[name].on for name in names) for world in (before, after)]
             return on != [5, 4]
 
-        judge = PropertyJudge(first.tables, [none_is_turned_off_where_five_are_on], None, False)
+        judge = PropertyChecker(first.tables, [none_is_turned_off_where_five_are_on], None, False)
         plan = Plan(histories=False, threads=threads)
         made = explorer.explore(first.tables, [first.numbers], judge, plan)
         return made.worlds, made.steps, [each.at for each in judge.findings.values()]
@@ -303,7 +303,7 @@ def test_states_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_pat
 def test_a_state_revisited_at_a_smaller_depth_takes_the_shorter_path(depth: int) -> None:
     def paths(explorer: Any) -> Any:
         first = start(unordered, Faults(crashes=1, crashable=("a",)))
-        judge = PropertyJudge(first.tables, [], None, False)
+        judge = PropertyChecker(first.tables, [], None, False)
         plan = Plan(depth_first=True, histories=False, depth=depth)
         found = explorer.explore(first.tables, [(*first.numbers[:-1], 0)], judge, plan)
         ways = [found.path(at) for at in range(found.worlds)]

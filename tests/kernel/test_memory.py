@@ -9,7 +9,7 @@ import pytest
 from happysim import ScenarioError, World, always, bfs, check, dfs, explore, reachable
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.exhaustive import Memory
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.spec.policy import Policy
 from tests.kernel.test_kernels_agree import Plan, kernel_named
 from tests.oracles.models import paxos, two_phase
@@ -81,7 +81,7 @@ def test_the_reference_kernel_is_exact_in_every_memory_mode(
 
 
 def bytes_a_world(world: World, history: bool, **plan: Any) -> float:
-    judge = PropertyJudge(world.tables, [], None, history)
+    judge = PropertyChecker(world.tables, [], None, history)
     starts = [world.numbers if history else (*world.numbers[:-1], 0)]
     with world.tables.using_up(False):
         found = kernel().explore(world.tables, starts, judge, Plan(histories=history, **plan))
@@ -106,7 +106,7 @@ def test_a_state_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -
 def test_fingerprints_do_not_depend_on_the_number_of_threads(threads: int) -> None:
     native = kernel_named("native")
     world = paxos.paxos()
-    judge = PropertyJudge(world.tables, [], None, True)
+    judge = PropertyChecker(world.tables, [], None, True)
 
     def paths(threads: int) -> Any:
         plan = Plan(fingerprints=True, threads=threads)

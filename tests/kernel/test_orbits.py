@@ -27,7 +27,7 @@ from happysim import (
 )
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import kernel_for
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.search.schedule import follow
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
@@ -85,7 +85,7 @@ def test_counts_do_not_depend_on_threads_or_on_earlier_searches(seed: int) -> No
     for plan in (Plan(depth=5), Plan(depth=5, threads=2), Plan(depth=5, fingerprints=True)):
         for by_itself in (True, False):
             world = some_world(seed)[0] if by_itself else start
-            judge = PropertyJudge(world.tables, [], None, symmetric=True)
+            judge = PropertyChecker(world.tables, [], None, symmetric=True)
             symmetric = replace(plan, symmetric=True)
             with world.tables.checking_symmetry(True):
                 explored = kernel_for(symmetric).explore(

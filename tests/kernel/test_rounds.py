@@ -28,7 +28,7 @@ from happysim import (
 from happysim.kernel import reference
 from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from properties.support.sizes import sized, thinned
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native
@@ -105,7 +105,7 @@ def breaks_at_rest(world):
 def found_by(kernel, plan, properties=(holds,), within=None, raises=False, ticks=None):
     """Run a search, and return all its results and its handler calls in order."""
     first = adders(raises, plan.symmetric)
-    judge = PropertyJudge(first.tables, properties, within, False, symmetric=plan.symmetric)
+    judge = PropertyChecker(first.tables, properties, within, False, symmetric=plan.symmetric)
     raised, progress = [], []
     judge.raised = lambda index, *_: raised.append(index) or 0
 
@@ -167,7 +167,7 @@ def test_a_step_out_of_the_bounds_is_checked_on_any_number_of_threads():
     found = set()
     for kernel, threads in ((reference, 1), (kernel_named("native"), 3)):
         first = adders()
-        judge = PropertyJudge(first.tables, [rarely_broken], lambda w: turned(w) < 8, False)
+        judge = PropertyChecker(first.tables, [rarely_broken], lambda w: turned(w) < 8, False)
         judge.checks_cut_off = True
         kernel.explore(first.tables, [first.numbers], judge, Plan(histories=False, threads=threads))
         found.add(judge.cut_off[rarely_broken].at)
@@ -212,7 +212,7 @@ def test_pauses_change_nothing_on_a_disk(tmp_path):
 @pytest.mark.parametrize("name", ["reference", "native"])
 def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name):
     first = adders()
-    judge = PropertyJudge(first.tables, [holds], None, False)
+    judge = PropertyChecker(first.tables, [holds], None, False)
     search = kernel_named(name).start(first.tables, [first.numbers], judge, Plan(histories=False))
     assert (search.advance(0).worlds, search.advance(0).expanded) == (1, 0)
     paused = replace(search.advance(1000))
@@ -272,6 +272,6 @@ class Late(Node):
 
 def test_states_claimed_by_a_round_are_not_lost_when_states_are_repacked():
     first = World.of(Dial("d0"), Late("late"), *map(Dial, DIALS))
-    judge, plan = PropertyJudge(first.tables, [], None), Plan(histories=True, threads=3)
+    judge, plan = PropertyChecker(first.tables, [], None), Plan(histories=True, threads=3)
     found = kernel_named("native").explore(first.tables, [first.numbers], judge, plan)
     assert found.worlds == 7 * 4**4

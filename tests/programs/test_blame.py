@@ -12,8 +12,8 @@ import pytest
 from happysim import program, run_programs
 from happysim.programs.clock import Clock
 from happysim.programs.errors import ProgramError
-from happysim.programs.schedulers.search.transition import Change
-from happysim.programs.states.local_state import Content
+from happysim.programs.schedulers.search.transition import Transition
+from happysim.programs.states.local_state import Fingerprinter
 from tests.support.programs import verdict_on
 
 
@@ -64,7 +64,7 @@ def test_a_bug_in_a_shim_is_rejected(monkeypatch, main):
         run_programs(program("p", main))
 
 
-@pytest.mark.parametrize(("owner", "name"), [(Content, "fill"), (Change, "outcome")])
+@pytest.mark.parametrize(("owner", "name"), [(Fingerprinter, "fill"), (Transition, "outcome")])
 def test_a_bug_in_the_scheduler_is_rejected(monkeypatch, owner, name):
     monkeypatch.delattr(owner, name)
     with pytest.raises(ProgramError, match="bug in happysim"):

@@ -122,10 +122,10 @@ def test_the_real_functions_are_restored_whenever_ctrl_c_comes(
 ) -> None:
     before, put, calls = (builtins.hash, builtins.id), determinism._put, count(1)
 
-    def interrupt(surroundings: Any) -> None:
+    def interrupt(sandbox: Any) -> None:
         at = next(calls)
         if at != 2:
-            put(surroundings)
+            put(sandbox)
         if at == interrupted:
             raise KeyboardInterrupt
 

@@ -135,7 +135,7 @@ APP = """
 def test_an_app_belongs_to_the_package_that_builds_it_and_not_to_its_framework(package) -> None:
     shop = package("shop", web=APP)
     for app in (shop.app, shop.make()):
-        ownership = program("shop", app).happysim_start.ownership
+        ownership = program("shop", app).happysim_config.ownership
         assert ownership.of_module("shop.web") is Owner.USER
         assert ownership.of_module("fastapi") is Owner.LIBRARY
 

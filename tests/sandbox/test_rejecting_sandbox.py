@@ -98,7 +98,7 @@ def test_an_external_call_is_rejected_with_its_name_and_line(name: str) -> None:
         assert f"Actor.act on n calls {shown}(" in str(refused.value)
         if isinstance(CALLS[name], FunctionType):
             line = CALLS[name].__code__.co_firstlineno
-            assert f"via test_refusal.py, line {line})" in str(refused.value)
+            assert f"via test_rejecting_sandbox.py, line {line})" in str(refused.value)
 
 
 @pytest.mark.parametrize("caught", [Exception, BaseException])

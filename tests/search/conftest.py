@@ -16,7 +16,7 @@ _NATIVE_FIRST = {
         "liveness/test_monitors.py",
         "programs/test_complete_runs.py",
         "runs/test_lazy_walk.py",
-        "test_covered.py",
+        "test_coverage.py",
         "strategies/test_portfolio.py",
         "shrinking/test_shrink.py",
         "vacuity/test_notes.py",

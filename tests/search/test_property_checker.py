@@ -6,19 +6,19 @@ from typing import Any
 
 from happysim import Property, World, always, quiescent, step_always
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from tests.support.nodes import Ping, chain, one_node
 
 
-def judge_of(world: World, *properties: Property, within: Any = None) -> PropertyJudge:
-    return PropertyJudge(world.tables, properties, within)
+def checker_of(world: World, *properties: Property, within: Any = None) -> PropertyChecker:
+    return PropertyChecker(world.tables, properties, within)
 
 
 def test_a_result_is_local_if_it_reads_local_states_but_no_messages_or_faults() -> None:
     world = one_node(lambda node, host: host.send("n", Ping()))
 
     def bits(judge: Any) -> int:
-        return judge_of(world, always(world)(judge)).world(0, world.numbers)
+        return checker_of(world, always(world)(judge)).world(0, world.numbers)
 
     assert bits(lambda world: world["n"].value == 0) == LOCAL
     assert bits(lambda world: len(world.in_flight) == 0) == 0
@@ -36,7 +36,7 @@ def test_a_finding_keeps_its_position_and_the_property_is_not_evaluated_again() 
         return "wrong"
 
     fine = always(chain)(lambda world: True)
-    judge = judge_of(world, wrong, fine)
+    judge = checker_of(world, wrong, fine)
     assert judge.world(7, world.numbers) == LOCAL | FOUND
     assert (judge.findings[wrong].at, judge.findings[wrong].reason) == (7, "wrong")
 
@@ -50,14 +50,14 @@ def test_the_checker_is_done_when_every_property_is_decided() -> None:
     one, other = (always(chain)(lambda world: False) for _ in range(2))
     late = always(chain)(lambda world: world["n"].count == 0)
 
-    assert judge_of(world, one, other).world(0, world.numbers) & DONE
-    judge = judge_of(world, one, late)
+    assert checker_of(world, one, other).world(0, world.numbers) & DONE
+    judge = checker_of(world, one, late)
     assert not judge.world(0, world.numbers) & DONE
     assert judge.world(1, world.step("act n up").numbers) & DONE
 
 
 def test_states_outside_the_bound_are_not_evaluated() -> None:
-    judge = judge_of(chain(), always(chain)(lambda world: False), within=lambda world: False)
+    judge = checker_of(chain(), always(chain)(lambda world: False), within=lambda world: False)
 
     assert judge.world(0, chain().numbers) & OUTSIDE
     assert not judge.findings
@@ -68,6 +68,6 @@ def test_the_checker_asks_for_steps_and_terminal_states_only_if_a_property_needs
     step = step_always(chain)(lambda before, after: True)
     end = quiescent(chain)(lambda world: True)
 
-    assert (judge_of(world).judges_steps, judge_of(world).judges_quiescence) == (False, False)
-    assert judge_of(world, step).judges_steps
-    assert judge_of(world, end).judges_quiescence
+    assert (checker_of(world).judges_steps, checker_of(world).judges_quiescence) == (False, False)
+    assert checker_of(world, step).judges_steps
+    assert checker_of(world, end).judges_quiescence

@@ -140,7 +140,7 @@ def test_both_kernels_take_the_same_steps_at_the_same_times(case: Case, seed: in
             patch.setenv(VARIABLE, kernel)
             runs.append(run(case, seed))
     one, other = runs
-    assert type(one.agenda.queue) is not type(other.agenda.queue)
+    assert type(one.event_queue.queue) is not type(other.event_queue.queue)
     assert one.schedule == other.schedule
     assert one.world.lines() == other.world.lines()
     assert one.summary() == other.summary()

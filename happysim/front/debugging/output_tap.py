@@ -83,13 +83,13 @@ class OutputTap:
     @property
     def is_recording(self) -> bool:
         """Whether the running code is part of a step, and not a program that is being rebuilt."""
-        return self._step is not None and not getattr(here.surroundings, "is_replayed", False)
+        return self._step is not None and not getattr(here.sandbox, "is_replayed", False)
 
     @property
     def _applies(self) -> bool:
         if not self._is_entered or PROMPT.is_open:
             return False
-        if isinstance(here.surroundings, RejectingSandbox | VirtualSystem):
+        if isinstance(here.sandbox, RejectingSandbox | VirtualSystem):
             return True
         # A simulation starts its nodes, and follows a schedule, outside of the sandbox.
         callers = (frame.f_globals for frame, _ in traceback.walk_stack(sys._getframe()))
@@ -130,7 +130,7 @@ class OutputTap:
         if self.passes("log", text):
             sandboxed(None, sys.stderr.write, text)
         # A log file gets each record once. A program that reads its own log needs all of them.
-        if not is_extra and (self.is_recording or getattr(here.surroundings, "listeners", None)):
+        if not is_extra and (self.is_recording or getattr(here.sandbox, "listeners", None)):
             with _replaced(self, "_is_logging", True):
                 real(logger, record)
 

@@ -14,7 +14,7 @@ from happysim.model.script import LiveScript
 from happysim.programs.observing.instances import Instances, moves_in
 from happysim.programs.states.replay import Diverged
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
-from happysim.search.run_checker import judge_of
+from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError
 from happysim.step.local_step import NEW, Event, ScriptState
@@ -64,7 +64,7 @@ class Repetition:
         self._start(worlds[0])
         # A liveness property is checked on the cycle as a whole, and not step by step.
         is_checked = self.run.cycle is None
-        judge = judge_of(self.prop if is_checked else None)
+        judge = checker_of(self.prop if is_checked else None)
         with suppress(PropertyError), during(0, Part.PROPERTY):  # The verdict reports the error.
             judge.first(worlds[0])
         for step, choice in enumerate(self.run.schedule, 1):

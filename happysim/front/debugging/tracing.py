@@ -233,11 +233,11 @@ def repeated_failure(
                 frames = [(waiting[0], waiting[0].f_lineno)]
         # A program's globals have their values only while it is entered.
         with repetition.programs.latest or nullcontext():
-            around, here.surroundings = here.surroundings, None
+            around, here.sandbox = here.sandbox, None
             try:
                 yield error if has_raised else None, _traceback(frames)
             finally:
-                here.surroundings = around
+                here.sandbox = around
 
 
 def own_traceback(error: BaseException) -> TracebackType | None:

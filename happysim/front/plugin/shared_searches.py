@@ -40,7 +40,7 @@ from happysim.trace.searches import Effort
 _Group = tuple[Scenario, list[Property]]
 
 
-class Judged(Protocol):
+class PropertyTest(Protocol):
     """An item of pytest that is a property."""
 
     prop: Property
@@ -149,9 +149,11 @@ class SharedSearches:
         # The scenarios whose unbounded growth has been reported.
         self.grown: set[str] = set()
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
-        self._others = OtherScenarios(each.prop for each in session.items if _is_judged(each))
+        self._others = OtherScenarios(
+            each.prop for each in session.items if _is_property_test(each)
+        )
 
-    def report(self, item: Judged) -> Report:
+    def report(self, item: PropertyTest) -> Report:
         """Return the report on the property of `item`. Re-raises an error of the search."""
         self._pending.pop(item.prop, None)
         if id(item.prop) not in self.reports and not self.fatal:
@@ -179,7 +181,7 @@ class SharedSearches:
             raise report.with_traceback(self.tracebacks[id(report)])
         return report
 
-    def _report_before_exit(self, item: Judged) -> Report:
+    def _report_before_exit(self, item: PropertyTest) -> Report:
         """Return the violation of `item` that ends the session; skip a test that comes before."""
         if (verdict := self.fatal.get(item.prop)) is None:
             first = next(iter(self.fatal)).name
@@ -188,7 +190,7 @@ class SharedSearches:
         verdicts = {item.prop: verdict}
         return Report(item.prop.scenario, verdicts, 0, 0, 0, 0.0, complete=False)
 
-    def shown(self, found: Broken, item: Judged, report: Report | None = None) -> Shown:
+    def shown(self, found: Broken, item: PropertyTest, report: Report | None = None) -> Shown:
         """Shrink, draw and save a counterexample of `item`'s scenario, once."""
         if id(found) not in self.drawn:
             reporter, has_raised = reporter_of(self.session.config), found.of.sort is Sort.NO_RAISE
@@ -209,14 +211,16 @@ class SharedSearches:
         self.raised.append(raised)
         return is_new
 
-    def _beside(self, item: Judged) -> list[_Group]:
+    def _beside(self, item: PropertyTest) -> list[_Group]:
         """Return the searches for `item` and for all other items with the same fixtures."""
         fixtures = _fixtures(item)
         if fixtures not in self._by_fixtures:
             alike = [
                 each.prop
                 for each in self.session.items
-                if _is_judged(each) and _fixtures(each) == fixtures and not _is_left_out(each)
+                if _is_property_test(each)
+                and _fixtures(each) == fixtures
+                and not _is_left_out(each)
             ]
             self._by_fixtures[fixtures] = [*self._groups(alike)]
         groups = self._by_fixtures[fixtures]
@@ -252,7 +256,7 @@ class SharedSearches:
         failing = [
             item
             for item in self.session.items
-            if _is_judged(item) and item.prop in concerned and not _may_fail(item)
+            if _is_property_test(item) and item.prop in concerned and not _may_fail(item)
         ]
         config, is_first = self.session.config, not self.announced
         if not failing or self.announced.issuperset(item.prop for item in failing):
@@ -312,21 +316,21 @@ def _is_of(trace: Trace, prop: Property) -> bool:
     )
 
 
-def _is_judged(item: object) -> TypeGuard[Judged]:
+def _is_property_test(item: object) -> TypeGuard[PropertyTest]:
     return isinstance(getattr(item, "prop", None), Property)
 
 
-def _fixtures(item: Judged) -> frozenset[str]:
+def _fixtures(item: PropertyTest) -> frozenset[str]:
     """Return the fixtures and variant of `item`. Only items that agree in these share a search."""
     return frozenset(item.fixturenames) - {*item.arguments} | item.variant
 
 
-def _may_fail(item: Judged) -> bool:
+def _may_fail(item: PropertyTest) -> bool:
     """Return whether a violation may be what `item` expects."""
     return item.prop.must_break or any(True for _ in item.iter_markers("xfail"))
 
 
-def _is_left_out(item: Judged) -> bool:
+def _is_left_out(item: PropertyTest) -> bool:
     """Return True if the marks of `item` skip it. String conditions are not evaluated."""
     if any(True for _ in item.iter_markers("skip")):
         return True

@@ -19,7 +19,7 @@ from happysim.front.web.html_page import lasso_data, page_data
 from happysim.model.choice import Choice
 from happysim.search.check import explore
 from happysim.search.liveness.lassos import lasso_of
-from happysim.search.run_checker import judge_of
+from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import Bfs
@@ -205,7 +205,7 @@ class Explored:
         for name, prop in self.properties.items():
             if prop.sort.is_of_runs:
                 continue
-            said = judge_of(prop).step(before, choice, after)
+            said = checker_of(prop).step(before, choice, after)
             if said is not None:
                 is_wanted = prop.sort is Sort.REACHABLE
                 yield {"name": name, "is_wanted": is_wanted, "reason": plain(said)}
@@ -234,7 +234,7 @@ def _first_said(prop: Property, run: Run) -> _Finding | None:
     if prop.sort is Sort.NO_RAISE:
         error = raised(run)
         return None if error is None else _Finding(len(run.schedule), error)
-    judge = judge_of(prop)
+    judge = checker_of(prop)
     said = judge.first(run.worlds[0])
     for number, after in enumerate(run.worlds[1:], 1):
         if said is not None:

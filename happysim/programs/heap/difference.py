@@ -11,7 +11,7 @@ _PATH_MAX, _TEXT_MAX = 6, 60
 
 
 def first_difference(one: bytes, other: bytes) -> str:
-    """Return the path to the first difference of two outputs of `Walk`, or "" if they are equal."""
+    """Return the path to the first difference of two heap encodings, or "" if they are equal."""
     # For each open object: its class or function, and its latest attribute.
     path: list[list[str]] = []
     for mine, theirs in zip_longest(_tokens(one), _tokens(other), fillvalue=(")", "")):

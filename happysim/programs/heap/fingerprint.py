@@ -3,7 +3,7 @@
 Suspended frames are included, with their locals and evaluation stacks. An object that cannot be
 hashed by value raises `Opaque`, and the state is then identified by its input history.
 
-`kernel/native/src/content_walk.rs` implements the core of `Walk` and `_NATIVE_RULES` too.
+`kernel/native/src/content_walk.rs` implements the core of `HeapEncoder` and `_NATIVE_RULES` too.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ class Opaque(Exception):
     """An object cannot be hashed by value."""
 
 
-def tell_by(parts: Mapping[str, Callable[[Any], Any]]) -> None:
+def register_rules(parts: Mapping[str, Callable[[Any], Any]]) -> None:
     """Register `parts`: by `module.Class`, a function that returns an instance's parts to hash."""
     _PARTS.update(parts)
     _PLANS.clear()
@@ -91,7 +91,7 @@ def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[
     The fingerprint reflects aliasing. An object whose `id` is in `known` is hashed by that name.
     """
 
-    def told(walk: Walk) -> tuple[str, list[Any]]:
+    def told(walk: HeapEncoder) -> tuple[str, list[Any]]:
         walk.all(parts)
         return walk.digest(), walk.kept
 
@@ -103,7 +103,7 @@ def hashed(encoding: bytes) -> str:
     return blake2b(encoding, digest_size=16).hexdigest()
 
 
-def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
+def with_walk(function: Callable[[HeapEncoder], _T], known: dict[int, str]) -> _T:
     """Call `function` with a new walk, and return its result. It may be called twice."""
     if _NativeWalk is not None:
         # The Python walk decides what is too deep, with either kernel.
@@ -111,10 +111,10 @@ def with_walk(function: Callable[[Walk], _T], known: dict[int, str]) -> _T:
             walk = _NativeWalk(known, id(known), _PLANS)
             walk.known = known
             return function(walk)
-    return function(Walk(known))
+    return function(HeapEncoder(known))
 
 
-class Walk:
+class HeapEncoder:
     """Serializes objects to `out`. Numbers have a fixed width, so they sort as their bytes do."""
 
     # How many sets are being sorted around the current object.
@@ -138,10 +138,10 @@ class Walk:
     def say(self, word: str) -> None:
         self._text(b"w", word)
 
-    def has_met(self, value: Any) -> bool:
+    def has_visited(self, value: Any) -> bool:
         return id(value) in self.seen
 
-    def tell(self, value: Any) -> None:
+    def add(self, value: Any) -> None:
         kind = type(value)
         if kind in ATOMS:
             self._atom(value, kind)
@@ -150,13 +150,13 @@ class Walk:
             self.out += b"^" + self.seen[address].to_bytes(4)
         elif address in self.known:
             self._text(b"k", self.known[address])
-        elif (plan := _PLANS[kind]).teller is _nothing:
+        elif (plan := _PLANS[kind]).encoder is _nothing:
             self.out += b"-"
         else:
             self.seen[address] = len(self.seen)
             self.kept.append(value)
             self._text(b"(", plan.name)
-            plan.teller(self, value)
+            plan.encoder(self, value)
             self.out += b")"
 
     def _atom(self, value: Any, kind: type) -> None:
@@ -173,23 +173,23 @@ class Walk:
 
     def all(self, values: Any) -> None:
         for each in values:
-            self.tell(each)
+            self.add(each)
 
     def alone(self, value: Any) -> bytes:
         """Return the encoding of `value` without changing this walk."""
-        walk = Walk(self.known)
+        walk = HeapEncoder(self.known)
         walk.seen, walk.sorting = dict(self.seen), self.sorting
         walk.skips_opaque = self.skips_opaque
-        walk.tell(value)
+        walk.add(value)
         return bytes(walk.out)
 
     def suspended(self, value: Any, frame: Any) -> None:
         # A frame with a caller is running, and is hashed with the stack of its thread.
         if frame is None or frame.f_back is not None:
-            self.tell(value.__qualname__)
+            self.add(value.__qualname__)
             return
         names, held = suspended_state(value, frame)
-        self.tell(frame.f_lasti)
+        self.add(frame.f_lasti)
         for name in names:
             self.say(name)
         self.all([each for each in held if type(each) not in _OF_FRAMES])
@@ -229,14 +229,14 @@ class Walk:
 
     def function(self, value: Any) -> None:
         name = value.__qualname__
-        self.tell(value.__module__)
+        self.add(value.__module__)
         self.say(name)
         self.all(value.__closure__ or ())
         if name.endswith("<lambda>"):
-            self.tell(value.__code__.co_linetable)  # two may share a line
-            self.tell(value.__code__.co_consts)
+            self.add(value.__code__.co_linetable)  # two may share a line
+            self.add(value.__code__.co_consts)
         if "<" in name:  # made while the program ran, as `lambda key=key: ...`
-            self.tell(value.__code__.co_firstlineno)
+            self.add(value.__code__.co_firstlineno)
             self._named(vars(value))
             self.all(value.__defaults__ or ())
             self.all((value.__kwdefaults__ or {}).values())
@@ -244,14 +244,14 @@ class Walk:
     def method_in_c(self, value: Any) -> None:
         """Add a built-in function, or a built-in method with its object."""
         owner = value.__self__
-        self.tell(value.__qualname__)
-        self.tell(owner.__name__ if isinstance(owner, types.ModuleType) else owner)
+        self.add(value.__qualname__)
+        self.add(owner.__name__ if isinstance(owner, types.ModuleType) else owner)
 
     def buffer(self, value: Any) -> None:
         self.out += b"b" + len(value).to_bytes(4) + value
 
     def queue(self, value: Any) -> None:
-        self.tell(value.maxlen)
+        self.add(value.maxlen)
         self.all(deque.__iter__(value))
 
     def items(self, value: Any) -> None:
@@ -260,15 +260,15 @@ class Walk:
         self.all(kind.__iter__(value))
 
     def weak(self, value: Any) -> None:
-        self.tell(value())
+        self.add(value())
 
     def pairs(self, value: Any) -> None:
         kind: Any = OrderedDict if issubclass(type(value), OrderedDict) else dict
         for key, held in list(kind.items(value)):
-            self.tell(key)
-            self.tell(held)
+            self.add(key)
+            self.add(held)
         if issubclass(type(value), defaultdict):
-            self.tell(value.default_factory)
+            self.add(value.default_factory)
         if type(value) is not dict:
             self.attributes(value)
 
@@ -311,7 +311,7 @@ class Walk:
         for name, each in sorted(held.items()):
             if name not in _LEFT_OUT:
                 self.say(name)
-                self.tell(each)
+                self.add(each)
 
     def attributes(self, value: Any) -> None:
         self._named(dict_of(value))
@@ -321,16 +321,16 @@ class Walk:
             except AttributeError:  # It is not set.
                 continue
             self.say(slot.__name__)
-            self.tell(held)
+            self.add(held)
 
     def sparse(self, value: Any) -> None:
-        """Add the attributes of `value`, except false ones and those in `happysim_untold`."""
-        held, untold = vars(value).items(), value.happysim_untold
+        """Add the attributes of `value`, except false ones and those in `happysim_unhashed`."""
+        held, untold = vars(value).items(), value.happysim_unhashed
         self._named({name: each for name, each in held if each and name not in untold})
 
     def task(self, value: Any) -> None:
         if not value.done():
-            self.tell(value._coro)
+            self.add(value._coro)
         self.all((value._fut_waiter, value._must_cancel, value.cancelling()))
         self.future(value)
 
@@ -339,9 +339,9 @@ class Walk:
         if value._state == "FINISHED":
             self.all((value._exception, value._result, value._log_traceback))
         for callback, context in value._callbacks or ():
-            self.tell(callback)
+            self.add(callback)
             if context:
-                self.tell(context)
+                self.add(context)
         # Before Python 3.12 a future has attributes, and no `__dict__` to show them.
         own: Any = object.__getstate__(value) or {}
         self._named(own if type(own) is dict else (own[0] or {}) | own[1])
@@ -352,7 +352,7 @@ class Walk:
     def context(self, value: Any) -> None:
         for variable, held in sorted(value.items(), key=lambda item: str(item[0].name)):
             self.say(variable.name)
-            self.tell(held)
+            self.add(held)
 
     def reduced(self, value: Any) -> None:
         """Add the parts from which `copy` and `pickle` would rebuild `value`."""
@@ -364,7 +364,7 @@ class Walk:
                 return
             kind = type(value)
             raise Opaque(f"a {kind.__module__}.{kind.__qualname__}") from None
-        self.tell(made)
+        self.add(made)
 
     def reduced_by_base(self, value: Any) -> None:
         """Add an object of a class in C without calling the hooks that a subclass defines."""
@@ -375,7 +375,7 @@ class Walk:
                 self.attributes(value)
                 return
             raise Opaque(f"a {type(value).__name__}, which extends {base.__name__}")
-        self.tell(hook(value))
+        self.add(hook(value))
         self.attributes(value)
 
     def coroutine(self, value: Any) -> None:
@@ -385,35 +385,41 @@ class Walk:
         self.all(gc.get_referents(value))
 
     def method(self, value: Any) -> None:
-        self.tell(value.__func__)
-        self.tell(value.__self__)
+        self.add(value.__func__)
+        self.add(value.__self__)
 
     def cell(self, value: Any) -> None:
         try:
             held = value.cell_contents
         except ValueError:
             return
-        self.tell(held)
+        self.add(held)
 
     def timeout(self, value: Any) -> None:
         # The deadline is left out, because the timeline has it.
         self.say(str(value._state))
-        self.tell(value._task)
+        self.add(value._task)
 
     def partial(self, value: Any) -> None:
-        self.tell(value.func)
-        self.tell(value.args)
-        self.tell(value.keywords)
+        self.add(value.func)
+        self.add(value.args)
+        self.add(value.keywords)
         self._named(vars(value))
 
     def error(self, value: Any) -> None:
         self.all([part.__get__(value) for part in _OF_ERRORS])
-        self.tell(issubclass(type(value), OSError) and value.filename)
+        self.add(issubclass(type(value), OSError) and value.filename)
         self.attributes(value)
 
 
 _OF_ERRORS = [vars(BaseException)[each] for each in ("args", "__cause__", "__context__")]
-_OF_ITEMS = (Walk.all, Walk.items, Walk.queue, Walk.unordered, Walk.buffer)
+_OF_ITEMS = (
+    HeapEncoder.all,
+    HeapEncoder.items,
+    HeapEncoder.queue,
+    HeapEncoder.unordered,
+    HeapEncoder.buffer,
+)
 _OF_FRAMES = (types.CodeType, types.FrameType)
 
 
@@ -429,32 +435,32 @@ def _outline(value: Any) -> bytes:
     return f"{kind.__name__} ".encode()
 
 
-def _nothing(walk: Walk, value: Any) -> None:
+def _nothing(walk: HeapEncoder, value: Any) -> None:
     """Add nothing, for an object that is constant or does not affect the future."""
 
 
-def _teller(kind: type) -> Callable[[Walk, Any], None]:
-    """Return the method of `Walk` that encodes the instances of `kind`."""
+def _encoder_of(kind: type) -> Callable[[HeapEncoder, Any], None]:
+    """Return the method of `HeapEncoder` that encodes the instances of `kind`."""
     name = f"{kind.__module__}.{kind.__name__}"
     names = (f"{base.__module__}.{base.__name__}" for base in kind.__mro__)
     if parts := next((_PARTS[each] for each in names if each in _PARTS), None):
-        return lambda walk, value: walk.tell(parts(value))
-    if _untold(kind) is not None:
-        return Walk.sparse
-    for kinds, teller in _TELLERS:
+        return lambda walk, value: walk.add(parts(value))
+    if _unhashed(kind) is not None:
+        return HeapEncoder.sparse
+    for kinds, encoder in _TELLERS:
         if issubclass(kind, kinds):
-            is_plain = teller is not Walk.all or not _overrides(kind, {"__iter__"})
-            chosen = teller if is_plain else Walk.items
+            is_plain = encoder is not HeapEncoder.all or not _overrides(kind, {"__iter__"})
+            chosen = encoder if is_plain else HeapEncoder.items
             has_more = kind.__dictoffset__ or _hashed_slots(kind)
             return _with_attributes(chosen) if has_more and chosen in _OF_ITEMS else chosen
     if name in _TRANSPARENT:
-        return Walk.referents
+        return HeapEncoder.referents
     if kind.__module__ == "_thread":
         return lambda walk, value: walk.say(str(value.locked()))
     # The attributes are the whole state of a Python class, unless it has a base in C.
     if base_in_c(kind) is object:
-        return Walk.attributes
-    return Walk.reduced_by_base if _overrides(kind, _PICKLING) else Walk.reduced
+        return HeapEncoder.attributes
+    return HeapEncoder.reduced_by_base if _overrides(kind, _PICKLING) else HeapEncoder.reduced
 
 
 def _overrides(kind: type, names: Set[str]) -> bool:
@@ -467,17 +473,19 @@ def _overrides(kind: type, names: Set[str]) -> bool:
     )
 
 
-def _untold(kind: type) -> Any:
+def _unhashed(kind: type) -> Any:
     spaces = map(vars, kind.__mro__)  # A metaclass may have a `__getattr__`.
-    return next((each["happysim_untold"] for each in spaces if "happysim_untold" in each), None)
+    return next((each["happysim_unhashed"] for each in spaces if "happysim_unhashed" in each), None)
 
 
-def _with_attributes(teller: Callable[[Walk, Any], None]) -> Callable[[Walk, Any], None]:
-    def tell(walk: Walk, value: Any) -> None:
-        teller(walk, value)
+def _with_attributes(
+    encoder: Callable[[HeapEncoder, Any], None],
+) -> Callable[[HeapEncoder, Any], None]:
+    def add(walk: HeapEncoder, value: Any) -> None:
+        encoder(walk, value)
         walk.attributes(value)
 
-    return tell
+    return add
 
 
 def _hashed_slots(kind: type) -> tuple[Any, ...]:
@@ -489,54 +497,71 @@ class _Plan(NamedTuple):
 
     rule: int
     name: str
-    teller: Any
-    # The descriptors of its slots, or for `Walk.sparse` the attribute names to skip.
+    encoder: Any
+    # The descriptors of its slots, or for `HeapEncoder.sparse` the attribute names to skip.
     details: tuple[Any, ...]
 
 
 class _Plans(dict[type, _Plan]):
     def __missing__(self, kind: type) -> _Plan:
-        teller = None if kind in ATOMS else _teller(kind)
-        rule = [*_NATIVE_RULES, teller].index(teller)
-        details = _untold(kind) or _hashed_slots(kind)
-        return self.setdefault(kind, _Plan(rule, kind.__qualname__, teller, details))
+        encoder = None if kind in ATOMS else _encoder_of(kind)
+        rule = [*_NATIVE_RULES, encoder].index(encoder)
+        details = _unhashed(kind) or _hashed_slots(kind)
+        return self.setdefault(kind, _Plan(rule, kind.__qualname__, encoder, details))
 
 
 _PLANS = _Plans()
 # None is for atoms.
 _NATIVE_RULES = (
-    *(None, _nothing, Walk.all, Walk.pairs),
-    *(Walk.attributes, Walk.function, Walk.method, Walk.cell, Walk.future, Walk.task),
-    *(Walk.coroutine, Walk.referents, Walk.method_in_c, Walk.context, Walk.handle),
-    *(Walk.buffer, Walk.sparse, Walk.queue, Walk.weak),
+    *(None, _nothing, HeapEncoder.all, HeapEncoder.pairs),
+    *(
+        HeapEncoder.attributes,
+        HeapEncoder.function,
+        HeapEncoder.method,
+        HeapEncoder.cell,
+        HeapEncoder.future,
+        HeapEncoder.task,
+    ),
+    *(
+        HeapEncoder.coroutine,
+        HeapEncoder.referents,
+        HeapEncoder.method_in_c,
+        HeapEncoder.context,
+        HeapEncoder.handle,
+    ),
+    *(HeapEncoder.buffer, HeapEncoder.sparse, HeapEncoder.queue, HeapEncoder.weak),
 )
 _NativeWalk = native_part("ContentWalk")
 if _NativeWalk is not None:
-    _NativeWalk = type("NativeWalk", (_NativeWalk, Walk), {"__init__": object.__init__})
-_TELLERS: tuple[tuple[Any, Callable[[Walk, Any], None]], ...] = (
-    (types.FunctionType, Walk.function),
-    ((types.BuiltinFunctionType, types.MethodWrapperType), Walk.method_in_c),
-    (_NAMED, Walk.name),
+    # The Rust class has other names for two methods of `HeapEncoder`.
+    _methods = {"add": _NativeWalk.tell, "has_visited": _NativeWalk.has_met}
+    _NativeWalk = type(
+        "NativeWalk", (_NativeWalk, HeapEncoder), {"__init__": object.__init__, **_methods}
+    )
+_TELLERS: tuple[tuple[Any, Callable[[HeapEncoder, Any], None]], ...] = (
+    (types.FunctionType, HeapEncoder.function),
+    ((types.BuiltinFunctionType, types.MethodWrapperType), HeapEncoder.method_in_c),
+    (_NAMED, HeapEncoder.name),
     (_SKIPPED, _nothing),
-    (contextvars.Context, Walk.context),
-    (enum.Enum, lambda walk, value: walk.tell(value._name_ or value._value_)),
-    ((list, tuple), Walk.all),
-    (deque, Walk.queue),
-    (weakref.ref, Walk.weak),
-    (dict, Walk.pairs),
-    ((set, frozenset), Walk.unordered),
-    (_VIEWS, Walk.referents),
-    (bytearray, Walk.buffer),
+    (contextvars.Context, HeapEncoder.context),
+    (enum.Enum, lambda walk, value: walk.add(value._name_ or value._value_)),
+    ((list, tuple), HeapEncoder.all),
+    (deque, HeapEncoder.queue),
+    (weakref.ref, HeapEncoder.weak),
+    (dict, HeapEncoder.pairs),
+    ((set, frozenset), HeapEncoder.unordered),
+    (_VIEWS, HeapEncoder.referents),
+    (bytearray, HeapEncoder.buffer),
     (range, lambda walk, value: walk.say(repr(value))),
-    (asyncio.Task, Walk.task),
-    (asyncio.Future, Walk.future),
-    (asyncio.Handle, Walk.handle),
-    (asyncio.Timeout, Walk.timeout),
-    (types.CoroutineType, Walk.coroutine),
+    (asyncio.Task, HeapEncoder.task),
+    (asyncio.Future, HeapEncoder.future),
+    (asyncio.Handle, HeapEncoder.handle),
+    (asyncio.Timeout, HeapEncoder.timeout),
+    (types.CoroutineType, HeapEncoder.coroutine),
     (types.GeneratorType, lambda walk, value: walk.suspended(value, value.gi_frame)),
     (types.AsyncGeneratorType, lambda walk, value: walk.suspended(value, value.ag_frame)),
-    (types.MethodType, Walk.method),
-    (types.CellType, Walk.cell),
-    (functools.partial, Walk.partial),
-    (BaseException, Walk.error),
+    (types.MethodType, HeapEncoder.method),
+    (types.CellType, HeapEncoder.cell),
+    (functools.partial, HeapEncoder.partial),
+    (BaseException, HeapEncoder.error),
 )

@@ -16,7 +16,7 @@ from types import FunctionType
 from typing import Any
 
 from happysim.programs.heap import orm
-from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.heap.reachable import is_followed
 from happysim.sandbox.cpython import attributes_of, behind_proxy, dict_of, is_in_c, local_values
 from happysim.sandbox.stacks import Unreadable, stack_state
@@ -148,10 +148,10 @@ def tell_parts() -> None:
     """Register these rules with the fingerprint."""
     constant = (
         "happysim.programs.net.network.Network",
-        "happysim.programs.shims.time_and_random.ProgramSurroundings",
-        "happysim.programs.states.instance.Running",
+        "happysim.programs.shims.time_and_random.ProgramSandbox",
+        "happysim.programs.states.instance.Instance",
         "happysim.programs.states.isolation.Isolation",
-        "happysim.programs.config.Start",
+        "happysim.programs.config.ProgramConfig",
         "happysim.programs.threads.locks.Locks",
         "happysim.programs.threads.strand.Strand",
         "happysim.programs.threads.switching.Threads",
@@ -169,7 +169,7 @@ def tell_parts() -> None:
         "pydantic_core._pydantic_core.SchemaValidator",
         "pydantic_core._pydantic_core.SchemaSerializer",
     )
-    tell_by(
+    register_rules(
         {
             **dict.fromkeys(constant, _nothing),
             **orm.PARTS,

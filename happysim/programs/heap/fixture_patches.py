@@ -51,7 +51,7 @@ def _watch(kind: type, method: str) -> None:
 
     @wraps(real)
     def record(patcher: Any, *args: Any, **how: Any) -> Any:
-        if here.surroundings is None:
+        if here.sandbox is None:
             _PATCHERS[patcher] = None
         return real(patcher, *args, **how)
 

@@ -146,7 +146,7 @@ _STATE: dict[str, _Parts] = {
     "pool.base._ConnectionRecord": _of_record,
     "orm.state.InstanceState": _without(),
 }
-# For `tell_by`.
+# For `register_rules`.
 PARTS = {f"sqlalchemy.{name}": parts for name, parts in (_DESCRIPTIONS | _STATE).items()}
 
 

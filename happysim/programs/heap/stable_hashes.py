@@ -37,10 +37,10 @@ _build_class = builtins.__build_class__
 def _stable_hash(value: Any) -> int:
     if (found := _HASHES.get(id(value))) is not None:
         return found[0]
-    if not hasattr(here.surroundings, "loop"):
+    if not hasattr(here.sandbox, "loop"):
         return _assign(value, object.__hash__(value))
     kind = type(value)
-    counts = _COUNTS.setdefault(here.surroundings, Counter())
+    counts = _COUNTS.setdefault(here.sandbox, Counter())
     counts[kind.__qualname__] += 1
     number = counts[kind.__qualname__]
     return _assign(value, number // _ALIKE if kind in kept_in_sets() else number)
@@ -181,9 +181,9 @@ def pin(objects: list[Any]) -> None:
         _stable_hash(each)
 
 
-def numbering_of(surroundings: Any, objects: Iterable[Any]) -> Any:
+def numbering_of(sandbox: Any, objects: Iterable[Any]) -> Any:
     """Return what decides the order of the sets that a run will make from `objects` or new ones."""
-    counts = dict(_COUNTS.get(surroundings, ()))
+    counts = dict(_COUNTS.get(sandbox, ()))
     for kind in kept_in_sets() if counts else ():
         if counts.get(kind.__qualname__, _ALIKE) < _ALIKE:
             del counts[kind.__qualname__]

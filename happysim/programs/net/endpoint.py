@@ -31,8 +31,9 @@ _NOT_YET, _IS_RESET = "the reset is on its way", "the reset has arrived"
 class Endpoint:
     """One socket. An operation that would have to wait raises `BlockingIOError`."""
 
-    # `Content` hashes its end after it has renumbered the connections. The last three make notes.
-    happysim_untold = ("network", "end", "far", "backlog", "reuses_address", "unread_writes")
+    # `Fingerprinter` hashes its end after it has renumbered the connections. The last three make
+    # notes.
+    happysim_unhashed = ("network", "end", "far", "backlog", "reuses_address", "unread_writes")
 
     route: Route | None = None
     end: End | None = None
@@ -162,7 +163,7 @@ class Endpoint:
         port = port or next(n for n in ports if (self.is_datagram, n) not in network.bound)
         other = network.bound.setdefault((self.is_datagram, port), self)
         if other.family != self.family:
-            network.loop.refuse(
+            network.loop.reject(
                 f"binds port {port} for both IPv4 and IPv6", "bind only one of them"
             )
         if other is not self:
@@ -317,7 +318,7 @@ class Endpoint:
     def _unix_receiver(self, path: str) -> Endpoint:
         network = self.network
         if network.find(None, path, is_datagram=True) != network.name:
-            network.loop.refuse("sends a Unix datagram to another program", "use UDP instead")
+            network.loop.reject("sends a Unix datagram to another program", "use UDP instead")
         if (True, path) not in network.bound:
             raise error_of(self._refusal_at(path))
         receiver: Endpoint = network.bound[True, path]
@@ -328,7 +329,7 @@ class Endpoint:
         if receiver.is_closed:
             raise error_of(errno.ECONNREFUSED)
         if len(receiver.queue) >= _UNIX_QUEUE_MAX:
-            self.network.loop.refuse(
+            self.network.loop.reject(
                 "floods a Unix datagram socket", "make the receiver read from it"
             )
         receiver.queue.append((data, self.port or None))

@@ -49,7 +49,7 @@ class Exchange(Endpoint):
         if self.request.port:
             return ports.get(self.request.port) or ports.get(ANY_PORT)
         if len(ports) > 1:
-            self.network.loop.refuse(
+            self.network.loop.reject(
                 f"listens on the ports {', '.join(map(str, ports))}",
                 f"choose one with {type(self.request).__name__}(..., port=...)",
             )

@@ -50,7 +50,7 @@ class _UnlessMocked:
         self.emulated, self.name, self.own = emulated, name, own
 
     def __get__(self, instance: Any, kind: type | None = None) -> Any:
-        found, loop = self._stock_method(), getattr(here.surroundings, "loop", None)
+        found, loop = self._stock_method(), getattr(here.sandbox, "loop", None)
         # The methods of a real socket are in C, and do not call each other.
         is_inner = sys._getframe(1).f_globals.get("__name__") in _OF_SOCKETS
         is_inner &= issubclass(self.emulated, Socket)
@@ -95,7 +95,7 @@ class _UnlessConnectIsMocked(_UnlessMocked):
     """`loop.sock_connect`: unlike ours, asyncio's calls `socket.connect`."""
 
     def __get__(self, instance: Any, kind: type | None = None) -> Any:
-        found, loop = _look_up(socket.socket, "connect"), getattr(here.surroundings, "loop", None)
+        found, loop = _look_up(socket.socket, "connect"), getattr(here.sandbox, "loop", None)
         if loop is not None and is_fake(_behind_shims(found), loop.start.ownership):
             return self._stock_method().__get__(instance, kind)
         return super().__get__(instance, kind)

@@ -72,7 +72,7 @@ class Network:
     def endpoint_of(self, descriptor: int) -> Endpoint | None:
         """Return what `descriptor` stands for, or None if it is closed. Rejects a real one."""
         if 0 <= descriptor < _FIRST_DESCRIPTOR:
-            self.loop.refuse(
+            self.loop.reject(
                 f"uses the real file descriptor {descriptor} as a socket, or waits for it",
                 "only sockets that are created inside the program are emulated",
             )
@@ -92,7 +92,7 @@ class Network:
                 return name
         if (server := self.server_for(host)) or is_loopback(host):
             return server
-        self.loop.refuse(
+        self.loop.reject(
             f"connects to {host}: it can reach only {', '.join(names)} and {HERE}",
             f'add a stub server to the world with program("{host}", ...)',
         )
@@ -116,7 +116,7 @@ class Network:
         if len(servers) == 1:
             return servers[0]
         title = self.loop.start.servers[servers[0]].kind.title
-        self.loop.refuse(
+        self.loop.reject(
             f"connects to {title} by an address that does not say to which server",
             f"the world has several {title} servers, so use {' or '.join(servers)} as the host",
         )

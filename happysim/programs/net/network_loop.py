@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.fidelity.system import OPTION
 from happysim.programs.loop import Loop, settle
 from happysim.programs.net import inherited, names, server_link
@@ -91,7 +91,7 @@ class SocketMethods(asyncio.BaseEventLoop):
             return sock
         made = Socket.copy_of(self.network, sock) if isinstance(sock, socket.socket) else None
         if made is None:
-            self.network.loop.refuse(
+            self.network.loop.reject(
                 "uses a real socket, or a mock", "create sockets inside the program"
             )
         return made
@@ -222,7 +222,7 @@ class SocketMethods(asyncio.BaseEventLoop):
 
     def add_signal_handler(self, *args: Any) -> None:
         if "processes" not in self.network.loop.start.allows:
-            self.network.loop.refuse(
+            self.network.loop.reject(
                 "installs a signal handler",
                 "signals are never delivered, so do not wait for one. To allow "
                 'the handler, write allows=["processes"] in World.of, the every_order '
@@ -233,12 +233,12 @@ class SocketMethods(asyncio.BaseEventLoop):
         return False
 
     def _no_process(self, *args: Any, **how: Any) -> NoReturn:
-        self.network.loop.refuse(
+        self.network.loop.reject(
             "starts a subprocess", "replace it with a coroutine or another program()"
         )
 
     def _no_pipe(self, *args: Any, **how: Any) -> NoReturn:
-        self.network.loop.refuse(
+        self.network.loop.reject(
             "waits for a file descriptor", "use streams or socket.socketpair() instead"
         )
 
@@ -263,7 +263,7 @@ for _name in (
 class ProgramLoop(SocketMethods, Loop):
     """The loop of one program."""
 
-    def __init__(self, start: Start) -> None:
+    def __init__(self, start: ProgramConfig) -> None:
         Loop.__init__(self, start)
         self.network = Network(self)
         self.network.on_unknown_port = inherited.copy_listener
@@ -277,7 +277,7 @@ class ProgramLoop(SocketMethods, Loop):
 
     @property
     def _selector(self) -> NoReturn:
-        self.refuse("uses the selector of its event loop", "happysim's loop has no selector")
+        self.reject("uses the selector of its event loop", "happysim's loop has no selector")
 
     def lend(self) -> asyncio.AbstractEventLoop:
         return self if super().lend() is self else _FurtherLoop(self)

@@ -156,7 +156,7 @@ class Mail:
         start = self.loop.start
         if to not in start.others:
             nodes = ", ".join(each for each in start.others if each not in start.scripts)
-            self.loop.refuse(
+            self.loop.reject(
                 f"sends a message to {to!r}",
                 f"the nodes in its world are: {nodes or 'none'}; use a socket to reach another "
                 "program",
@@ -164,7 +164,7 @@ class Mail:
         try:
             freeze_message(message, to)
         except ProtocolError as error:
-            self.loop.refuse("sends a value that is not a message", f"to {error}")
+            self.loop.reject("sends a value that is not a message", f"to {error}")
         self.loop.network.sent.append(letter(self.name, to, message, operation))
 
     def take(self, packet: Packet) -> None:

@@ -111,7 +111,7 @@ class Epoll(Poll):
 
     def register(self, fd: Any, eventmask: int = _IN | _PRI | _OUT) -> None:
         if eventmask >= 1 << 28:
-            self.network.loop.refuse("uses EPOLLET or EPOLLONESHOT", "use level-triggered polling")
+            self.network.loop.reject("uses EPOLLET or EPOLLONESHOT", "use level-triggered polling")
         super().register(fd, eventmask)
 
     def unregister(self, fd: Any) -> None:
@@ -126,7 +126,7 @@ class Epoll(Poll):
         return self._ready()[: maxevents if maxevents > 0 else None]
 
     def fileno(self) -> int:
-        self.network.loop.refuse(
+        self.network.loop.reject(
             "asks for the descriptor of an epoll", "call its poll() method instead"
         )
 

@@ -123,7 +123,7 @@ class ServerEndpoint(Endpoint):
                 request, self.unsent = self.unsent[:size], self.unsent[size:]
                 self._request(machine, request)
         except ServerError as error:
-            loop.refuse(f"cannot use server {machine.name}", str(error))
+            loop.reject(f"cannot use server {machine.name}", str(error))
 
     def _request(self, machine: Any, request: bytes) -> None:
         reply = None if self.has_asked else machine.greet(self.handshake, request)

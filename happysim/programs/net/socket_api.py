@@ -48,7 +48,7 @@ def let_packets_arrive(network: Network) -> None:
 class Socket(socket.socket):
     """It has no real descriptor. `limit` is its timeout in seconds, or 0 for none."""
 
-    happysim_untold = ("network",)
+    happysim_unhashed = ("network",)
 
     endpoint: Endpoint
     limit, never_waits = 0.0, False
@@ -65,7 +65,7 @@ class Socket(socket.socket):
     def __init__(
         self, family: int = -1, type: int = -1, proto: int = -1, fileno: int | None = None
     ) -> None:
-        around: Any = here.surroundings
+        around: Any = here.sandbox
         network: Network = around.loop.network
         kind = socket.SOCK_STREAM if type == -1 else int(type) & ~(_NONBLOCK | _CLOEXEC)
         family = socket.AF_INET if family == -1 else family
@@ -76,7 +76,7 @@ class Socket(socket.socket):
         elif family in _FAMILIES and kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
             endpoint = Endpoint(network, family, kind == socket.SOCK_DGRAM)
         else:
-            network.loop.refuse(
+            network.loop.reject(
                 f"creates a socket of family {family} and type {kind}",
                 "only TCP, UDP and Unix sockets are emulated",
             )
@@ -127,7 +127,7 @@ class Socket(socket.socket):
         return self.endpoint
 
     def _reject(self, name: str, *args: Any, **how: Any) -> Any:
-        self.network.loop.refuse(
+        self.network.loop.reject(
             f"calls socket.{name}", "that is not emulated; remove or mock the call"
         )
 

@@ -18,7 +18,7 @@ _PYIO: Any = importlib.import_module("_pyio")
 
 
 class _RawFile(socket.SocketIO):
-    happysim_untold = ("_mode",)
+    happysim_unhashed = ("_mode",)
 
     _sock: Any
     readline, readlines, __next__ = (
@@ -84,7 +84,7 @@ def create_socket_file(path: str, was_bound: bool) -> None:
         return
     except OSError:  # The folders of a deployment are seldom there where it is checked.
         return
-    sandboxed(None, _show_as_socket, vars(here.surroundings)["folder"], path)
+    sandboxed(None, _show_as_socket, vars(here.sandbox)["folder"], path)
 
 
 def _show_as_socket(disk: Any, path: str) -> None:

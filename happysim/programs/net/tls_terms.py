@@ -16,7 +16,7 @@ class Terms:
     """The outcome for one side. The defaults are those of a handshake that checks nothing."""
 
     # They follow from the contexts, and keys may differ from run to run.
-    happysim_untold = ("certificates", "shared_ciphers")
+    happysim_unhashed = ("certificates", "shared_ciphers")
 
     is_real = False
     # Whether the server fails only once the client has answered its greeting.

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 
-from happysim.programs.states.instance import BEGIN, Running
-from happysim.programs.states.local_state import Local
+from happysim.programs.states.instance import BEGIN, Instance
+from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import (
     Diverged,
     Recorded,
@@ -16,13 +16,15 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 
 
 class _Taken(list[Recorded]):
     """Collects the moves of one program in a list that all programs share, to keep their order."""
 
-    def __init__(self, states: States, shared: list[tuple[States, Recorded]]) -> None:
+    def __init__(
+        self, states: TransitionCache, shared: list[tuple[TransitionCache, Recorded]]
+    ) -> None:
         self.states, self.shared = states, shared
 
     def append(self, move: Recorded) -> None:
@@ -30,10 +32,10 @@ class _Taken(list[Recorded]):
 
 
 def moves_in(
-    programs: Iterable[States], take: Callable[[], object]
-) -> list[tuple[States, Recorded]]:
+    programs: Iterable[TransitionCache], take: Callable[[], object]
+) -> list[tuple[TransitionCache, Recorded]]:
     """Return what `programs` do while `take` takes a step."""
-    moves, programs = list[tuple[States, Recorded]](), [*programs]
+    moves, programs = list[tuple[TransitionCache, Recorded]](), [*programs]
     for states in programs:
         states.taken = _Taken(states, moves)
     try:
@@ -52,16 +54,16 @@ class Instances:
     """
 
     def __init__(
-        self, on_thread: Callable[[], None], on_instance: Callable[[Running], object] = id
+        self, on_thread: Callable[[], None], on_instance: Callable[[Instance], object] = id
     ) -> None:
         self.on_thread, self.on_instance = on_thread, on_instance
-        self.latest: Running | None = None
+        self.latest: Instance | None = None
         self.error: Exception | None = None
         # With the state that it is in, or None if it cannot go on from there.
-        self._running: dict[States, tuple[Running, Local | None]] = {}
+        self._running: dict[TransitionCache, tuple[Instance, LocalState | None]] = {}
 
     def repeat(
-        self, states: States, move: Recorded, observed: AbstractContextManager[object]
+        self, states: TransitionCache, move: Recorded, observed: AbstractContextManager[object]
     ) -> None:
         """Make `move` inside `observed`. Raises `HappysimError` if the program diverges."""
         running, local = self._running.get(states, (None, None))
@@ -79,9 +81,9 @@ class Instances:
                 mark_threads(running, move.before, move.happened, move.answers)
                 put_in_order(running, move)
 
-    def _rebuilt(self, states: States, move: Recorded) -> Running:
+    def _rebuilt(self, states: TransitionCache, move: Recorded) -> Instance:
         self._close(states)
-        running = Running(states.isolation)
+        running = Instance(states.isolation)
         self._running[states] = running, None
         prepare = running.loop.threads.prepare
         assert prepare is not None
@@ -97,7 +99,7 @@ class Instances:
                 replay(running, move.before.first_way())
         return running
 
-    def _close(self, states: States) -> None:
+    def _close(self, states: TransitionCache) -> None:
         if states in self._running:
             with self._running.pop(states)[0] as running:
                 running.close()

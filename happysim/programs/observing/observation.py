@@ -15,14 +15,14 @@ from happysim.model.program_step import Activity, Cause, Observation, Slice
 from happysim.programs.observing.actors import Actors
 from happysim.programs.observing.instances import Instances, moves_in
 from happysim.programs.observing.observer import Observer
-from happysim.programs.states.instance import BEGIN, Running
+from happysim.programs.states.instance import BEGIN, Instance
 from happysim.programs.states.replay import Recorded
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.sandbox.debugger import PROMPT
 
 
 @contextmanager
-def observing(programs: Iterable[States]) -> Iterator[Observation]:
+def observing(programs: Iterable[TransitionCache]) -> Iterator[Observation]:
     """Return an observation of `programs`. Their breakpoints are skipped."""
     observation, may_stop = _Observation([*programs]), PROMPT.may_stop
     PROMPT.may_stop = lambda: False
@@ -34,7 +34,7 @@ def observing(programs: Iterable[States]) -> Iterator[Observation]:
 
 
 class _Observation:
-    def __init__(self, programs: list[States]) -> None:
+    def __init__(self, programs: list[TransitionCache]) -> None:
         self._programs = programs
         self.instances = Instances(partial(sys.setprofile, self._profile), self._attach)
         self._actors: dict[str, Actors] = {}
@@ -59,7 +59,7 @@ class _Observation:
             slices += self._slices
         return Activity(next(iter(causes), None), tuple(slices))
 
-    def _attach(self, running: Running) -> None:
+    def _attach(self, running: Instance) -> None:
         name = running.start.name
         self._current = self._observers[name] = Observer(running, self._actors[name], self._slices)
 

@@ -36,7 +36,7 @@ from happysim.programs.observing.sites import commands_in, is_library, line_of, 
 from happysim.programs.observing.values import Entry, Reader, Scope, Snapshot, differences, text_of
 from happysim.programs.shims.sqlite.session import Session
 from happysim.programs.states.details import chain_of, holder_for
-from happysim.programs.states.instance import CANCEL, DUE, Running
+from happysim.programs.states.instance import CANCEL, DUE, Instance
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import locals_of
@@ -53,7 +53,7 @@ _Raised = tuple[str, list[FrameType]]
 class Observer:
     """Observes `running`, and appends to `slices`. `failure` is an error of its own."""
 
-    def __init__(self, running: Running, actors: Actors, slices: list[Slice]) -> None:
+    def __init__(self, running: Instance, actors: Actors, slices: list[Slice]) -> None:
         self.running, self.actors, self.slices = running, actors, slices
         self.failure: Exception | None = None
         self._loop, self._ownership = running.loop, running.start.ownership
@@ -71,7 +71,7 @@ class Observer:
         self._timers: dict[int, Cause] = {}
         self._modules: dict[int, dict[str, Any]] = {}
         self._values: Snapshot | None = None
-        running.surroundings.output.collect = self._write
+        running.sandbox.output.collect = self._write
 
     # -- called between moves --------------------------------------------------------------------
 
@@ -188,7 +188,7 @@ class Observer:
             self._end_with(actor, self._errors.pop(thread.number, None) or _raised(error))
         elif frames[0].f_code is not Loop.serve.__code__:
             is_blocked = thread.is_ready is not None and not thread.is_ready()
-            holder = holder_for(thread, self.running.surroundings.locks) if is_blocked else None
+            holder = holder_for(thread, self.running.sandbox.locks) if is_blocked else None
             ending = Ending.WAITS if is_blocked else Ending.PREEMPTED
             self._end(actor, ending, self._frames(frames[0], actor))
             self.slices[-1] = self.slices[-1]._replace(
@@ -320,7 +320,7 @@ def _of_module(space: dict[str, Any]) -> Scope:
 
 _RESUME, _RESUMED = opmap["RESUME"], 0b11
 _YIELDS = {opmap["YIELD_VALUE"], _RESUME}
-_BOTTOMS = (_RUN_HANDLE, Running.happen.__code__, Threads._live.__code__)
+_BOTTOMS = (_RUN_HANDLE, Instance.happen.__code__, Threads._live.__code__)
 _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(_RUN_HANDLE), "call"): Observer._begin_handle,
     (id(_RUN_HANDLE), "return"): Observer._end_handle,

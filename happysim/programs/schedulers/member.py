@@ -7,8 +7,8 @@ from typing import Any, ClassVar
 from happysim.model.node import Handlers, Node
 from happysim.model.raised import Raised
 from happysim.programs.errors import Stuck
-from happysim.programs.states.local_state import Local
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.local_state import LocalState
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.view import ProgramView
 
 
@@ -36,7 +36,7 @@ class Member(Node):
     """A program as a node. It accepts every message. `own` is the name of its local state."""
 
     happysim_is_program: ClassVar[bool] = True
-    _states: ClassVar[States]
+    _states: ClassVar[TransitionCache]
 
     tasks: tuple[str, ...] = ()
     own: str = ""
@@ -44,11 +44,11 @@ class Member(Node):
     app, arguments, globals = map(_shown, ("app", "arguments", "globals"))
     read, result, is_done, files = map(_shown, ("read", "result", "is_done", "files"))
 
-    def happysim_local(self) -> Local:
+    def happysim_local(self) -> LocalState:
         """Return its local state."""
         return self._states.known[self.own]
 
-    def happysim_stuck(self) -> Raised | None:
+    def happysim_deadlock(self) -> Raised | None:
         """Return the deadlock or failure to report if no further event happens, or None."""
         error = self.happysim_local().stuck
         if error is None:
@@ -62,7 +62,7 @@ class Member(Node):
         return f"program {name}"
 
     @classmethod
-    def of(cls, states: States, **held: Any) -> Any:
+    def of(cls, states: TransitionCache, **held: Any) -> Any:
         """Return a subclass for the program of `states`, with the class attributes `held`."""
         kind: Any = type("Program", (cls,), {"_states": states, "__module__": __name__, **held})
         kind.happysim_handlers = _OfProgram(**vars(kind.happysim_handlers))
@@ -70,7 +70,7 @@ class Member(Node):
         return kind
 
 
-def check_alive(local: Local) -> None:
+def check_alive(local: LocalState) -> None:
     """Raise `Stuck` if `local` is blocked and no external event can wake it."""
     if local.stuck is not None and not (local.ends or local.ports or local.awaits or local.reads):
         raise local.stuck.with_traceback(None)

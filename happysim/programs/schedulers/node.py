@@ -16,18 +16,18 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.choice import BUDGETS, Faults
 from happysim.model.host import Host
-from happysim.model.node import IN_TIME, ONE_NODE, Node, durable, on
+from happysim.model.node import ONE_NODE, TIMED, Node, durable, on
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
 from happysim.programs.blame import own_errors_rejected
-from happysim.programs.config import Start, in_one_world
+from happysim.programs.config import ProgramConfig, in_one_world
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.search.branches import branches
-from happysim.programs.schedulers.search.pauses import PausingSystem
+from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, Reached, System
-from happysim.programs.schedulers.search.transition import Change
-from happysim.programs.schedulers.search.with_servers import ServedSystem, faults_with_servers
+from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSearch, Reached
+from happysim.programs.schedulers.search.transition import Transition
+from happysim.programs.schedulers.search.with_servers import ServerSearch, faults_with_servers
 from happysim.programs.servers.states import ServerStates
 from happysim.programs.states.view import ProgramView
 
@@ -37,7 +37,7 @@ SEVERAL = "programs"
 
 # Runs must be closed before they are garbage collected, or their `finally` blocks would change real
 # globals. A finalizer cannot do that, because it may run at any line.
-_SYSTEMS: dict[System, weakref.ref[type]] = {}
+_SYSTEMS: dict[ProgramSearch, weakref.ref[type]] = {}
 
 
 @atexit.register
@@ -63,8 +63,8 @@ class Program(Node):
     happysim_goes_on: ClassVar[str] = "next"
     happysim_is_program: ClassVar[bool] = True
     happysim_is_costly: ClassVar[bool] = True
-    happysim_start: ClassVar[Start]
-    _system: ClassVar[System]
+    happysim_config: ClassVar[ProgramConfig]
+    _system: ClassVar[ProgramSearch]
 
     tasks: tuple[str, ...] = ()
     state: str = ""
@@ -103,7 +103,7 @@ class Program(Node):
                 yield ", ".join(branch.texts), cls._fields(reached), change.records, wait
 
     @classmethod
-    def _after(cls, name: str, state: str, disks: Any, picks: Picks) -> tuple[Reached, Change]:
+    def _after(cls, name: str, state: str, disks: Any, picks: Picks) -> tuple[Reached, Transition]:
         system = cls._system
         with own_errors_rejected(name):
             if not state:
@@ -177,25 +177,25 @@ class Program(Node):
         nodes = [each.name for each in others if isinstance(each, Node)]
         names = tuple(each.name for each in given)
         _check_names(names, [getattr(each, "name", "") for each in others], faults)
-        servers = [each.name for each in given if each.happysim_start.server is not None]
+        servers = [each.name for each in given if each.happysim_config.server is not None]
         if servers:
-            faults = faults_with_servers(faults, servers, names, bool(others), form == IN_TIME)
-        elif faults.pauses and others and form != IN_TIME:
+            faults = faults_with_servers(faults, servers, names, bool(others), form == TIMED)
+        elif faults.pauses and others and form != TIMED:
             raise ScenarioError(
                 "Faults(pauses=...) needs a world of programs and servers alone, because nodes and "
                 "scripts are untimed; remove it, or simulate the world with a Pause"
             )
-        if form == IN_TIME or (others and form != ONE_NODE):
+        if form == TIMED or (others and form != ONE_NODE):
             return _as_members(processes, faults, allows, form), faults
         # A single program without a disk is an ordinary node, and crashes like one.
-        is_node = len(given) == 1 and not (given[0].happysim_start.folder or faults.pauses)
+        is_node = len(given) == 1 and not (given[0].happysim_config.folder or faults.pauses)
         lossy = Faults(faults.drops, faults.duplicates, droppable=faults.droppable)
         inner = lossy if is_node else faults
         if is_node:
             outer = faults if others else replace(faults, drops=0, duplicates=0)
         else:
             outer = _of_nodes(faults, nodes) if others else Faults()
-        starts = [each.happysim_start for each in given]
+        starts = [each.happysim_config for each in given]
         world = {"faults": inner, "allows": allows, "may_crash": bool(faults.crashes)}
         made = _node(in_one_world(starts, **world), is_node)
         others.insert(processes.index(given[0]), made)
@@ -208,13 +208,13 @@ def _as_members(
     by_name = {getattr(each, "name", ""): each for each in processes}
     names = tuple(name for name, each in by_name.items() if isinstance(each, Program))
     starts = in_one_world(
-        [by_name[name].happysim_start for name in names],
+        [by_name[name].happysim_config for name in names],
         faults=faults,
         allows=allows,
         others=tuple(name for name in by_name if name not in names),
         scripts=tuple(name for name, each in by_name.items() if not isinstance(each, Node)),
     )
-    system, made = (timed if form == IN_TIME else joint)(starts)
+    system, made = (timed if form == TIMED else joint)(starts)
     _close_runs(of_all=False)
     _SYSTEMS[system] = weakref.ref(type(made[0]))
     return tuple(made.pop(0) if isinstance(each, Program) else each for each in processes)
@@ -247,9 +247,9 @@ def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
     return Faults(droppable=faults.droppable, **{name: getattr(faults, name) for name in kept})
 
 
-def _node(starts: Sequence[Start], is_node: bool) -> Program:
-    timing = PausingSystem if starts[0].faults.pauses else System
-    system = (ServedSystem if starts[0].servers else timing)(starts, renumbers=True)
+def _node(starts: Sequence[ProgramConfig], is_node: bool) -> Program:
+    timing = PausingSearch if starts[0].faults.pauses else ProgramSearch
+    system = (ServerSearch if starts[0].servers else timing)(starts, renumbers=True)
     members: dict[str, str] = {}
     for at, start in enumerate(() if is_node else starts):
         field = re.sub(r"\W|^(?=\d)", "_", start.name, flags=re.ASCII)

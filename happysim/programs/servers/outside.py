@@ -303,7 +303,7 @@ def _patch(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     @wraps(real)
     def call(*args: Any, **how: Any) -> Any:
         is_watched = _ACTIVE or _REDIRECTED or late_imports.importer()
-        if not is_watched or (here.surroundings is not None and not is_aside()):
+        if not is_watched or (here.sandbox is not None and not is_aside()):
             return real(*args, **how)
         return instead(real, *args, **how)
 

@@ -1,4 +1,4 @@
-"""A real server as one more program of a search: its states are `Local`, and its events pending."""
+"""A real server as one more program of a search, with local states and pending events."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.model.note import NoteKind, kind_of
 from happysim.programs import packets
-from happysim.programs.config import Start, whole_milliseconds
+from happysim.programs.config import ProgramConfig, whole_milliseconds
 from happysim.programs.engine import Event, ServerError
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import End, Packet
@@ -20,15 +20,15 @@ from happysim.programs.servers.data import data_of
 from happysim.programs.servers.machine import Input, Machine, Move, State
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.instance import BEGIN, DUE
-from happysim.programs.states.local_state import Local
+from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.read_log import LOG, Source
 from happysim.programs.states.replay import Recorded, Step
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.virtual_system import WALL_START_NS
 
 
-def wall_start_us(starts: list[Start]) -> int:
+def wall_start_us(starts: list[ProgramConfig]) -> int:
     """Return the time at which the wall clocks of a world start, in microseconds since 1970."""
     real = (each.real_clocks.wall_ns for each in starts if each.real_clocks)
     return next(real, WALL_START_NS) // 1000
@@ -63,7 +63,7 @@ class _Sessions(dict[End, int]):
 
 
 @dataclass(eq=False)
-class ServerLocal(Local):
+class ServerLocal(LocalState):
     """`state` is None before the world begins."""
 
     state: State | None = None
@@ -73,10 +73,10 @@ class ServerLocal(Local):
         return () if self.state is None else self.state.survey.events
 
 
-class ServerStates(States):
+class ServerStates(TransitionCache):
     """The machine caches the steps. `origin` is the time at which the world starts."""
 
-    def __init__(self, start: Start, origin: int) -> None:
+    def __init__(self, start: ProgramConfig, origin: int) -> None:
         super().__init__(start)
         self.machine: Machine = start.server
         self.origin: int = origin
@@ -85,7 +85,7 @@ class ServerStates(States):
         self.last: Move | None = None
         self.moves: list[Move] = []
 
-    def down(self, disk: Disk) -> Local:
+    def down(self, disk: Disk) -> LocalState:
         return self.known.setdefault("down", ServerLocal("down", ends=_Sessions()))
 
     def step(self, local: Any, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
@@ -120,7 +120,7 @@ class ServerStates(States):
         origins = tuple(places.get(each, -1) for each in state.survey.events)
         return Step(after, Recorded(before, after, (), (), [], {}), origins, sent)
 
-    def _local(self, state: State) -> Local:
+    def _local(self, state: State) -> LocalState:
         survey = state.survey
         made = self.known[state.name] = ServerLocal(state.name, is_up=True, state=state)
         delays = [delay_of(each, state.now) for each in survey.events]
@@ -149,7 +149,7 @@ class ServerView:
         self._state = local.state or states.initial
         self.name, self.tasks = states.start.name, local.tasks
 
-    def happysim_local(self) -> Local:
+    def happysim_local(self) -> LocalState:
         """Return its state."""
         return self._local
 

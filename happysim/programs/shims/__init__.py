@@ -1,4 +1,4 @@
 """Shims that replace clocks, randomness, files, SQLite, logging and library internals in a program.
 
-`stand_in` installs a shim. Outside a program the real function still runs.
+`install_shim` installs a shim. Outside a program the real function still runs.
 """

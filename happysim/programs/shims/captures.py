@@ -17,7 +17,7 @@ from typing import Any
 from happysim.model.note import assumption
 from happysim.programs.frames import is_aside, logged_stack
 from happysim.programs.heap.reachable import is_followed
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.virtual_system import WALL_START
 
 _STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
@@ -31,7 +31,7 @@ _INSTEAD = {
 def take_over(around: Around, fixture: Any) -> None:
     """Give the run a private `caplog`. Raises `ProgramError` for other capture fixtures."""
     if refused := _INSTEAD.get(type(fixture).__name__):
-        around.loop.refuse(
+        around.loop.reject(
             f"{refused[0]}, which would mix the output of all runs", f"write `with {refused[1]}`"
         )
     handler = fixture.handler

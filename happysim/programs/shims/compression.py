@@ -7,7 +7,7 @@ from hashlib import blake2b
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 
 
 def _digest(before: bytes, name: str, args: tuple[Any, ...], how: dict[str, Any]) -> bytes:
@@ -19,7 +19,7 @@ def _digest(before: bytes, name: str, args: tuple[Any, ...], how: dict[str, Any]
 
 
 class _Stream:
-    happysim_untold = ("_real",)
+    happysim_unhashed = ("_real",)
 
     def __init__(self, real: Any, history: bytes) -> None:
         self._real, self._history = real, history

@@ -28,7 +28,7 @@ from happysim.programs.misplaced import check_driver, driver_in_scenario, scenar
 from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
 from happysim.programs.shims.postgres.link import servers_of
 from happysim.programs.shims.postgres.versions import KNOWN, check_version
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
 from happysim.sandbox.finalizers import FINALIZERS
@@ -85,21 +85,21 @@ _importing = _Importing()
 
 def _guarded_loop() -> Any:
     """Return the loop of the program that this thread runs, unless it may use the network."""
-    around: Any = here.surroundings or _importing.around
+    around: Any = here.sandbox or _importing.around
     is_guarded = type(around) is Around and "network" not in around.loop.start.allows
     return around.loop if is_guarded else None
 
 
 def _served_loop() -> Any:
     """Return the loop of the program that this thread runs, if its world has PostgreSQL."""
-    around: Any = here.surroundings
+    around: Any = here.sandbox
     return around.loop if type(around) is Around and servers_of(around.loop) else None
 
 
 def _reject(loop: Any, call: str) -> None:
     if isinstance(loop.refused, StartAgain):  # The next run would not repeat an import.
         loop.refused = None
-    loop.refuse(f"uses the real network through {call}", _INSTEAD)
+    loop.reject(f"uses the real network through {call}", _INSTEAD)
 
 
 # -- calls to the C library ----------------------------------------------------------------------
@@ -205,7 +205,7 @@ def _guarded(real: Any, title: str) -> Any:
 
 
 def _check_outside(package: str) -> None:
-    if type(here.surroundings) is not Around and not libpq.RELAYS:
+    if type(here.sandbox) is not Around and not libpq.RELAYS:
         check_driver(package)
 
 
@@ -337,7 +337,7 @@ class _Guard:
 
     def _load(self, load: Callable[..., Any], name: Any, *args: Any) -> Any:
         is_known, outer = name in sys.modules, _importing.around
-        around = _importing.around = here.surroundings or outer
+        around = _importing.around = here.sandbox or outer
         try:
             loaded = load(name, *args)
         finally:

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.strand import Gone
 from happysim.sandbox.finalizers import FINALIZERS, CutOff
 

@@ -10,17 +10,17 @@ from functools import partial, update_wrapper
 from typing import Any
 
 from happysim.programs.shims.shim_errors import reject_if_accident
-from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import REPLACED, here
 
 
-def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
+def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     """Patch `owner.name` so that a program calls `instead(sandbox, real, *args)`."""
     real = getattr(owner, name)
 
     def call(*args: Any, **how: Any) -> Any:
-        around = here.surroundings
-        if type(around) is not ProgramSurroundings:
+        around = here.sandbox
+        if type(around) is not ProgramSandbox:
             return real(*args, **how)
         try:
             return instead(around, real, *args, **how)
@@ -29,7 +29,7 @@ def stand_in(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             has_entered = bool(error.__traceback__ and error.__traceback__.tb_next)
             if type(error) is TypeError and not has_entered and _accepts(real, args, how):
                 what = f"calls {name}() with arguments that are not emulated"
-                around.loop.refuse(what, "omit them, or report this as a happysim issue")
+                around.loop.reject(what, "omit them, or report this as a happysim issue")
             raise
 
     made = update_wrapper(call if isinstance(owner, type) else _Function(call), real, updated=())

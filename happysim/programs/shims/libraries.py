@@ -17,23 +17,23 @@ from happysim.programs.heap import patches
 from happysim.programs.loop import OWN_LOOP
 from happysim.programs.net import server_link
 from happysim.programs.shims import captures, compression, exits, sockets, threads
-from happysim.programs.shims.install import stand_in
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.install import install_shim
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 
 
 def _of_processes(around: Around, *args: Any, **how: Any) -> None:
-    around.loop.refuse("waits on a multiprocessing primitive", "use the equivalent from threading")
+    around.loop.reject("waits on a multiprocessing primitive", "use the equivalent from threading")
 
 
 def _other_clock(around: Around, *args: Any, **how: Any) -> None:
-    around.loop.refuse(
+    around.loop.reject(
         "replaces the clocks of the whole process, as freezegun does",
         "its time is already virtual; sleep to advance it, or patch the function that it calls",
     )
 
 
 def _own_loop(around: Around, *args: Any, **how: Any) -> None:
-    around.loop.refuse(*OWN_LOOP)
+    around.loop.reject(*OWN_LOOP)
 
 
 def _secret_draw(around: Around, real: Any, source: Any, outcomes: int) -> Any:
@@ -169,6 +169,6 @@ def lead_libraries() -> None:
             owner = reduce(getattr, owners, importlib.import_module(module))
             # Another version of a library may not have it.
             if hasattr(owner, name):
-                stand_in(owner, name, instead)
+                install_shim(owner, name, instead)
         if package == "asyncio":
             sockets.install()

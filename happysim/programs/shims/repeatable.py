@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Any
 
-from happysim.programs.shims.install import stand_in
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.install import install_shim
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import ATOMS
 
 
@@ -91,4 +91,4 @@ def install() -> None:
         owner = getattr(sys.modules[module], kind, None) if kind else sys.modules[module]
         # Another version of a library may not have it.
         if owner is not None and hasattr(owner, name):
-            stand_in(owner, name, shim)
+            install_shim(owner, name, shim)

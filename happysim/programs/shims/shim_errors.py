@@ -1,7 +1,8 @@
 """Notices a bug of a shim at the moment that it reaches the program, which may swallow it.
 
-Python 3.11 has no `sys.monitoring`. There only the functions behind `stand_in` and the interceptors
-are watched, and any other accident is noticed if it ends a task, a thread or a callback.
+Python 3.11 has no `sys.monitoring`. There only the functions behind `install_shim` and the
+interceptors are watched, and any other accident is noticed if it ends a task, a thread or a
+callback.
 """
 
 from __future__ import annotations
@@ -37,6 +38,6 @@ def watch_accidents() -> None:
 
 def _unwinds(code: CodeType, offset: int, error: BaseException) -> None:
     if type(error) in ACCIDENTS and is_ours(code):
-        caller, loop = sys._getframe(1).f_back, getattr(here.surroundings, "loop", None)
+        caller, loop = sys._getframe(1).f_back, getattr(here.sandbox, "loop", None)
         if loop is not None and caller is not None and not is_ours(caller.f_code):
             reject_if_accident(loop, error)

@@ -21,7 +21,7 @@ from happysim.sandbox.intercept import sandboxed
 _NAMES = "SIGALRM SIGVTALRM SIGPROF SIGXCPU SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
 _SIGNALS = [int(getattr(signal, each)) for each in _NAMES.split() if hasattr(signal, each)]
 # An exception in these would leave the process half inside a run.
-_SWAPPING = frozenset({"Running.__enter__", "Running.__exit__", "Isolation.extend"})
+_SWAPPING = frozenset({"Instance.__enter__", "Instance.__exit__", "Isolation.extend"})
 # The loops of the runs that are entered, and what a handler has raised during one of them.
 _ENTERED: list[Any] = []
 _RAISED: list[BaseException] = []

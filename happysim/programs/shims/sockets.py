@@ -15,14 +15,14 @@ from pathlib import Path
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.heap.fingerprint import register_rules
 from happysim.programs.heap.stable_hashes import replace_identity_hash
 from happysim.programs.net import names, polling, tls
 from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.intercept import here, sandboxed
 
 _PUBLIC_BUNDLE_BYTES = 50_000
@@ -97,7 +97,7 @@ def _wrap_socket(around: Around, real: Any, context: Any, sock: Any, *args: Any,
 
 
 def _no_kqueue(network: Any) -> None:
-    network.loop.refuse("uses select.kqueue()", "use selectors.PollSelector instead")
+    network.loop.reject("uses select.kqueue()", "use selectors.PollSelector instead")
 
 
 _EMULATED: dict[str, Callable[..., Any]] = {
@@ -145,11 +145,11 @@ def _hash_of_writer(writer: Any) -> int:
 
 def _new_selector_loop(kind: type, *args: Any, **how: Any) -> Any:
     """Treat `asyncio.SelectorEventLoop()`, which uvicorn calls, as `new_event_loop()`."""
-    around = here.surroundings
+    around = here.sandbox
     if type(around) is not Around or is_aside():
         return object.__new__(kind)
     if kind is not asyncio.SelectorEventLoop:
-        around.loop.refuse(f"creates a {kind.__name__}", "call asyncio.new_event_loop() instead")
+        around.loop.reject(f"creates a {kind.__name__}", "call asyncio.new_event_loop() instead")
     return around.loop.lend()
 
 
@@ -179,4 +179,4 @@ def install() -> None:
             warn(made)
 
     transport.__del__ = finalize
-    tell_by({"asyncio.sslproto.SSLProtocol": _without_buffer})
+    register_rules({"asyncio.sslproto.SSLProtocol": _without_buffer})

@@ -15,7 +15,7 @@ from typing import Any
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.stable_hashes import replace_identity_hash
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.executor import WORKERS
 from happysim.programs.threads.reductions import jobs_of_map, note_identity
 from happysim.programs.threads.switching import Threads
@@ -92,7 +92,7 @@ def _join(around: Around, real: Any, face: Any, timeout: float | None = None) ->
     if face is threading.current_thread():
         raise RuntimeError("cannot join current thread")
     if _has_ended(threads, face) and _is_outside(face):
-        around.refuse_outside_thread(face)
+        around.reject_outside_thread(face)
     if timeout is not None and timeout <= 0:
         around.locks.switch()
     threads.wait(partial(_has_ended, threads, face), timeout, Wait.TURN)
@@ -124,7 +124,7 @@ def _timeout_clock(real: Callable[[], float]) -> Callable[[], float]:
     """
 
     def clock() -> float:
-        around = here.surroundings
+        around = here.sandbox
         if type(around) is not Around:
             return real()
         me, deadline = around.loop.threads.current, sys._getframe(1).f_locals.get("endtime")

@@ -16,7 +16,7 @@ from happysim.programs.heap.patches import Patches
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.output import Output
-from happysim.programs.shims.files.virtual_disk import Folder
+from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.programs.shims.shim_errors import reject_if_accident, watch_accidents
 from happysim.programs.threads.locks import Locks
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here
@@ -40,7 +40,7 @@ _INSTEAD = {
 }
 
 
-class ProgramSurroundings(VirtualSystem, Sandbox):
+class ProgramSandbox(VirtualSystem, Sandbox):
     """Answers clock readings and draws through the scheduler, and rejects other outside calls."""
 
     def __init__(self, loop: ProgramLoop) -> None:
@@ -51,7 +51,7 @@ class ProgramSurroundings(VirtualSystem, Sandbox):
         if loop.start.real_clocks is not None:
             self.wall_start_ns = loop.start.real_clocks.wall_ns
             self.has_local_zone = True
-        self.folder: Folder | None = None
+        self.folder: VirtualDisk | None = None
         self.is_replayed = False
         self.output = Output()
         self.patches = Patches()
@@ -97,9 +97,9 @@ class ProgramSurroundings(VirtualSystem, Sandbox):
             raise
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
-    def refuse_outside_thread(self, thread: Any) -> NoReturn:
+    def reject_outside_thread(self, thread: Any) -> NoReturn:
         """Reject a program that depends on a real thread, which no scheduler controls."""
-        self.loop.refuse(
+        self.loop.reject(
             f"uses the thread {thread.name!r}, which was started before it",
             "start the thread inside the program, or in an async fixture",
         )
@@ -168,14 +168,14 @@ class ProgramSurroundings(VirtualSystem, Sandbox):
 
 def program_id(thing: object) -> int:
     """Replace `id` in the modules of a program. The result is the same in all equal runs."""
-    around = here.surroundings
+    around = here.sandbox
     # These two have to agree with what was computed outside of the run.
     code = sys._getframe(1).f_code
     is_real = code.co_name in ("__hash__", "__deepcopy__")
     # An id in hexadecimal is usually compared with a `repr`, and Python's shows the real one.
     if "hex" in code.co_names:
         is_real |= not is_followed(getattr(type(thing).__repr__, "__module__", "builtins"))
-    if is_real or not isinstance(around, ProgramSurroundings) or id(thing) in around.stored_ids:
+    if is_real or not isinstance(around, ProgramSandbox) or id(thing) in around.stored_ids:
         return id(thing)
     if not any(each is thing for each in around.identified):
         around.identified.append(thing)

@@ -12,15 +12,15 @@ from typing import Any
 from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import hashed
 from happysim.programs.states.instance import BEGIN
-from happysim.programs.states.local_state import Local, Move
+from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.replay import Recorded, Step
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 
 # How far both paths are continued.
 _TAIL_MAX = 24
 
 
-def confirm(states: States, taken: Sequence[Recorded]) -> None:
+def confirm(states: TransitionCache, taken: Sequence[Recorded]) -> None:
     """Replay the moves of a counterexample. Raises `WrongMerge` or `DeterminismError`."""
     for way in _lives(taken):
         last = way[-1]
@@ -54,7 +54,7 @@ def _lives(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
     yield from filter(None, [way])
 
 
-def audit_merges(states: States) -> None:
+def audit_merges(states: TransitionCache) -> None:
     """Continue each sampled merge by both of its paths. Raises `WrongMerge` if they differ."""
     while states.merges:
         move = states.merges.pop(0)
@@ -63,7 +63,7 @@ def audit_merges(states: States) -> None:
             _compare(states, [*one, *tail], [*other, *tail], len(tail))
 
 
-def _tail(local: Local, turn: int) -> list[Move]:
+def _tail(local: LocalState, turn: int) -> list[Move]:
     """Return a path of cached steps from `local`. Each `turn` takes other branches."""
     tail: list[Move] = []
     while len(tail) < _TAIL_MAX:
@@ -87,7 +87,7 @@ def _moves(branches: dict[Any, Any]) -> Iterator[Recorded]:
             waiting += each.by_answer.values()
 
 
-def _compare(states: States, one: list[Move], other: list[Move], last: int) -> None:
+def _compare(states: TransitionCache, one: list[Move], other: list[Move], last: int) -> None:
     """Replay two paths whose `last` states should be equal."""
     pairs = zip(states.encodings(one, last), states.encodings(other, last), strict=True)
     for at, (mine, theirs) in enumerate(pairs, len(one) - last + 1):

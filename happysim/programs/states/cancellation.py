@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.frames import frames_of, own_frame, package_of
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.states.task_text import is_shown, waits_for
@@ -13,7 +13,7 @@ from happysim.programs.tasks import BY_USER, PRIVATELY, Task
 from happysim.sandbox.ownership import Owner
 
 
-def cancellable(tasks: list[Any], main: asyncio.Future[Any], start: Start) -> list[Task]:
+def cancellable(tasks: list[Any], main: asyncio.Future[Any], start: ProgramConfig) -> list[Task]:
     """Return those of `tasks` that have started and may be cancelled."""
     waiting = (each for each in tasks if type(each) is Task and _is_suspended(each))
     own = (each for each in waiting if each is not main and each.get_loop() is main.get_loop())
@@ -38,7 +38,7 @@ def _function_name(task: Task) -> str:
     return str(getattr(task.get_coro(), "__name__", ""))
 
 
-def _is_target(task: Task, start: Start) -> bool:
+def _is_target(task: Task, start: ProgramConfig) -> bool:
     if start.cancellable:
         qualified = getattr(task.get_coro(), "__qualname__", "")
         return not {task.given_name, _function_name(task), qualified}.isdisjoint(start.cancellable)

@@ -29,9 +29,9 @@ from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.drivers import GUARD
-from happysim.programs.shims.files.virtual_disk import Disk, Folder
+from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.libraries import lead_libraries
-from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.leftovers import close_unstarted, mark_coroutines
@@ -58,7 +58,7 @@ _CLOSINGS_MAX = 64
 _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
 
 
-class Running:
+class Instance:
     """One run of a program. Its code runs only inside `with running:`."""
 
     def __init__(self, isolation: Isolation, patience: int = 200) -> None:
@@ -79,10 +79,10 @@ class Running:
         )
         # The keys of the pending events, in the order of this run's local state.
         self.keys: list[int] = []
-        self.surroundings = ProgramSurroundings(self.loop)
-        self.surroundings.stored_ids = isolation.stored_ids
+        self.sandbox = ProgramSandbox(self.loop)
+        self.sandbox.stored_ids = isolation.stored_ids
         for owner, name in isolation.reachable.assigned:
-            self.surroundings.patches.follow(owner, name)
+            self.sandbox.patches.follow(owner, name)
         # Any attributes of the loop beyond this count were added by the program.
         self._of_loop = len(vars(self.loop))
         self.main: Any = None
@@ -96,7 +96,7 @@ class Running:
         self._changed, self._origins = sandboxed(None, isolation.fresh), 0
         self.loop.threads.prepare = self._prepare_thread
         if isolation.outside_threads:
-            self.surroundings.locks.on_use = self._check_lock
+            self.sandbox.locks.on_use = self._check_lock
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
         self._spinning = 0
         self._outer_task: Any = None
@@ -106,27 +106,27 @@ class Running:
         self.was_shown = False
         self.proxies = WeakValueDictionary[int, Any]()
 
-    def __enter__(self) -> Running:
+    def __enter__(self) -> Instance:
         hooks = sys.get_asyncgen_hooks()
-        self._outer = here.surroundings, events._get_running_loop(), hooks, gc.isenabled()
+        self._outer = here.sandbox, events._get_running_loop(), hooks, gc.isenabled()
         # Finalizers would run at moments that differ from run to run.
         gc.disable()
-        if type(here.surroundings) is not ProgramSurroundings:  # which may have redirected them
+        if type(here.sandbox) is not ProgramSandbox:  # which may have redirected them
             mute_streams(self.isolation.reachable.names)
         self._changed = self.isolation.swap(self._changed)
-        self.surroundings.patches.swap()
+        self.sandbox.patches.swap()
         sys.set_asyncgen_hooks(None, self._finalizer)
         self._outer_task = _swap_task(self._outer[1], None)
         events._set_running_loop(self.loop)
         self._origins = mark_coroutines()
         SCHEDULED.__enter__()
         GUARD.arm()
-        here.surroundings, self.loop.is_entered = self.surroundings, True
+        here.sandbox, self.loop.is_entered = self.sandbox, True
         signals.enter(self.loop)
         return self
 
     def __exit__(self, *error: object) -> None:
-        here.surroundings, loop, hooks, collects = self._outer
+        here.sandbox, loop, hooks, collects = self._outer
         GUARD.disarm()
         SCHEDULED.__exit__()
         sys.set_coroutine_origin_tracking_depth(self._origins)
@@ -135,7 +135,7 @@ class Running:
         _swap_task(loop, self._outer_task)
         self._outer_task = None
         sys.set_asyncgen_hooks(*hooks)
-        self.surroundings.patches.swap()
+        self.sandbox.patches.swap()
         self._changed = self.isolation.swap(self._changed)
         FINALIZERS.expect_garbage()
         if collects:
@@ -145,11 +145,11 @@ class Running:
     def _prepare_thread(self) -> None:
         sys.set_asyncgen_hooks(None, self._finalizer)
         mark_coroutines()
-        here.surroundings = self.surroundings
+        here.sandbox = self.sandbox
 
     def _check_lock(self, lock: Any) -> None:
         if id(lock) in self.isolation.reachable.names:
-            self.surroundings.refuse_outside_thread(self.isolation.outside_threads[0])
+            self.sandbox.reject_outside_thread(self.isolation.outside_threads[0])
 
     def _finalize(self, generator: Any) -> None:
         if self.loop.is_entered:
@@ -198,7 +198,7 @@ class Running:
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
         loop.may_ring, loop.may_arrive = bool(may_ring), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}
-        self.surroundings.records, self.surroundings.wide_draws = [], 0
+        self.sandbox.records, self.sandbox.wide_draws = [], 0
         self.has_turned = kind not in (PACKET, DUE)
         try:
             self._deliver(kind, what)
@@ -244,10 +244,10 @@ class Running:
     def _begin(self, disk: Disk) -> None:
         start, loop, reachable = self.start, self.loop, self.isolation.reachable
         if start.folder:
-            self.surroundings.folder = sandboxed(None, Folder, loop, disk)
-        server_link.prepare(self.surroundings)
+            self.sandbox.folder = sandboxed(None, VirtualDisk, loop, disk)
+        server_link.prepare(self.sandbox)
         for fixture in reachable.captures:
-            take_over(self.surroundings, fixture)
+            take_over(self.sandbox, fixture)
         has_real_clock = start.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
         if has_real_clock or self.isolation.holds_times:
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
@@ -429,10 +429,10 @@ class Running:
                         copy_context().run(task.get_coro().close)  # It may set a variable.
                         break
             loop.tasks = []
-        for each in self.surroundings.at_end:
+        for each in self.sandbox.at_end:
             each()
-        if self.surroundings.folder is not None:
-            sandboxed(None, self.surroundings.folder.close)
+        if self.sandbox.folder is not None:
+            sandboxed(None, self.sandbox.folder.close)
 
     def _cancel_all(self) -> None:
         loop = self.loop

@@ -8,27 +8,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from happysim.programs.states.instance import Running
-from happysim.programs.states.local_state import Local, Move
+from happysim.programs.states.instance import Instance
+from happysim.programs.states.local_state import LocalState, Move
 
 # At most this many predecessors of a state are searched for an instance.
 _LOOKED_AT_MAX = 40
 
 
-class SpareRuns:
+class InstancePool:
     """A pool of at most `most` paused instances, which closes the oldest first."""
 
     def __init__(self, most: int) -> None:
         self.most = most
-        self._states: dict[Running, Local] = {}
-        self._runs: dict[Local, list[Running]] = {}
+        self._states: dict[Instance, LocalState] = {}
+        self._runs: dict[LocalState, list[Instance]] = {}
 
-    def keep(self, local: Local, running: Running) -> None:
+    def keep(self, local: LocalState, running: Instance) -> None:
         self._states[running] = local
         self._runs.setdefault(local, []).append(running)
         self.close(self.most)
 
-    def take(self, local: Local) -> Running | None:
+    def take(self, local: LocalState) -> Instance | None:
         """Remove and return an instance that is in the state `local`, or None."""
         runs = self._runs.get(local)
         if runs is None:
@@ -38,15 +38,15 @@ class SpareRuns:
         del self._states[runs[0]]
         return runs.pop(0)
 
-    def at(self, local: Local) -> Sequence[Running]:
+    def at(self, local: LocalState) -> Sequence[Instance]:
         """Return the instances that are in `local`, without taking them."""
         return self._runs.get(local, ())
 
-    def nearest(self, local: Local) -> tuple[Running | None, list[Move]]:
+    def nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
         """Return an instance, or None for a new one, and the moves that bring it to `local`."""
         if running := self.take(local):
             return running, []
-        onward: dict[Local, Move] = {}
+        onward: dict[LocalState, Move] = {}
         waiting, runs = [local], self._runs
         for state in waiting:
             for move in state.moves_here:

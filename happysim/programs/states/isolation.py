@@ -23,7 +23,7 @@ from typing import Any
 from weakref import WeakSet
 
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.heap import orm, stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
@@ -73,7 +73,7 @@ class Changed(dict[Place, Held]):
 class Isolation:
     """The state with which each run of one program begins."""
 
-    def __init__(self, start: Start) -> None:
+    def __init__(self, start: ProgramConfig) -> None:
         self.start, self.context = start, copy_context()
         # A list, so that a run can have its own copies of them.
         self.arguments = list(start.arguments)

@@ -23,7 +23,7 @@ from happysim.programs.frames import package_of
 from happysim.programs.heap.libraries import is_followed
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.libraries import lead_libraries
-from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -86,7 +86,7 @@ def leave() -> None:
 
 def _load(spec: ModuleSpec) -> Any:
     # A module that fails to load, or that the program removes, is loaded by each run for itself.
-    if type(here.surroundings) is not ProgramSurroundings or spec.name in _entered[-1].loaded:
+    if type(here.sandbox) is not ProgramSandbox or spec.name in _entered[-1].loaded:
         return _REAL["_load_unlocked"](spec)
     _entered[-1].loaded.add(spec.name)
 
@@ -122,7 +122,7 @@ def _import(real: Callable[..., Any], *args: Any, **how: Any) -> Any:
 
 def _isolated(module: Any) -> Any:
     """Return `module`, whose globals are isolated from now on if a program has asked for it."""
-    if type(here.surroundings) is ProgramSurroundings and _entered[-1].lacks(module):
+    if type(here.sandbox) is ProgramSandbox and _entered[-1].lacks(module):
         _outside(lambda: None, module.__name__)
     return module
 
@@ -155,7 +155,7 @@ class _Sys(ModuleType):
 
     @property
     def modules(self) -> Any:
-        found, is_run = vars(sys)["modules"], type(here.surroundings) is ProgramSurroundings
+        found, is_run = vars(sys)["modules"], type(here.sandbox) is ProgramSandbox
         is_own = is_run and found is _MODULES and is_followed(package_of(sys._getframe(1)))
         return MODULES_VIEW if is_own else found
 
@@ -169,7 +169,7 @@ class _Sys(ModuleType):
 
 
 def _outside(load: Callable[[], Any], name: str) -> Any:
-    around: Any = here.surroundings
+    around: Any = here.sandbox
     running = events._get_running_loop()
     # It is not raised here, because a library could cache the failure of its import.
     around.loop.refused = around.loop.refused or StartAgain()

@@ -42,7 +42,7 @@ def close_unstarted(roots: list[Any]) -> None:
 
 
 def _warn_unless_left_over(coroutine: Any) -> None:
-    is_running = hasattr(here.surroundings, "loop")
+    is_running = hasattr(here.sandbox, "loop")
     if is_running or len(coroutine.cr_origin or ()) != _MARK:
         _warn(coroutine)
 

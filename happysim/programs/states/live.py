@@ -13,9 +13,9 @@ from happysim.errors import HappysimError
 from happysim.programs.errors import StartAgain
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.cancellation import cancel_text
-from happysim.programs.states.instance import Running
+from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.local_state import Local, Move, stuck
+from happysim.programs.states.local_state import LocalState, Move, stuck
 from happysim.programs.states.questions import Answer
 from happysim.programs.states.replay import Diverged, Recorded, Step, happen, recorder, replay
 from happysim.programs.states.strands import waiter_of
@@ -30,18 +30,18 @@ _INSTANCES_MAX = 3
 
 
 class _States(Protocol):
-    """What is needed here of `States`."""
+    """What is needed here of `TransitionCache`."""
 
-    known: dict[str, Local]
+    known: dict[str, LocalState]
     live_count: int
 
     @property
     def isolation(self) -> Isolation: ...
     def divergence(self, how: str) -> HappysimError: ...
-    def encoding(self, running: Running) -> bytes | None: ...
+    def encoding(self, running: Instance) -> bytes | None: ...
 
 
-class LiveLocal(Local):
+class LiveLocal(LocalState):
     """A state that only one run visits. `waiters` has the strand and the site of each `pending`."""
 
     is_live = True
@@ -66,22 +66,22 @@ class LiveSteps:
     """The states of one program in one run.
 
     Only a fingerprint notices objects that need stable hashes, so with `stabilizes` a few states
-    get one. `Local.tasks` is filled only with `shows_tasks`.
+    get one. `LocalState.tasks` is filled only with `shows_tasks`.
     """
 
     def __init__(self, states: _States, stabilizes: bool, shows_tasks: bool) -> None:
         self._states, self._stabilizes, self._shows_tasks = states, stabilizes, shows_tasks
-        self._instances: dict[Local, Running] = {}
+        self._instances: dict[LocalState, Instance] = {}
         self._names: list[str] = []
 
-    def before_start(self, down: Local) -> Local:
+    def before_start(self, down: LocalState) -> LocalState:
         """Return a copy of the state `down` whose steps are live."""
         made = LiveLocal(down.name, self)
         made.disk = down.disk
         return made
 
-    def step(self, local: Local, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """See `States.step`."""
+    def step(self, local: LocalState, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
+        """See `TransitionCache.step`."""
         end_if_late()
         answers: list[Answer] = []
         while True:
@@ -92,8 +92,8 @@ class LiveSteps:
             except Diverged as error:
                 raise self._states.divergence(str(error)) from None
 
-    def shown(self, local: Local) -> Running:
-        """See `States.shown`."""
+    def shown(self, local: LocalState) -> Instance:
+        """See `TransitionCache.shown`."""
         while local not in self._instances:
             running, way = self._nearest(local)
             try:
@@ -114,21 +114,21 @@ class LiveSteps:
         while self._instances:
             _close(self._instances.popitem()[1])
 
-    def _nearest(self, local: Local) -> tuple[Running, list[Move]]:
+    def _nearest(self, local: LocalState) -> tuple[Instance, list[Move]]:
         """Take the latest instance on the path to `local`, and return the rest of that path."""
         way = []
         while local not in self._instances and local.moves_here:
             way.append(local.moves_here[0])
             local = way[-1].before
-        return self._instances.pop(local, None) or Running(self._states.isolation), way[::-1]
+        return self._instances.pop(local, None) or Instance(self._states.isolation), way[::-1]
 
-    def _keep(self, local: Local, running: Running) -> None:
+    def _keep(self, local: LocalState, running: Instance) -> None:
         self._instances[local] = running
         if len(self._instances) > _INSTANCES_MAX:
             _close(self._instances.pop(next(iter(self._instances))))
 
     def _attempt(
-        self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+        self, local: LocalState, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         running, way = self._nearest(local)
         step = None
@@ -153,7 +153,7 @@ class LiveSteps:
 
     def _arrive(
         self,
-        running: Running,
+        running: Instance,
         keys: list[int],
         before: Any,
         happened: tuple[Any, ...],
@@ -175,15 +175,15 @@ class LiveSteps:
             ]
         )
         move = Recorded(before, after, happened, tuple(answers), [*range(len(origins))], {})
-        move.sent, move.records = (*running.loop.network.sent,), (*running.surroundings.records,)
+        move.sent, move.records = (*running.loop.network.sent,), (*running.sandbox.records,)
         after.moves_here.append(move)
         states.known[after.name] = after
         self._names.append(after.name)
         return Step(after, move, origins, move.sent, move.records, None, running.is_polling)
 
-    def _fill(self, local: Local, running: Running) -> None:
-        """Set the fields of `local` that the scheduler reads, as `Content.fill` does."""
-        loop, around, start, keys = running.loop, running.surroundings, running.start, running.keys
+    def _fill(self, local: LocalState, running: Instance) -> None:
+        """Set the fields of `local` that the scheduler reads, as `Fingerprinter.fill` does."""
+        loop, around, start, keys = running.loop, running.sandbox, running.start, running.keys
         local.is_done, local.calls = running.is_done, tuple(sorted(around.calls))
         local.disk = () if around.folder is None else around.folder.disk()
         if local.is_done:
@@ -203,6 +203,6 @@ class LiveSteps:
             local.cancellable = tuple((cancel_text(each), each._happysim_number) for each in tasks)
 
 
-def _close(running: Running) -> None:
+def _close(running: Instance) -> None:
     with running:
         running.close()

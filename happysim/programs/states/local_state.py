@@ -14,7 +14,7 @@ from happysim.model.note import assumption
 from happysim.model.raised import Details
 from happysim.programs.errors import StartAgain, Stuck
 from happysim.programs.frames import logged_kinds, own_frame, place
-from happysim.programs.heap.fingerprint import Walk, hashed, with_walk
+from happysim.programs.heap.fingerprint import HeapEncoder, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
 from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
 from happysim.programs.loop import Future, Pending, Task
@@ -24,7 +24,7 @@ from happysim.programs.shims.captures import heard
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.details import details_of, with_waits
-from happysim.programs.states.instance import Running
+from happysim.programs.states.instance import Instance
 from happysim.programs.states.task_text import (
     globals_text,
     is_shown,
@@ -68,8 +68,8 @@ _NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader
 class Move(NamedTuple):
     """The inputs that repeat a step. `order` is the order of the pending events after it."""
 
-    before: Local
-    after: Local
+    before: LocalState
+    after: LocalState
     happened: tuple[Any, ...]
     answers: tuple[tuple[Any, Any], ...]
     order: list[int]
@@ -77,7 +77,7 @@ class Move(NamedTuple):
 
 
 @dataclass(eq=False)
-class Local:
+class LocalState:
     """A local state. Runs in it may differ in their `accidents`, such as the order of a set.
 
     The accidents of the first path to it are canonical, and `moves_here` are the moves that
@@ -130,12 +130,12 @@ class Local:
         return way[::-1]
 
 
-class Content:
+class Fingerprinter:
     """The current state of a running program. Use it inside the run, but outside its sandbox."""
 
-    def __init__(self, running: Running, renumbers: bool) -> None:
+    def __init__(self, running: Instance, renumbers: bool) -> None:
         self.running, self.renumbers = running, renumbers
-        loop, folder = running.loop, running.surroundings.folder
+        loop, folder = running.loop, running.sandbox.folder
         self.keys = sorted(running.keys, key=self._rank)
         self.disk = () if folder is None else folder.disk()
         changed = running.isolation.changed().items()
@@ -165,38 +165,38 @@ class Content:
     def partial_name(self) -> str:
         """Return the fingerprint of all but the objects that cannot be hashed."""
 
-        def skipping(walk: Walk) -> str:
+        def skipping(walk: HeapEncoder) -> str:
             walk.skips_opaque = True
             return self._name(walk)
 
         return with_walk(skipping, self.running.isolation.reachable.names)
 
-    def _name(self, walk: Walk) -> str:
+    def _name(self, walk: HeapEncoder) -> str:
         running = self.running
-        loop, around, network = running.loop, running.surroundings, running.loop.network
+        loop, around, network = running.loop, running.sandbox, running.loop.network
         walk.all((running.main, running.has_exited, self.changes, self.disk, *logged_kinds(loop)))
         if not running.is_done:
             walk.all((loop.has_rung, loop.clock.parts(), around.uniques, running.was_cancelled))
             walk.all((loop.threads.failed or None, loop.threads.named, *loop.threads.unread))
             walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
             walk.all((around.folder and around.folder.descriptors(), around.identified))
-            walk.tell([network.bound[key] for key in sorted(network.bound, key=repr)])
+            walk.add([network.bound[key] for key in sorted(network.bound, key=repr)])
             walk.all((*running.given_to_loop(), *around.patches.parts()))
             walk.all(walk.in_order(kept_for(loop)))
             if around.listeners:
                 walk.all(heard(around))
             if loop.mail is not None:
-                walk.tell(loop.mail)
+                walk.add(loop.mail)
             numbering = self._tell_connections(walk) if network.ends else {}
             keys = self._tell_pending(walk) if self.keys else []
-            walk.tell(loop._ready)
+            walk.add(loop._ready)
             if loop.due or loop.left or loop.by_delay or loop.is_lent:
                 joinable = [key in loop.by_delay.values() for key in keys]
                 walk.all((loop.due, loop.left, joinable, loop.is_lent))
             hash_stacks(walk, loop.threads)
-            walk.tell(walk.in_order(running.failed))
+            walk.add(walk.in_order(running.failed))
             # The tasks that are only weakly referenced.
-            walk.all(walk.in_order([each for each in loop.tasks if not walk.has_met(each)]))
+            walk.all(walk.in_order([each for each in loop.tasks if not walk.has_visited(each)]))
             walk.finish()
             hash_locals(walk, loop.threads, running.isolation.thread_locals)
             hash_locks(walk, around.locks)
@@ -205,7 +205,9 @@ class Content:
                 walk.all(sorted(around.uniques_of.items()))
             if around.of_sqlite:  # Garbage, too, may hold a lock.
                 lost = [
-                    each for each in around.of_sqlite if each.may_lock and not walk.has_met(each)
+                    each
+                    for each in around.of_sqlite
+                    if each.may_lock and not walk.has_visited(each)
                 ]
                 walk.all(walk.in_order(lost))
                 self._has_lost_lock = bool(lost)
@@ -223,7 +225,7 @@ class Content:
         self.size_bytes = len(self.encoding)
         return hashed(self.encoding)
 
-    def _note_accidents(self, walk: Walk) -> None:
+    def _note_accidents(self, walk: HeapEncoder) -> None:
         """Record what may differ between runs in this state, such as the order of a set."""
         running, loop, isolation = self.running, self.running.loop, self.running.isolation
         walk.finish()
@@ -231,7 +233,7 @@ class Content:
             isolation.stabilize(kinds)
             raise StartAgain
         self.held = walk.kept
-        self.accidents = [walk.orders, numbering_of(running.surroundings, walk.kept)]
+        self.accidents = [walk.orders, numbering_of(running.sandbox, walk.kept)]
         if loop.hashed:
             futures = [each for each in self.held if type(each) in (Task, Future)]
             self.accidents += loop.hashed, [each._happysim_hash for each in futures]
@@ -239,7 +241,7 @@ class Content:
             numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
             self.accidents += loop.made, numbers
 
-    def _tell_connections(self, walk: Walk) -> Numbering:
+    def _tell_connections(self, walk: HeapEncoder) -> Numbering:
         ends = self.running.loop.network.ends
         clients: list[Any] = []
         servers: list[Any] = []
@@ -259,13 +261,13 @@ class Content:
                 found.setdefault(sock.end.port, []).append(sock.end.number)
         return {port: old for port, old in found.items() if old != [*range(len(old))]}
 
-    def _tell_disposable(self, walk: Walk) -> None:
+    def _tell_disposable(self, walk: HeapEncoder) -> None:
         walk.finish()
         ends = sorted(e for e in self.running.loop.network.ends.items() if e[1].is_disposable)
-        self._unreachable = {end for end, sock in ends if not walk.has_met(sock)}
+        self._unreachable = {end for end, sock in ends if not walk.has_visited(sock)}
         walk.all([(*end, sock) for end, sock in ends if end not in self._unreachable])
 
-    def _tell_pending(self, walk: Walk) -> list[int]:
+    def _tell_pending(self, walk: HeapEncoder) -> list[int]:
         pending, found = self.running.loop.pending, []
         for (_, what), alike in groupby(self.keys, self._rank):
             keys = list(alike)
@@ -293,10 +295,10 @@ class Content:
         )
         roots += stack_values(loop.threads), self.running.given_to_loop()
 
-        def misses_any(walk: Walk) -> bool:
+        def misses_any(walk: HeapEncoder) -> bool:
             walk.all((*roots, self.changes))
             walk.finish()
-            return not all(map(walk.has_met, doubtful))
+            return not all(map(walk.has_visited, doubtful))
 
         return with_walk(misses_any, names | dict.fromkeys(map(id, weak), "weak"))
 
@@ -312,7 +314,7 @@ class Content:
         iterated = gc.get_referents(*(each for each in self.held if type(each) in _FRAGILE))
         return self.running.isolation.may_pause_in(iterated)
 
-    def fill(self, local: Local, tasks: tuple[str, ...] | None) -> None:
+    def fill(self, local: LocalState, tasks: tuple[str, ...] | None) -> None:
         """Set the fields of the new state `local` that schedulers read. `tasks` may be given."""
         running, loop = self.running, self.running.loop
         local.is_done, local.disk = running.is_done, self.disk
@@ -321,7 +323,7 @@ class Content:
             loop.note(
                 assumption("only one iteration order was tried for sets", "one order of sets")
             )
-        local.calls = tuple(sorted(running.surroundings.calls))
+        local.calls = tuple(sorted(running.sandbox.calls))
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:
             return
@@ -352,7 +354,7 @@ class Content:
             local.stuck = stuck(running)
 
 
-def stuck(running: Running) -> Exception | None:
+def stuck(running: Instance) -> Exception | None:
     """Return the deadlock or failure of `running` if no further event happens, or None."""
     start, loop = running.start, running.loop
     if (failed := running.unawaited()) is not None:
@@ -379,8 +381,6 @@ def stuck(running: Running) -> Exception | None:
     }
     frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
     frame = own_frame(running.main) or next(filter(None, frames), None)
-    error = Stuck(
-        with_waits(place(frame), loop, running.surroundings.locks), ", ".join(sorted(texts))
-    )
+    error = Stuck(with_waits(place(frame), loop, running.sandbox.locks), ", ".join(sorted(texts)))
     vars(error)["happysim_where"] = f"program {start.name}"
     return error

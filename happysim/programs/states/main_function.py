@@ -20,7 +20,7 @@ def run_main(loop: Loop, outcome: asyncio.Future[Any], arguments: list[Any]) -> 
         if inspect.iscoroutine(result):
             result = asyncio.run(result)
         elif callable(result) and inspect.iscoroutinefunction(type(result).__call__):
-            loop.refuse("only returns an app", "pass the app itself to program()")
+            loop.reject("only returns an app", "pass the app itself to program()")
         loop.threads.wait(partial(_have_ended, loop.threads), why=Wait.TURN)
     except (Gone, SystemExit):
         raise

@@ -13,8 +13,8 @@ from happysim.programs.blame import own_error, rejection
 from happysim.programs.net.connections import Numbering, renumber
 from happysim.programs.packets import Packet
 from happysim.programs.scheduler import Scheduler
-from happysim.programs.states.instance import DUE, Running
-from happysim.programs.states.local_state import Local, Move
+from happysim.programs.states.instance import DUE, Instance
+from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.questions import Answer, Recorder
 
 
@@ -35,7 +35,7 @@ class Recorded(Move):
 class Step(NamedTuple):
     """A cached step. `origins` has the previous index of each pending event, or -1 if new."""
 
-    after: Local
+    after: LocalState
     move: Recorded
     origins: tuple[int, ...] = ()
     sent: Sequence[Packet] = ()
@@ -46,7 +46,7 @@ class Step(NamedTuple):
     numbering: Numbering | None = None
 
 
-def happen(running: Running, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:
+def happen(running: Instance, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:
     """Take one step, and return what the program raises."""
     kind, what, may_ring, may_arrive, *may_cancel = happened
     loop, keys = running.loop, running.keys
@@ -61,7 +61,7 @@ def happen(running: Running, happened: tuple[Any, ...], scheduler: Scheduler) ->
     return raised_in(running) if running.has_turned else None
 
 
-def raised_in(running: Running) -> Exception | None:
+def raised_in(running: Instance) -> Exception | None:
     """Return what the program has raised. Raises `ProgramError` if that is a bug of happysim."""
     error = running.error()
     if error is not None or running.failed or running.loop.threads.failed:
@@ -74,16 +74,16 @@ def raised_in(running: Running) -> Exception | None:
     return error
 
 
-def recorder(running: Running, known: Sequence[Answer], live: Scheduler | None = None) -> Recorder:
+def recorder(running: Instance, known: Sequence[Answer], live: Scheduler | None = None) -> Recorder:
     """Return a scheduler that gives the `known` answers, and then those of `live`."""
     return Recorder(known, live, partial(_diverged, running), running.loop)
 
 
-def replay(running: Running, way: Sequence[Move]) -> None:
+def replay(running: Instance, way: Sequence[Move]) -> None:
     """Repeat the moves of `way`. Raises `Diverged`."""
     running.isolation.check_version()
-    running.surroundings.is_replayed, never = True, recorder(running, ())
-    around, network = running.surroundings, running.loop.network
+    running.sandbox.is_replayed, never = True, recorder(running, ())
+    around, network = running.sandbox, running.loop.network
     for move in cast("Sequence[Recorded]", way):
         scheduler = recorder(running, move.answers) if move.answers else never
         error = happen(running, move.happened, scheduler)
@@ -104,10 +104,10 @@ def replay(running: Running, way: Sequence[Move]) -> None:
     else:
         if way and not running.is_done:
             _compare_waits(running, way[-1].after)
-    running.surroundings.is_replayed = False
+    running.sandbox.is_replayed = False
 
 
-def _compare_waits(running: Running, local: Local) -> None:
+def _compare_waits(running: Instance, local: LocalState) -> None:
     """Compare by times alone, because a text may hold an address."""
     pending = [running.loop.pending[key][0] for key in running.keys]
     if sorted(each[1:] for each in pending) != sorted(each[1:] for each in local.pending):
@@ -124,7 +124,7 @@ def _described(error: Exception | None) -> str:
     return f"{type(error).__name__} ({vars(error)['happysim_place']})"
 
 
-def _compare(running: Running, verb: str, recorded: Sequence[Any], found: Sequence[Any]) -> None:
+def _compare(running: Instance, verb: str, recorded: Sequence[Any], found: Sequence[Any]) -> None:
     for pair in zip_longest(recorded, found, fillvalue="nothing"):
         if pair[0] != pair[1]:
             one, other = (_shown(each) for each in pair)
@@ -137,25 +137,25 @@ def _shown(value: Any) -> str:
     return f"{value!s:.200}"
 
 
-def _diverged(running: Running, how: str) -> NoReturn:
+def _diverged(running: Instance, how: str) -> NoReturn:
     running.loop.refused = Diverged(how)
     raise running.loop.refused
 
 
 def mark_threads(
-    running: Running, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
+    running: Instance, before: LocalState, happened: tuple[Any, ...], answers: Sequence[Any]
 ) -> None:
     """Give each thread that has run in this step the step's name."""
     for each in running.loop.threads.all:
         each.last_step = each.last_step or by_history(before, happened, answers)
 
 
-def by_history(before: Local, happened: tuple[Any, ...], answers: Sequence[Any]) -> str:
+def by_history(before: LocalState, happened: tuple[Any, ...], answers: Sequence[Any]) -> str:
     """Return the name of a state by its inputs, which no other path shares."""
     return blake2b(ascii((before.name, happened, *answers)).encode(), digest_size=16).hexdigest()
 
 
-def put_in_order(running: Running, move: Move) -> None:
+def put_in_order(running: Instance, move: Move) -> None:
     """Order the pending events and number the connections as the state after `move` has them."""
     if len(move.order) > 1:
         running.keys = [running.keys[at] for at in move.order]

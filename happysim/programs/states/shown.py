@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from happysim.programs.states.instance import Running
-from happysim.programs.states.instance_pool import SpareRuns
-from happysim.programs.states.local_state import Content, Local, Move
+from happysim.programs.states.instance import Instance
+from happysim.programs.states.instance_pool import InstancePool
+from happysim.programs.states.local_state import Fingerprinter, LocalState, Move
 
 
 class Mark(NamedTuple):
@@ -25,7 +25,7 @@ class Mark(NamedTuple):
     is_whole: bool
 
     @classmethod
-    def of(cls, name: str, content: Content, is_whole: bool = True) -> Mark:
+    def of(cls, name: str, content: Fingerprinter, is_whole: bool = True) -> Mark:
         """Return the mark for the fingerprint `name`, with what a look could change beside it."""
         loop = content.running.loop
         return cls((name, content.accidents, loop.expected, len(loop.network.sent)), is_whole)
@@ -34,9 +34,9 @@ class Mark(NamedTuple):
 class Instances:
     """The paused instances of one program. `mark` returns None if it cannot fingerprint one."""
 
-    def __init__(self, small_max: int, most: int, mark: Callable[[Running], Mark | None]) -> None:
+    def __init__(self, small_max: int, most: int, mark: Callable[[Instance], Mark | None]) -> None:
         # For any use; for later looks only; and those that stay where they are.
-        self.spare, self._trailing, self._fixed = map(SpareRuns, (small_max, most, most))
+        self.spare, self._trailing, self._fixed = map(InstancePool, (small_max, most, most))
         self._mark = mark
 
     def limit(self, most: int | None = None) -> None:
@@ -44,7 +44,9 @@ class Instances:
         most = min(most or self._fixed.most, self._fixed.most)
         self.spare.most = self._trailing.most = self._fixed.most = most
 
-    def nearest(self, local: Local, is_for_look: bool = False) -> tuple[Running | None, list[Move]]:
+    def nearest(
+        self, local: LocalState, is_for_look: bool = False
+    ) -> tuple[Instance | None, list[Move]]:
         """Take an instance, or None for a new one, with the moves that bring it to `local`."""
         for pool in (self._trailing, self.spare) if is_for_look else (self.spare,):
             running, way = pool.nearest(local)
@@ -58,7 +60,7 @@ class Instances:
                 running, way = pool.nearest(local)
         return None, way
 
-    def shown(self, local: Local) -> Running | None:
+    def shown(self, local: LocalState) -> Instance | None:
         """Return the instance that was already looked at in `local`, if it is still there."""
         if running := self._fixed.take(local):
             self._fixed.keep(local, running)
@@ -66,7 +68,7 @@ class Instances:
         paused = (*self.spare.at(local), *self._trailing.at(local))
         return next((each for each in paused if each.was_shown), None)
 
-    def show(self, local: Local, running: Running) -> None:
+    def show(self, local: LocalState, running: Instance) -> None:
         """Keep `running` for a look at `local`. A state that is needed twice keeps it for good."""
         may_go_on = local.is_up and local.may_pause and not local.was_shown
         mark = running.mark = (running.mark or self._mark(running)) if may_go_on else None

@@ -14,16 +14,16 @@ from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
 from happysim.model.program_control import RunsDiffer, WrongMerge
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import Opaque, digest, hashed
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.files.virtual_disk import Disk
-from happysim.programs.states.instance import Running
+from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.live import LiveSteps
-from happysim.programs.states.local_state import Content, Local, Move
+from happysim.programs.states.local_state import Fingerprinter, LocalState, Move
 from happysim.programs.states.questions import Answer, Question, ask
 from happysim.programs.states.replay import (
     Diverged,
@@ -58,13 +58,13 @@ class _Asked(NamedTuple):
     by_answer: dict[Any, Any]
 
 
-class States:
+class TransitionCache:
     """The visited states of one program, by name."""
 
-    def __init__(self, start: Start, renumbers: bool = False) -> None:
+    def __init__(self, start: ProgramConfig, renumbers: bool = False) -> None:
         """With `renumbers`, the caller of `step` must apply the step's `numbering`."""
         self.start, self.renumbers = start, renumbers
-        self.known: dict[str, Local] = {}
+        self.known: dict[str, LocalState] = {}
         # The reason why equal states were not merged, if there is one.
         self.why_unmerged = ""
         # The sample of merges that is still to be audited; the moves of a run that is confirmed.
@@ -82,13 +82,13 @@ class States:
     def isolation(self) -> Isolation:
         return sandboxed(None, Isolation, self.start)
 
-    def down(self, disk: Disk) -> Local:
+    def down(self, disk: Disk) -> LocalState:
         """Return the state of a stopped program with this `disk`."""
         name = f"down {digest(disk)[0]}" if disk else "down"
-        return self.known.setdefault(name, Local(name, disk=disk))
+        return self.known.setdefault(name, LocalState(name, disk=disk))
 
-    def step(self, local: Local, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """Return the step from `local` for the input `happened`; see `Running.happen`."""
+    def step(self, local: LocalState, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
+        """Return the step from `local` for the input `happened`; see `Instance.happen`."""
         if local.is_live and self.live is not None:
             return self.live.step(local, happened, scheduler)
         answers: list[Answer] = []
@@ -108,7 +108,7 @@ class States:
         return step
 
     def _compute(
-        self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+        self, local: LocalState, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         """Run a step that is not cached. Its further questions are added to `answers`."""
         while True:
@@ -121,11 +121,11 @@ class States:
                 raise self.divergence(str(error)) from None
 
     def _attempt(
-        self, local: Local, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+        self, local: LocalState, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         spare, way = self._paused.nearest(local)
         count, is_kept = self._named, False
-        with spare or Running(self.isolation) as running:
+        with spare or Instance(self.isolation) as running:
             try:
                 replay(running, way)
                 keys = running.keys
@@ -160,15 +160,21 @@ class States:
         return Step(after, move, origins, *outputs)
 
     def _arrive(
-        self, running: Running, before: Local, happened: tuple[Any, ...], answers: list[Answer]
+        self,
+        running: Instance,
+        before: LocalState,
+        happened: tuple[Any, ...],
+        answers: list[Answer],
     ) -> tuple[Recorded, bool]:
         """Return the move that `running` has just made, and whether it can be reused."""
         self.isolation.check()
-        content = Content(running, self.renumbers)
+        content = Fingerprinter(running, self.renumbers)
         # An event has reached an idle program, and no callback has run yet. Few other paths lead
         # here, so a fingerprint is not worth its cost.
         if running.is_busy and not running.has_turned and not before.is_busy:
-            after = Local(by_history(before, happened[:2], answers), may_pause=before.may_pause)
+            after = LocalState(
+                by_history(before, happened[:2], answers), may_pause=before.may_pause
+            )
             after = self.known.get(after.name, after)
         else:
             name = self._name(content, before, happened, answers)
@@ -177,15 +183,15 @@ class States:
             if threads := len(running.loop.threads.all):
                 self.has_threads = True
                 self._paused.limit(max(1, _THREADS_MAX // threads))
-            if (folder := running.surroundings.folder) and (most := folder.runs_max()):
+            if (folder := running.sandbox.folder) and (most := folder.runs_max()):
                 self._paused.limit(most)
             self._named += name not in self.known
-            after = self.known.get(name) or Local(name, may_pause=content.may_pause)
+            after = self.known.get(name) or LocalState(name, may_pause=content.may_pause)
         order = list(map(running.keys.index, content.keys))
         move = Recorded(before, after, happened, tuple(answers), order, content.numbering)
-        if running.loop.network.sent or running.surroundings.records:
+        if running.loop.network.sent or running.sandbox.records:
             move.sent = (*running.loop.network.sent,)
-            move.records = (*running.surroundings.records,)
+            move.records = (*running.sandbox.records,)
         put_in_order(running, move)
         if not after.moves_here:
             content.fill(after, None if running.has_turned else before.tasks)
@@ -202,7 +208,11 @@ class States:
         return move, after.is_up and after.may_pause
 
     def _name(
-        self, content: Content, before: Local, happened: tuple[Any, ...], answers: Sequence[Any]
+        self,
+        content: Fingerprinter,
+        before: LocalState,
+        happened: tuple[Any, ...],
+        answers: Sequence[Any],
     ) -> str:
         """Return the fingerprint of a state, or else a hash of its inputs."""
         try:
@@ -245,7 +255,7 @@ class States:
     def encodings(self, way: Sequence[Move], last: int = 1) -> list[bytes | None]:
         """Replay `way` on a new instance; return the encodings of its `last` states, or None."""
         while True:
-            with suppress(StartAgain), Running(self.isolation) as running:
+            with suppress(StartAgain), Instance(self.isolation) as running:
                 try:
                     replay(running, way[: len(way) - last])
                     found = []
@@ -258,10 +268,10 @@ class States:
                 finally:
                     running.close()
 
-    def encoding(self, running: Running) -> bytes | None:
+    def encoding(self, running: Instance) -> bytes | None:
         """Return the bytes that the fingerprint of `running` hashes. Raises `StartAgain`."""
         self.isolation.check()
-        content = Content(running, self.renumbers)
+        content = Fingerprinter(running, self.renumbers)
         try:
             content.name()
         except StartAgain:
@@ -281,20 +291,20 @@ class States:
         )
         return False
 
-    def _check(self, local: Local) -> None:
+    def _check(self, local: LocalState) -> None:
         """Replay the first path to `local`. Its first run may differ by having filled a cache."""
         way = local.first_way()
         (encoding,) = self.encodings(way)
         if self._may_merge and encoding is not None and hashed(encoding) != local.name:
             self.is_stable(way, encoding)
 
-    def shown(self, local: Local) -> Running:
+    def shown(self, local: LocalState) -> Instance:
         """Return an instance in the state `local`, for a property to look at."""
         if local.is_live and self.live is not None:
             return self.live.shown(local)
         while (running := self._paused.shown(local)) is None:
             spare, way = self._paused.nearest(local, is_for_look=True)
-            running = spare or Running(self.isolation)
+            running = spare or Instance(self.isolation)
             try:
                 if way or spare is None or running.is_stale:
                     with running:
@@ -308,10 +318,10 @@ class States:
                 self._paused.show(local, running)
         return running
 
-    def _mark(self, running: Running) -> Mark | None:
+    def _mark(self, running: Instance) -> Mark | None:
         """Return the fingerprint of all that a property could change in `running`, if known."""
         with suppress(Exception), running:  # What an object raises is noted by `_name`.
-            content = sandboxed(None, Content, running, self.renumbers)
+            content = sandboxed(None, Fingerprinter, running, self.renumbers)
             try:
                 return Mark.of(sandboxed(None, content.name), content)
             except Opaque:

@@ -15,11 +15,11 @@ from typing import Any, NoReturn
 
 from happysim.programs.net.asgi.server import is_serving
 from happysim.programs.scheduler import UNSCHEDULED
-from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Running
-from happysim.programs.states.local_state import Local
+from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Instance
+from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.read_log import LOG, Source, call_text
 from happysim.programs.states.reads import Uncacheable, key_of, plain_copy
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.sandbox.type_calls import View
 
 # An app that has not started after this many steps is waiting for another program.
@@ -29,12 +29,12 @@ _STARTUP_STEPS_MAX = 100
 class ProgramView:
     """A read-only view of a program in one state, as `world[name]` returns it."""
 
-    def __init__(self, states: States, local: Local) -> None:
+    def __init__(self, states: TransitionCache, local: LocalState) -> None:
         self._states, self._local = states, local
         self.name = states.start.name
         self.is_up, self.is_done, self.tasks = local.is_up, local.is_done, local.tasks
 
-    def happysim_local(self) -> Local:
+    def happysim_local(self) -> LocalState:
         """Return its state."""
         return self._local
 
@@ -102,7 +102,7 @@ class ProgramView:
         self._noted("files", found)
         return found
 
-    def _running(self) -> Running:
+    def _running(self) -> Instance:
         """Return an instance to read. An app that is down or starting is shown as after startup."""
         local, states = self._local, self._states
         for local in starting(states, self._local) if states.start.is_app else ():
@@ -111,7 +111,7 @@ class ProgramView:
         return states.shown(local)
 
 
-def starting(states: States, local: Local) -> Iterator[Local]:
+def starting(states: TransitionCache, local: LocalState) -> Iterator[LocalState]:
     """Yield the states that a program goes through without input, starting at `local`."""
     for _ in range(_STARTUP_STEPS_MAX):
         yield local
@@ -124,12 +124,12 @@ def starting(states: States, local: Local) -> Iterator[Local]:
         local = states.step(local, (*happens, None, None), UNSCHEDULED).after
 
 
-def _seen(running: Running, function: Callable[..., Any], *args: Any) -> Any:
+def _seen(running: Instance, function: Callable[..., Any], *args: Any) -> Any:
     given = [each._happysim_value if isinstance(each, Seen) else each for each in args]
     return running.look(lambda: _copy(running, function(*given), ()))
 
 
-def _copy(running: Running, value: Any, around: tuple[int, ...]) -> Any:
+def _copy(running: Instance, value: Any, around: tuple[int, ...]) -> Any:
     """Return `value` with containers copied, and other mutable objects wrapped in `Seen`."""
     kind: Any = type(value)
     inside = (*around, id(value))
@@ -175,7 +175,7 @@ class Seen(View):
     """
 
     __slots__ = ("__weakref__", "_happysim_running", "_happysim_value")
-    _happysim_running: Running
+    _happysim_running: Instance
     _happysim_value: Any
 
     def __eq__(self, other: object) -> bool:
@@ -246,7 +246,7 @@ def _proxy_class(kind: type) -> type[Seen]:
     return made
 
 
-def _proxy(running: Running, value: Any) -> Seen:
+def _proxy(running: Instance, value: Any) -> Seen:
     """Return the one proxy for an object of a run, so that `is` works. It keeps both alive."""
     found: Seen | None = running.proxies.get(id(value))
     if found is None:

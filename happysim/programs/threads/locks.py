@@ -227,7 +227,7 @@ _CONDITION_WAIT = threading.Condition.wait.__code__
 
 def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
     def method(lock: Any, /, *args: Any, **how: Any) -> Any:
-        locks = getattr(here.surroundings, "locks", None)
+        locks = getattr(here.sandbox, "locks", None)
         if locks is None or sys._getframe(1).f_globals.get("__name__") in _REAL_IN:
             return real(lock, *args, **how)
         return instead(locks, lock, *args, **how)

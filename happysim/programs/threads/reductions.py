@@ -7,7 +7,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, _base
 from types import FrameType
 from typing import Any
 
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.threads.thread import ProgramThread, is_pooled
 from happysim.sandbox.stacks import is_iterated_next, variables_of
@@ -98,7 +98,7 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
         note_of_workers(loop.start, ASKED)
 
 
-def note_of_workers(start: Start, fact: str) -> None:
+def note_of_workers(start: ProgramConfig, fact: str) -> None:
     """Rule out `Holds` if workers were merged as `twins` but the program distinguishes them."""
     known = start.remarks.facts
     known.add((start.name, fact))

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.heap.fingerprint import Opaque, Walk
+from happysim.programs.heap.fingerprint import HeapEncoder, Opaque
 from happysim.programs.threads.locks import Locks, real_items
 from happysim.programs.threads.switching import Threads
 from happysim.programs.threads.thread import ProgramThread
@@ -15,7 +15,7 @@ from happysim.sandbox.cpython import local_values
 from happysim.sandbox.stacks import StackState, Unreadable, stack_state
 
 
-def hash_stacks(walk: Walk, threads: Threads) -> None:
+def hash_stacks(walk: HeapEncoder, threads: Threads) -> None:
     """Add each paused thread to `walk`. Raises `Opaque` if a stack cannot be read."""
     if values := stack_values(threads):
         walk.all((*values, threads.preemptions))
@@ -56,7 +56,7 @@ def paused(threads: Threads) -> list[ProgramThread]:
     return [each for each in threads.all if each.is_ready is not None or is_plain]
 
 
-def hash_locks(walk: Walk, locks: Locks) -> None:
+def hash_locks(walk: HeapEncoder, locks: Locks) -> None:
     """Add the held locks and the contents of simple queues. Call it after all else was added."""
     if locks.queues:
         queues = [(box, *held) for box, held in locks.queues.items()]
@@ -65,7 +65,7 @@ def hash_locks(walk: Walk, locks: Locks) -> None:
         walk.all(walk.in_order([*locks.held.items()]))
 
 
-def hash_locals(walk: Walk, threads: Threads, known: list[threading.local]) -> None:
+def hash_locals(walk: HeapEncoder, threads: Threads, known: list[threading.local]) -> None:
     """Add what each thread has in the `known` thread-local objects, and in those of `walk`."""
     others = [each for each in threads.all if each.number and each.strand.has_started]
     found = [*known, *(each for each in walk.kept if issubclass(type(each), threading.local))]

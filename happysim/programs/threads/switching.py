@@ -135,7 +135,7 @@ class Threads:
             body()
         finally:
             sys.settrace(None)
-            here.surroundings = None
+            here.sandbox = None
             asyncio._set_running_loop(None)
 
     def _run(self, face: threading.Thread) -> None:
@@ -343,12 +343,12 @@ class Threads:
         if loop.is_over or loop.refused:
             raise Gone
         if loop.scheduler is UNSCHEDULED:
-            loop.refuse(
+            loop.reject(
                 "is blocked in a property, which waits for one of its threads",
                 "read the fields without the lock in the property, or make it `quiescent`",
             )
         if is_aside():
-            loop.refuse("blocks in an import or a log handler", "move the blocking call elsewhere")
+            loop.reject("blocks in an import or a log handler", "move the blocking call elsewhere")
         if me is None:
             self._give_up_inline()
         return me

@@ -33,7 +33,7 @@ class ProgramThread:
     """The main thread has the `number` 0. `face` is the `threading.Thread` that code sees."""
 
     # Its stack is hashed by `state.py`.
-    happysim_untold = ("strand", "wake", "timer", "traced", "context", "handled", "last_step")
+    happysim_unhashed = ("strand", "wake", "timer", "traced", "context", "handled", "last_step")
 
     # While it is paused: whether it can go on, and why it waits.
     is_ready: Callable[[], object] | None = None

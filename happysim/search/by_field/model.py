@@ -14,7 +14,7 @@ from happysim.kernel.by_field import State
 from happysim.model.actions import Action
 from happysim.search.by_field.checks import Checks
 from happysim.search.by_field.states import NotCovered, States
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.spec.remember import MemoizedProperty
 from happysim.step.field_steps import FieldSteps, Result
 from happysim.step.local_step import Event
@@ -25,7 +25,7 @@ from happysim.worlds.tables.rows import Move
 class OneNode:
     """A `FieldModel` over `states`, whose findings go to `judge`."""
 
-    def __init__(self, states: States, judge: PropertyJudge) -> None:
+    def __init__(self, states: States, judge: PropertyChecker) -> None:
         self._states, self._judge, self._tables = states, judge, states.tables
         process = states.tables.processes[0]
         assert isinstance(process, NodeProcess)

@@ -16,7 +16,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.by_field.model import OneNode
 from happysim.search.by_field.states import NotCovered, States
 from happysim.search.checked_search import Progress
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.step.local_step import NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.tracked_node import can_track
@@ -59,7 +59,7 @@ class OneNodeSearch:
         self,
         start_ordinary: Callable[[Plan, Progress | None], Search],
         starts: Sequence[Numbers],
-        judge: PropertyJudge,
+        judge: PropertyChecker,
         plan: Plan,
         progress: Progress | None,
     ) -> None:
@@ -105,7 +105,11 @@ class _FieldSearch:
     """A `Search` by a `FieldKernel`. `advance` raises `NotCovered`."""
 
     def __init__(
-        self, starts: Sequence[Numbers], judge: PropertyJudge, plan: Plan, progress: Progress | None
+        self,
+        starts: Sequence[Numbers],
+        judge: PropertyChecker,
+        plan: Plan,
+        progress: Progress | None,
     ) -> None:
         self._plan, self._progress, self._began = plan, progress, time.perf_counter()
         starts = [(*each[:-1], each[-1] if plan.histories else 0) for each in starts]

@@ -24,7 +24,7 @@ from happysim.errors import CheckpointError
 from happysim.search import evaluation_journal
 from happysim.search.checkpoint.file import read_head
 from happysim.search.checkpoint.module_digests import digests_of_modules
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.journal import (
@@ -77,7 +77,7 @@ class Checkpointer:
     path: str
     every: float
     search: SearchIdentity
-    judge: PropertyJudge
+    judge: PropertyChecker
     tables: Tables
     # Why the last checkpoint could not be written, or empty if it was.
     trouble: str = ""

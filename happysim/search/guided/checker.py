@@ -12,7 +12,7 @@ from happysim.model.network import Inbox
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
 from happysim.search.liveness.memory import Memory
-from happysim.search.property_checker import Finding, PropertyJudge
+from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.tables.rows import Cell, Effect
@@ -88,12 +88,12 @@ class Reads:
 
 
 class Checker:
-    """Checks the states and steps of one episode. Its methods return the bits of a `Judge`.
+    """Checks the states and steps of one episode. Its methods return the bits of a `Checker`.
 
     `judge` must not be in use elsewhere. Of its properties, one may be a monitor.
     """
 
-    def __init__(self, judge: PropertyJudge, novelty: Novelty | None) -> None:
+    def __init__(self, judge: PropertyChecker, novelty: Novelty | None) -> None:
         self.judge, self.tables = judge, judge.tables
         judge.world_class, keeper = _LocalWorld, self.tables.pasts
         self.reads = Reads(len(self.tables.names), len(keeper.pasts) if keeper else 0)

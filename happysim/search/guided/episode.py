@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
 from happysim.search.guided.bursts import GuidedRuns
 from happysim.search.guided.checker import Checker, Novelty
 from happysim.search.guided.model import Model
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.random_runs import seed_words
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.property import Property
@@ -90,7 +90,7 @@ class Episode:
     """Makes runs on the tables of `search`. `judge` is its own."""
 
     def __init__(
-        self, search: JudgedSearch, judge: PropertyJudge, plan: Plan, number: int, limits: Limits
+        self, search: CheckedSearch, judge: PropertyChecker, plan: Plan, number: int, limits: Limits
     ) -> None:
         self.search, self.result = search, Result(limits)
         self.is_over = False
@@ -171,7 +171,7 @@ class Plan:
         # Tables are cyclic, and collections are rare during a search.
         gc.collect()
         scenario = self.scenario if self.shares_tables else self.scenario.with_new_tables()
-        search = JudgedSearch(scenario, self.properties, self.bounds)
+        search = CheckedSearch(scenario, self.properties, self.bounds)
         return Episode(search, search.judge, self, number, limits)
 
     def result(self, first: int, limits: Limits, offset: int) -> Result:

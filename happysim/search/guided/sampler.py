@@ -20,7 +20,7 @@ from happysim.cluster.workers import results
 from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.checker import Novelty
 from happysim.search.guided.episode import (
     Episode,
@@ -32,7 +32,7 @@ from happysim.search.guided.episode import (
     guarded,
     ignore,
 )
-from happysim.search.property_checker import Finding, PropertyJudge
+from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.schedule import follow
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -64,7 +64,9 @@ class GuidedSearch:
     then not computed again by an exhaustive search with the same tables.
     """
 
-    def __init__(self, search: JudgedSearch, options: Options, judge: PropertyJudge | None) -> None:
+    def __init__(
+        self, search: CheckedSearch, options: Options, judge: PropertyChecker | None
+    ) -> None:
         self.search, self.options = search, options
         self.found: dict[Property, Verdict] = {}
         self.notes: tuple[str, ...] = ()

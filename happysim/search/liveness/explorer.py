@@ -14,7 +14,7 @@ from typing import Any
 from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.space import Space, State
-from happysim.search.property_checker import PropertyJudge
+from happysim.search.property_checker import PropertyChecker
 from happysim.spec.remember import MemoizedProperty
 
 # A view is tested on this many states beyond those that the search generated.
@@ -115,8 +115,8 @@ class PlainExplorer:
         return known
 
 
-class _Predicate(PropertyJudge):
-    """Wraps a predicate as a `Judge`, so that a kernel can cache it. False becomes OUTSIDE."""
+class _Predicate(PropertyChecker):
+    """Wraps a predicate as a `Checker`, so that a kernel can cache it. False becomes OUTSIDE."""
 
     def __init__(self, space: Space, question: MemoizedProperty) -> None:
         super().__init__(space.tables, [], None, space.history)

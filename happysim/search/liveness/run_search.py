@@ -10,7 +10,7 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import machine_mib, used_mib
 from happysim.model.network import reject_causal
 from happysim.model.note import vacuous
-from happysim.search.checked_search import JudgedSearch, Progress
+from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.exhaustive import SHARE_OF_MEMORY
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
@@ -27,7 +27,7 @@ from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.program_forms import confirm
 
 
-class RunSearch(JudgedSearch):
+class RunSearch(CheckedSearch):
     """`found` holds the counterexamples so far, to the property and to `no_handler_raises`."""
 
     def __init__(

@@ -25,7 +25,7 @@ from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Walked
 from happysim.search.programs.mix import Mix, Profile
 from happysim.search.programs.scripts import Script
@@ -77,7 +77,7 @@ class _Plan:
 
     @cached_property
     def walker(self) -> LiveWalker:
-        return LiveWalker(JudgedSearch(self.scenario, self.properties, self.bounds))
+        return LiveWalker(CheckedSearch(self.scenario, self.properties, self.bounds))
 
     def result(self, batch: _Batch, offset: int) -> _Result:
         """Make the run numbered `batch.first + offset`."""
@@ -118,7 +118,7 @@ class CompleteRuns:
     outlook, notes = "", tuple[str, ...]()
 
     def __init__(
-        self, search: JudgedSearch, seed: int, workers: int | None = None, executor: Any = None
+        self, search: CheckedSearch, seed: int, workers: int | None = None, executor: Any = None
     ) -> None:
         self.search, self._workers, self._executor = search, workers, executor
         self.found: dict[Property, Verdict] = {}

@@ -17,9 +17,9 @@ from happysim.model.note import Note, NoteKind
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.scripts import Scribe, Script
-from happysim.search.property_checker import Finding, PropertyJudge, is_decided
+from happysim.search.property_checker import Finding, PropertyChecker, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
 from happysim.worlds.tables.rows import Move
@@ -69,7 +69,7 @@ def has_live_runs(tables: Tables) -> bool:
 class _Walk:
     """Takes the steps of one run from `world`, and has `judge` check them."""
 
-    def __init__(self, judge: PropertyJudge, world: World, run: GuidedRun) -> None:
+    def __init__(self, judge: PropertyChecker, world: World, run: GuidedRun) -> None:
         self.judge, self.run = judge, run
         self.world = judge.world_of(world.numbers)
         self.schedule: list[Choice] = []
@@ -103,7 +103,7 @@ class _Walk:
 class LiveWalker:
     """Makes live runs for the properties of `search`, and confirms what they find."""
 
-    def __init__(self, search: JudgedSearch) -> None:
+    def __init__(self, search: CheckedSearch) -> None:
         assert search.tables.programs is not None
         self.search, self.programs = search, search.tables.programs
         self.warnings: tuple[Note, ...] = ()
@@ -131,7 +131,7 @@ class LiveWalker:
         search, starts = self.search, self._starts()
         guide, properties = (scribe := Scribe(guide)), search.properties
         # A checker's cache refers to earlier states, and those of a live run end with the run.
-        judge = PropertyJudge(starts[0].tables, properties, search.bounds.within, search.history)
+        judge = PropertyChecker(starts[0].tables, properties, search.bounds.within, search.history)
         stabilizes, self._has_stabilized = not self._has_stabilized, True
         faults: dict[int, Choice] = {}
         had_choice = len(starts) > 1
@@ -191,7 +191,7 @@ class LiveWalks:
     calls = 0
 
     def __init__(
-        self, search: JudgedSearch, note: Callable[[int, list[Choice]], None], seed: int
+        self, search: CheckedSearch, note: Callable[[int, list[Choice]], None], seed: int
     ) -> None:
         self.walker, self.note, self.seed = LiveWalker(search), note, seed
         self.worlds = self.steps = self.depth = 0

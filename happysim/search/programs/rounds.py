@@ -20,7 +20,7 @@ from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of
 from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import JudgedSearch, Progress
+from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import PATIENCE_SECONDS, has_live_runs
 from happysim.search.programs.sampling import EARLY, Samples
@@ -241,8 +241,8 @@ class ProgramRounds:
 
     # -- random runs -------------------------------------------------------------------------------
 
-    def _side_search(self) -> JudgedSearch:
-        return JudgedSearch(self.scenario, self.properties, replace(self.bounds, max_worlds=None))
+    def _side_search(self) -> CheckedSearch:
+        return CheckedSearch(self.scenario, self.properties, replace(self.bounds, max_worlds=None))
 
     def _complete_runs(self, report: Report, worlds: int, is_last: bool) -> None:
         if not isinstance(runs := self.sampler, CompleteRuns):

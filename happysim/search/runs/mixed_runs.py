@@ -14,7 +14,7 @@ from typing import Any
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns, Schedules
 from happysim.search.schedule import follow
@@ -47,7 +47,7 @@ _STEPS, _DOUBLINGS, _LONGER_IN_TIME = 25, 4, 40
 class MixedRuns:
     """A `Sampler` of random and simulated runs, with the tables and the checker of `search`."""
 
-    def __init__(self, search: JudgedSearch, seed: int) -> None:
+    def __init__(self, search: CheckedSearch, seed: int) -> None:
         self.search, self.seed = search, seed
         self.found: dict[Property, Verdict] = {}
         self.notes: tuple[str, ...] = ()

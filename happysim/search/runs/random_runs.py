@@ -17,7 +17,7 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
-from happysim.search.checked_search import JudgedSearch, Progress
+from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.delegated import also_of_runs
 from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
@@ -77,7 +77,7 @@ class RandomRuns:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
-        search = JudgedSearch(scenario, properties, bounds)
+        search = CheckedSearch(scenario, properties, bounds)
         schedules: Schedules = {}
         told: set[Property] = set()
         tell = announcer_of(progress)
@@ -102,7 +102,7 @@ class RandomRuns:
         }
         return replace(search.report(exploration, verdicts), runs=exploration.waiting)
 
-    def walks(self, search: JudgedSearch, schedules: Schedules) -> Walks:
+    def walks(self, search: CheckedSearch, schedules: Schedules) -> Walks:
         """Return the walker that makes this strategy's runs and adds findings to `schedules`."""
         names, worlds, judge = list(search.starts), list(search.starts.values()), search.judge
 

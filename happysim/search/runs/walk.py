@@ -13,7 +13,7 @@ from happysim.content.prng import Random
 from happysim.kernel.contract import DONE, LOCAL, OUTSIDE
 from happysim.model.choice import Choice
 from happysim.model.network import Inbox
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
@@ -71,7 +71,7 @@ class PlainWalks:
 
     def __init__(
         self,
-        search: JudgedSearch,
+        search: CheckedSearch,
         note: Callable[[int, list[Choice]], None],
         seed: int,
     ) -> None:

@@ -16,7 +16,7 @@ from itertools import pairwise
 from happysim.content.prng import Random
 from happysim.errors import ProtocolError
 from happysim.model.choice import Choice
-from happysim.search.run_checker import RunJudge, judge_of
+from happysim.search.run_checker import RunChecker, checker_of
 from happysim.search.schedule import Run
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.edits import Editor, Plan
@@ -52,7 +52,7 @@ def _cost(run: PlanRun) -> tuple[int, int]:
     return _faults(run.steps), len(run.steps)
 
 
-class _CachedJudge(RunJudge):
+class _CachedChecker(RunChecker):
     """Checks a property of states or steps once for each combination of the values it reads."""
 
     def __init__(self, prop: Property) -> None:
@@ -89,9 +89,9 @@ class LocalSearch:
         self._random = Random(_SEED, "shrink")
         self._matcher = Matcher(start.worlds[0].tables)
         self._editor = Editor(self._matcher, self._random)
-        self._judge = RunJudge() if prop.sort is Sort.NO_RAISE else None
+        self._judge = RunChecker() if prop.sort is Sort.NO_RAISE else None
         if prop.sort not in (Sort.NO_RAISE, Sort.MONITOR):
-            self._judge = _CachedJudge(prop)
+            self._judge = _CachedChecker(prop)
         self._best = self._current = self._matcher.planned(start)
         # Steps replayed, plus one for each candidate.
         self.effort = 0
@@ -195,7 +195,7 @@ class LocalSearch:
             yield self._matcher.delivery(run, len(run.steps), ahead), ahead
         yield step, message
 
-    def _take(self, step: Step, message: int, run: PlanRun, judge: RunJudge) -> bool:
+    def _take(self, step: Step, message: int, run: PlanRun, judge: RunChecker) -> bool:
         """Extend `run` by `step`, and return whether that was possible."""
         before = run.worlds[-1]
         match = self._matcher.match(step, message, before)
@@ -216,9 +216,9 @@ class LocalSearch:
         run.matches.append(match)
         return True
 
-    def _monitor_after(self, run: PlanRun) -> RunJudge:
+    def _monitor_after(self, run: PlanRun) -> RunChecker:
         """Return a new monitor that has seen `run`."""
-        judge = judge_of(self._prop)
+        judge = checker_of(self._prop)
         judge.first(run.worlds[0])
         for match, (before, after) in zip(run.matches, pairwise(run.worlds), strict=True):
             judge.step(before, match.choice, after)

@@ -15,7 +15,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.model.program_runs import OfferKind, PickKind
 from happysim.model.raised import site_of
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
 from happysim.search.programs.scripts import Actor, Script, Turn
 from happysim.search.shrinking.deadline import Deadline
@@ -42,7 +42,7 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
         return broken
     prop = broken.of
     bounds = Bounds(within=broken.within, history=True)
-    search = JudgedSearch(prop.scenario, [prop] * (prop.sort is not Sort.NO_RAISE), bounds)
+    search = CheckedSearch(prop.scenario, [prop] * (prop.sort is not Sort.NO_RAISE), bounds)
     walker, findings = LiveWalker(search), search.judge.findings
     best = _Simplifier(walker, script, site_of(broken.reason), deadline).best()
     found: list[Broken] = []

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.checked_search import JudgedSearch, Progress
+from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.delegated import also_of_runs
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.sampler import GuidedSearch, Options, explored_by
@@ -68,19 +68,19 @@ class Guided:
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
-        search = JudgedSearch(scenario, properties, bounds)
+        search = CheckedSearch(scenario, properties, bounds)
         if not search.tables.has_programs:
             return self.report(search, progress)
         report: Report = self.liveness_search.runs.explore(scenario, properties, bounds, progress)
         warning = "guided() is for nodes, so the programs were run by uniform() instead"
         return replace(report, warnings=(*report.warnings, warning))
 
-    def sampler(self, search: JudgedSearch) -> GuidedSearch:
+    def sampler(self, search: CheckedSearch) -> GuidedSearch:
         """Return guided runs without limits, to alternate with another search on these tables."""
         options = Options(self.seed, workers=self.workers)
-        return GuidedSearch(search, options, search.judge_of(search.properties))
+        return GuidedSearch(search, options, search.checker_of(search.properties))
 
-    def report(self, search: JudgedSearch, progress: Progress | None) -> Report:
+    def report(self, search: CheckedSearch, progress: Progress | None) -> Report:
         """Make the runs for `search`, and return its report."""
         limits = self._limits(search.bounds)
 

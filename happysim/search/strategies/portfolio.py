@@ -21,7 +21,7 @@ from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.model.note import info
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.checkpoint import Checkpoint
 from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
@@ -188,7 +188,7 @@ class _Interleaving:
         side, policy = self.side_search(), self.policy
         if self.search.symmetry is not None:
             # The search's judge evaluates whole orbits, which takes whole states.
-            side.judge = side.judge_of(side.properties)
+            side.judge = side.checker_of(side.properties)
         # A checkpoint has the steps of the tables in order, and so they must be whole rows.
         has_checkpoints = policy.checkpoint or policy.resume
         limits = Limits(steps=self.search.bounds.max_worlds or Limits().steps)
@@ -201,13 +201,13 @@ class _Interleaving:
         if self.search.progress is not None and self.ticks % _RUNS_A_TICK == 0:
             self.search.progress(self.explored)
 
-    def side_search(self) -> JudgedSearch:
+    def side_search(self) -> CheckedSearch:
         """Return the context for a sampler: the search's tables, and findings of its own."""
         search = self.search
         bounds = replace(
             search.bounds, max_worlds=None, history=search.history, uses_up=search.uses_up
         )
-        side = JudgedSearch(search.scenario, self.properties, bounds)
+        side = CheckedSearch(search.scenario, self.properties, bounds)
         side.began = search.began
         side.properties, side.judge = search.properties, search.judge.fork()
         side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)

@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
 from happysim.search.schedule import first_world, follow
 from happysim.spec.property import Property
@@ -46,7 +46,7 @@ class Replay:
             return replace(
                 report, verdicts={given.get(p, p): v for p, v in report.verdicts.items()}
             )
-        search = JudgedSearch(scenario, properties, bounds)
+        search = CheckedSearch(scenario, properties, bounds)
         start = next(iter(search.starts)) if self.start is None else self.start
         world = first_world(scenario, start)
         verdicts: dict[Property, Verdict] = {}

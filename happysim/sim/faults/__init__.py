@@ -36,7 +36,7 @@ _FAR = 1e12
 class FaultTarget(Protocol):
     """The part of a `Simulation` that a fault may use. `Simulation` documents the methods."""
 
-    agenda: EventQueue
+    event_queue: EventQueue
 
     @property
     def processes(self) -> Mapping[str, object]: ...

@@ -72,7 +72,7 @@ class EarlyCrashes:
                 self._target.watch(live, self._interrupt if is_offered else None)
 
     def _offer_to(self, live: LiveNode) -> _Offer | None:
-        now = self._target.agenda.now
+        now = self._target.event_queue.now
         offers = (each for each in self._offers if each.calls_left and each.since <= now)
         return next((each for each in offers if live in each.nodes), None)
 

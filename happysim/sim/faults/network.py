@@ -343,8 +343,8 @@ class _Swizzled:
         elif self.to_open:
             self._open(self.to_open.pop(0))
         if self.to_clog or self.to_open:
-            agenda = self.simulation.agenda
-            agenda.at(agenda.now + every, self.go_on, every)
+            event_queue = self.simulation.event_queue
+            event_queue.at(event_queue.now + every, self.go_on, every)
 
     def _links(self, name: str) -> Pairs:
         others = [each for each in self.simulation.processes if each != name]

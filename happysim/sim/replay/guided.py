@@ -53,8 +53,8 @@ class GuidedTimers(Timers):
 
     guide: Guide
 
-    def __init__(self, *surroundings: Any) -> None:
-        super().__init__(*surroundings)
+    def __init__(self, *sandbox: Any) -> None:
+        super().__init__(*sandbox)
         # For each timer with a range of delays: its recorded firing time, and the earliest and
         # latest allowed deadline on the node's clock.
         self._aims: dict[str, tuple[int, int, int]] = {}
@@ -96,7 +96,7 @@ class GuidedHost(LiveHost):
         """Return the recorded option, or else draw one at random."""
         kept, frozen = self._distinct(options, self._use("choose"))
         if not self.picks:
-            self._picks_left = self.timers.guide.picks(self._site.name, self._agenda.now)
+            self._picks_left = self.timers.guide.picks(self._site.name, self._event_queue.now)
         texts = [describe(each) for each in frozen]
         at, self._picks_left = named_option(self._picks_left, texts)
         if len(kept) == 1 or at is None:
@@ -112,7 +112,7 @@ class GuidedNode(LiveNode):
     __slots__ = ()
 
     def _time_of(self, step: str) -> int:
-        now, timers = self.agenda.now, self.timers
+        now, timers = self.event_queue.now, self.timers
         assert isinstance(timers, GuidedTimers)
         then = timers.guide.next_firing(self.name, step, now + 1)
         return super()._time_of(step) if then is None or then > now + NS else then
@@ -124,11 +124,11 @@ class GuidedClient(LiveClient):
     guide: Guide
 
     def _follow(self) -> None:
-        request, now = self.script.request, self.agenda.now
+        request, now = self.script.request, self.event_queue.now
         if isinstance(request, Sleep):
             then = self.guide.next_firing(self.name, "sleep", now + min(request.low_ns, 1))
             if then is not None and request.low_ns <= then - now <= request.high_ns:
-                self.agenda.at(then, self.wake)
+                self.event_queue.at(then, self.wake)
                 return
         super()._follow()
 
@@ -188,7 +188,7 @@ class GuidedRoute(Route):
         if not self.echoes:
             echoed, self._echoed = self._echoed, []
             for message, operation in echoed:
-                self._travel(message, operation, self._agenda.now)
+                self._travel(message, operation, self._event_queue.now)
 
 
 class GuidedCluster(Cluster):
@@ -201,10 +201,10 @@ class GuidedCluster(Cluster):
     route_class = GuidedRoute
 
     def __init__(
-        self, guide: Guide, world: World, agenda: EventQueue, seed: int, log: Recorder | None
+        self, guide: Guide, world: World, event_queue: EventQueue, seed: int, log: Recorder | None
     ) -> None:
         self._guide = guide
-        super().__init__(world, agenda, seed, None, log)
+        super().__init__(world, event_queue, seed, None, log)
 
     def _live(self, process: NodeProcess | ScriptProcess, slot: int) -> Process:
         live = super()._live(process, slot)
@@ -247,9 +247,9 @@ class GuidedSimulation(FullyRecorded):
         super().__init__(world, seed=seed, properties=properties, trace=True)
 
     def _new_cluster(
-        self, world: World, agenda: EventQueue, seed: int, link: Any, recorder: Recorder | None
+        self, world: World, event_queue: EventQueue, seed: int, link: Any, recorder: Recorder | None
     ) -> Cluster:
-        return GuidedCluster(self._guide, world, agenda, seed, recorder)
+        return GuidedCluster(self._guide, world, event_queue, seed, recorder)
 
     def _prepare(self, disks: Any, faults: Any) -> None:
         """Give each node a disk, and schedule the guide's faults."""
@@ -257,7 +257,7 @@ class GuidedSimulation(FullyRecorded):
             live.fail = self.crash
             live.mount(Disk(), Random(self.seed, f"disk of {live.name}"))
         for choice, before in self._guide.faults:
-            self.agenda.at(choice.at or 0, self._inject, choice, min(before, _BEHIND_MAX))
+            self.event_queue.at(choice.at or 0, self._inject, choice, min(before, _BEHIND_MAX))
             if choice.crashing:
                 self.watch(self.node(choice.node, "crash"), self._interrupt)
         if self._guide.floating is not None:
@@ -279,7 +279,7 @@ class GuidedSimulation(FullyRecorded):
             return False
         if floating.restart is not None:
             downtime = (floating.restart.at or 0) - (floating.crash.at or 0)
-            self.agenda.at(self.now + downtime, self._inject, floating.restart, 0)
+            self.event_queue.at(self.now + downtime, self._inject, floating.restart, 0)
         return self.crash_at(live, step, floating.crash.crashing)
 
     def _step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
@@ -290,7 +290,7 @@ class GuidedSimulation(FullyRecorded):
     def _inject(self, choice: Choice, before: int, _: None) -> None:
         """Apply the fault `choice` after `before` other events, unless it is now impossible."""
         if before:
-            self.agenda.at(self.now, self._inject, choice, before - 1)
+            self.event_queue.at(self.now, self._inject, choice, before - 1)
             return
         if id(choice) in self._interrupted:
             return

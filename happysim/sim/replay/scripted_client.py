@@ -24,10 +24,10 @@ class ScriptedClient(LiveClient):
         self.since = None
 
     def _follow(self) -> None:
-        self.since = self.agenda.now
+        self.since = self.event_queue.now
 
     def _set_timeout(self) -> None:
-        self.since = self.agenda.now
+        self.since = self.event_queue.now
 
     @property
     def waits(self) -> tuple[str, Span] | None:
@@ -59,7 +59,7 @@ class ScriptedClient(LiveClient):
         """End the "sleep" or "timeout" `what`. Raises `Impossible` if it is not due."""
         if self.waits is None or self.waits[0] != what:
             raise Impossible(f"{self.name} has no {what} pending")
-        (least, _), now = self.waits[1], self.agenda.now
+        (least, _), now = self.waits[1], self.event_queue.now
         if self.since is not None and now < self.since + least:
             left = seconds_text(self.since + least - now)
             raise Impossible(f"its {what} lasts for {left} s more")

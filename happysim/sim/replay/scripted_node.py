@@ -40,8 +40,8 @@ class ScriptedTimers(Timers):
 
     __slots__ = ("_dues", "_latest", "_now", "may_be_late", "spans")
 
-    def __init__(self, name: str, agenda: EventQueue, draw: Callable[[], float]) -> None:
-        super().__init__(name, agenda, draw)
+    def __init__(self, name: str, event_queue: EventQueue, draw: Callable[[], float]) -> None:
+        super().__init__(name, event_queue, draw)
         # By timer name: a range of delays that overrides the handler's.
         self.spans: Mapping[str, Span] = {}
         # Set if syncs take unrecorded time, or if the schedule omits some deliveries.
@@ -67,11 +67,11 @@ class ScriptedTimers(Timers):
         self._note_latest(name)
 
     def _local(self) -> int:
-        now = self._agenda.now
+        now = self._event_queue.now
         return now if self.clock is None else self.clock.read(now)
 
     def _note_latest(self, name: str) -> None:
-        due, now = self._dues[name], self._agenda.now
+        due, now = self._dues[name], self._event_queue.now
         if due is not None and self.clock is not None:
             due = self.clock.when(due, now)
         self._latest[name] = None if due is None else max(due, now)
@@ -107,7 +107,7 @@ class ScriptedTimers(Timers):
         """Let timers that became due while the node was paused or busy fire now."""
         for name, latest in self._latest.items():
             if latest is not None:
-                self._latest[name] = max(latest, self._agenda.now)
+                self._latest[name] = max(latest, self._event_queue.now)
 
 
 class ScriptedHost(LiveHost):
@@ -117,8 +117,8 @@ class ScriptedHost(LiveHost):
 
     __slots__ = ("_picks_left", "_readings_left")
 
-    def __init__(self, *surroundings: Any) -> None:
-        super().__init__(*surroundings)
+    def __init__(self, *sandbox: Any) -> None:
+        super().__init__(*sandbox)
         # Nodes that the initial world has already started have no recorded choice.
         self.expect("", "")
 

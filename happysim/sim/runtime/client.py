@@ -27,14 +27,14 @@ class LiveClient:
     def __init__(
         self,
         process: ScriptProcess,
-        agenda: EventQueue,
+        event_queue: EventQueue,
         routes: dict[str, Route],
         record: Callable[[str, str, Any], None],
         draw: Callable[[], float],
         slot: int,
     ) -> None:
         self.process, self.slot, self.name = process, slot, process.name
-        self.agenda, self.routes, self.record, self.draw = agenda, routes, record, draw
+        self.event_queue, self.routes, self.record, self.draw = event_queue, routes, record, draw
         self.observe: Observer | None = None
         self.raised: Any = None
         # The current step. It stays set if an error interrupts the step.
@@ -61,27 +61,27 @@ class LiveClient:
 
     def _follow(self) -> None:
         """Schedule the script's next request, or the end of its sleep."""
-        request, now = self.script.request, self.agenda.now
+        request, now = self.script.request, self.event_queue.now
         if isinstance(request, Sleep):
             span = request.high_ns - request.low_ns
             delay = request.low_ns + (int(self.draw() * span) if span else 0)
-            self.agenda.at(now + delay, self.wake)
+            self.event_queue.at(now + delay, self.wake)
         elif request is not None:
-            self.agenda.at(now, self.ask)
+            self.event_queue.at(now, self.ask)
 
     def _go_on(self, value: Any) -> bool:
         """Resume the script with `value`. Return False if it raises."""
         self._steps += 1
         if self._steps == self._look_at:
             self._look_at *= 2
-            self._livelock_detector.check(self.name, self._steps, self.agenda.now)
+            self._livelock_detector.check(self.name, self._steps, self.event_queue.now)
         try:
             self.script.answer(value)
         except HappysimError:
             raise
         except (Exception, SystemExit) as error:
             self.raised = raised_by(f"script {self.name}", error)
-            self.agenda.stopped = True
+            self.event_queue.stopped = True
             return False
         for each in self.script.posted:
             self._send(each, None)
@@ -94,7 +94,7 @@ class LiveClient:
         freeze_message(request.message, where)
         self.process.site.check_receiver(request.to, request.message, where)
         message = stable(request.message)
-        self.routes[request.to].send(message, operation, self.agenda.now)
+        self.routes[request.to].send(message, operation, self.event_queue.now)
         return message
 
     # -- steps -----------------------------------------------------------------------------------
@@ -121,7 +121,9 @@ class LiveClient:
     def _set_timeout(self) -> None:
         request = self.script.request
         if isinstance(request, Request) and request.timeout_ns is not None:
-            self.agenda.at(self.agenda.now + request.timeout_ns, self.expire, self.script.number)
+            self.event_queue.at(
+                self.event_queue.now + request.timeout_ns, self.expire, self.script.number
+            )
 
     def awaits(self, number: int) -> bool:
         """Return whether the script is waiting for the response to call `number`."""

@@ -45,13 +45,13 @@ class Cluster:
     def __init__(
         self,
         world: World,
-        agenda: EventQueue,
+        event_queue: EventQueue,
         seed: int = 0,
         link: Callable[[Link], Link] | None = None,
         log: Log | None = None,
     ) -> None:
         tables = world.tables
-        self.first_world, self.agenda = world, agenda
+        self.first_world, self.event_queue = world, event_queue
         self._seed, self._remade, self._log = seed, link, log
         self.network, self.delivery = tables.topology, tables.network.kind
         self._is_fresh = tables.first == world.numbers
@@ -69,16 +69,16 @@ class Cluster:
     # -- construction ----------------------------------------------------------------------------
 
     def _live(self, process: NodeProcess | ScriptProcess, slot: int) -> Process:
-        name, agenda, record = process.name, self.agenda, self.history.add
+        name, event_queue, record = process.name, self.event_queue, self.history.add
         routes = Routes(list(self._sites), lambda to: self._route(name, to))
         self._routes[name] = routes
         if isinstance(process, ScriptProcess):
             draw = floats(self._seed, f"sleeps of {name}")
-            return self.client_class(process, agenda, routes, record, draw, slot)
-        timers = self.timers_class(name, agenda, floats(self._seed, f"timers of {name}"))
+            return self.client_class(process, event_queue, routes, record, draw, slot)
+        timers = self.timers_class(name, event_queue, floats(self._seed, f"timers of {name}"))
         random = Random(self._seed, f"choices of {name}")
-        host = self.host_class(process, agenda, routes, self.route, timers, random, record)
-        return self.node_class(process, agenda, host, slot, self._fields_with_sets)
+        host = self.host_class(process, event_queue, routes, self.route, timers, random, record)
+        return self.node_class(process, event_queue, host, slot, self._fields_with_sets)
 
     def _route(self, source: str, to: str) -> Route:
         link = self.network.link(source, to)
@@ -86,7 +86,7 @@ class Cluster:
             link = self._remade(link)
         handlers = self._sites[to].receivers[to]
         route = self.route_class(
-            self.agenda,
+            self.event_queue,
             source,
             self.processes[to],
             None if handlers is None else handlers.messages,
@@ -124,7 +124,7 @@ class Cluster:
         return getattr(self.first_state(live), "status", "") == NEW
 
     def _plan_start(self, live: Process) -> None:
-        self.agenda.at(0, _start, live)
+        self.event_queue.at(0, _start, live)
 
     def _resume(self, live: Process) -> None:
         state = self.first_state(live)
@@ -180,7 +180,7 @@ class Cluster:
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
         """Yield each message that will arrive with its route, in order of arrival."""
-        for entry in self.agenda.queue.entries():
+        for entry in self.event_queue.queue.entries():
             route = getattr(entry[2], "__self__", None)
             if isinstance(route, Route) and entry[5] == route.epoch:
                 yield route, entry[3]
@@ -205,7 +205,7 @@ class Cluster:
             each.is_up and (each.timers.deadlines or each.enabled()) for each in self.nodes
         )
         waits = waits or any(each.holds_back for each in self.routes())
-        return not waits and not any(map(_is_pending, self.agenda.queue.entries()))
+        return not waits and not any(map(_is_pending, self.event_queue.queue.entries()))
 
 
 def _check_is_name(name: object, what: str) -> None:

@@ -31,10 +31,10 @@ class LiveHost(Host):
     """The host of one simulated node. It rejects any use outside a handler."""
 
     __slots__ = (
-        "_agenda",
         "_checks",
         "_draw",
         "_effects",
+        "_event_queue",
         "_known",
         "_last_plans",
         "_plans",
@@ -61,7 +61,7 @@ class LiveHost(Host):
     def __init__(
         self,
         process: NodeProcess,
-        agenda: EventQueue,
+        event_queue: EventQueue,
         routes: dict[str, Route],
         route_of: Callable[[str, str], Route],
         timers: Timers,
@@ -69,8 +69,8 @@ class LiveHost(Host):
         record: AddToHistory,
     ) -> None:
         """`routes` are this node's outgoing routes; `route_of` finds the route of any pair."""
-        self._agenda, self._routes, self._route_of = agenda, routes, route_of
-        self._push, self._ticket = agenda.push, agenda.ticket
+        self._event_queue, self._routes, self._route_of = event_queue, routes, route_of
+        self._push, self._ticket = event_queue.push, event_queue.ticket
         self._random, self._record = random, record
         self.timers, self._draw = timers, timers.draw
         self._sender: str | None = None
@@ -164,13 +164,13 @@ class LiveHost(Host):
             # `Route.send`, inlined for speed.
             route.sent += 1
             least, slope, draw, arrive, epoch = fast_path
-            at = self._agenda.now + least
+            at = self._event_queue.now + least
             if slope:
                 at += int(draw() * slope)
             push, ticket = self._push, self._ticket
             push((at, ticket(), arrive, message, None, epoch))
         else:
-            route.send(message, None, self._agenda.now)
+            route.send(message, None, self._event_queue.now)
 
     def _send_slow_path(self, to: str, message: Any) -> None:
         """The slow path of `send`: for a new receiver or message class, an audit or a slow node."""
@@ -195,7 +195,7 @@ class LiveHost(Host):
         self._post(to, route, message)
 
     def _post(self, to: str, route: Route, message: Any) -> None:
-        at = self._agenda.now + self.spent + self.lag
+        at = self._event_queue.now + self.spent + self.lag
         self._effects += 1
         if self.held is None:
             route.send(message, None, at)
@@ -220,13 +220,13 @@ class LiveHost(Host):
 
     def _request(self, to: str, message: Any, operation: Operation | None) -> None:
         self._site.check_receiver(to, message, self._where)
-        self._routes[to].send(message, operation, self._agenda.now + self.spent + self.lag)
+        self._routes[to].send(message, operation, self._event_queue.now + self.spent + self.lag)
 
     def _forge(self, source: str, to: str, message: Any) -> None:
         """Send `message` as if `source` had sent it, for a Byzantine node."""
         message = self._inspect(message)
         self._site.check_receiver(to, message, self._use("send"))
-        at = self._agenda.now + self.spent + self.lag
+        at = self._event_queue.now + self.spent + self.lag
         self._effect(VISIBLE, self._route_of(source, to).send, message, None, at)
 
     def broadcast(self, message: Any, to: Iterable[str] | None = None) -> None:
@@ -293,10 +293,10 @@ class LiveHost(Host):
             low, span = self._plan(name, seconds)
         timers = self.timers
         if timers.clock is not None or self.is_slow:
-            self._effect(TIMER, timers.set, timer, low, span, self._agenda.now + self.spent)
+            self._effect(TIMER, timers.set, timer, low, span, self._event_queue.now + self.spent)
             return
         # `Timers.set`, inlined for the common case, which includes every heartbeat.
-        due = self._agenda.now + low
+        due = self._event_queue.now + low
         if span:
             draw = self._draw
             due += int(draw() * span)
@@ -342,7 +342,7 @@ class LiveHost(Host):
     def _reading(self, clock: str) -> int:
         if not self.is_open:
             self._use(clock)
-        timers, now = self.timers, self._agenda.now + self.spent
+        timers, now = self.timers, self._event_queue.now + self.spent
         shown = now if timers.clock is None else timers.clock.read(now)
         if clock == "wall_time":
             shown += timers.wall_ahead

@@ -1,4 +1,4 @@
-"""Keeps the value of each `Past` in a simulation, as `worlds/tables/past_keeper.py` does in a search."""
+"""Keeps the value of each `Past` in a simulation, as `PastKeeper` does in a search."""
 
 from __future__ import annotations
 

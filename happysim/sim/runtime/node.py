@@ -57,11 +57,11 @@ class LiveNode:
         "_livelock_detector",
         "_stable_fields",
         "actions",
-        "agenda",
         "borrows_disk",
         "calls",
         "crashing",
         "cut_short",
+        "event_queue",
         "fail",
         "first_process",
         "gate",
@@ -92,13 +92,13 @@ class LiveNode:
     def __init__(
         self,
         process: NodeProcess,
-        agenda: EventQueue,
+        event_queue: EventQueue,
         host: LiveHost,
         slot: int,
         fields_with_sets: FieldsWithSets,
     ) -> None:
         self.name, self.slot = process.name, slot
-        self.agenda, self.host, self.timers = agenda, host, host.timers
+        self.event_queue, self.host, self.timers = event_queue, host, host.timers
         self.timers.on_timer_event = self.on_timer_event
         self._fields_with_sets = fields_with_sets
         # The process of its original class, which lists the possible upgrades.
@@ -323,10 +323,10 @@ class LiveNode:
         for step in self.enabled():
             if step not in self.actions:
                 self.actions.add(step)
-                self.agenda.at(self._time_of(step), self.act, step, self.life)
+                self.event_queue.at(self._time_of(step), self.act, step, self.life)
 
     def _time_of(self, step: str) -> int:
-        return self.agenda.now + 1 + int(self.timers.draw() * NS)
+        return self.event_queue.now + 1 + int(self.timers.draw() * NS)
 
     def act(self, step: str, life: int, _: None) -> None:
         """Take the scheduled action `step`, if it is still enabled."""
@@ -382,12 +382,12 @@ class LiveNode:
             raise error
         where = self.kind.happysim_where(name, self.name)
         self.raised = raised_by(where, error, getattr(self.kind, name))
-        self.agenda.stopped = True
+        self.event_queue.stopped = True
 
     @property
     def livelock_text(self) -> str:
         """A description of the node's livelock, or "" if time is advancing."""
-        return self._livelock_detector.text(self.name, self.calls, self.agenda.now)
+        return self._livelock_detector.text(self.name, self.calls, self.event_queue.now)
 
     def _audit(self, said: Any) -> None:
         """Run the checks that a search runs at every step. They are slow, so this is periodic."""
@@ -399,7 +399,7 @@ class LiveNode:
             )
         self._audit_at *= 2
         if not self.waiting:  # otherwise it is catching up after a pause
-            self._livelock_detector.check(self.name, self.calls, self.agenda.now)
+            self._livelock_detector.check(self.name, self.calls, self.event_queue.now)
         if self.raised is None:
             check_fields(self.node, self.name, where)
         if self._stable_fields is not None:
@@ -499,7 +499,7 @@ class LiveNode:
         """Schedule a crash now. Volatile fields are half updated, and must not be checked."""
         self.status = FAILING
         self.gate = self._wait
-        self.agenda.at(self.agenda.now, self._fail, self.life)
+        self.event_queue.at(self.event_queue.now, self._fail, self.life)
 
     def _fail(self, life: int, *_: Any) -> None:
         if life == self.life and self.fail is not None:
@@ -513,7 +513,7 @@ class LiveNode:
         if busy and self.status == UP:
             self.is_busy = True
             self.gate = self._wait
-            self.agenda.at(self.agenda.now + busy, self._is_done, self.life)
+            self.event_queue.at(self.event_queue.now + busy, self._is_done, self.life)
 
     def _is_done(self, life: int, *_: Any) -> None:
         if life == self.life:
@@ -530,7 +530,7 @@ class LiveNode:
         if self.is_paused or self.is_busy or self.status != UP:
             return
         self.gate = None
-        while self.waiting and self.gate is None and not self.agenda.stopped:
+        while self.waiting and self.gate is None and not self.event_queue.stopped:
             call, first, second, third = self.waiting.popleft()
             call(first, second, third)
         if self.guards and self.gate is None:

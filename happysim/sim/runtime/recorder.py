@@ -29,9 +29,9 @@ class Recorder:
     """
 
     def __init__(
-        self, agenda: EventQueue, delivery: str, first: World, keeps_losses: bool = False
+        self, event_queue: EventQueue, delivery: str, first: World, keeps_losses: bool = False
     ) -> None:
-        self.agenda = agenda
+        self.event_queue = event_queue
         self.delivery = delivery
         self.keeps_losses = keeps_losses
         tables = first.tables
@@ -68,7 +68,17 @@ class Recorder:
             self.drop_before(source, node)
         if kind is not Kind.START or node in self._to_start:
             self._steps.append(
-                (self.agenda.now, kind, node, source, what, operation, picks, readings, crashing)
+                (
+                    self.event_queue.now,
+                    kind,
+                    node,
+                    source,
+                    what,
+                    operation,
+                    picks,
+                    readings,
+                    crashing,
+                )
             )
         self.end_step()
 
@@ -80,13 +90,13 @@ class Recorder:
 
     def note(self, kind: Kind, node: str = "", what: str = "") -> None:
         """Record the start or the end of a fault."""
-        self._steps.append((self.agenda.now, kind, node, "", what, None, (), (), ""))
+        self._steps.append((self.event_queue.now, kind, node, "", what, None, (), (), ""))
 
     def lost_or_copied(
         self, kind: Kind, route: Route, message: Any, operation: Operation | None
     ) -> None:
         """Record a drop or a duplicate that a schedule has requested."""
-        self._steps.append((self.agenda.now, *_about(kind, route, message, operation)))
+        self._steps.append((self.event_queue.now, *_about(kind, route, message, operation)))
 
     def last(self) -> Choice | None:
         """Return the latest step as a choice, or None."""
@@ -98,13 +108,15 @@ class Recorder:
         """Record a duplicate. A duplicating network needs no choice for that."""
         if self.delivery != "duplicating":
             self._copies.append(
-                (self.agenda.now, *_about(Kind.DUPLICATE, route, message, operation))
+                (self.event_queue.now, *_about(Kind.DUPLICATE, route, message, operation))
             )
 
     def lost(self, route: Route, message: Any, operation: Operation | None) -> None:
         """Record a random loss. A duplicating network keeps every message, so it has none."""
         if self.keeps_losses and self.delivery == "unordered":
-            self._copies.append((self.agenda.now, *_about(Kind.DROP, route, message, operation)))
+            self._copies.append(
+                (self.event_queue.now, *_about(Kind.DROP, route, message, operation))
+            )
 
     def queued(self, route: Route, message: Any, operation: Operation | None, lost: bool) -> None:
         """Track a message on an ordered route. A `lost` one is dropped before later ones."""
@@ -122,7 +134,7 @@ class Recorder:
     def severed(self, route: Route) -> None:
         """Record a drop for each message in flight on an ordered route."""
         for _, step in self._queues.pop((route.source, route.target.name), ()):
-            self._steps.append((self.agenda.now, *step))
+            self._steps.append((self.event_queue.now, *step))
 
     def broken(self, route: Route) -> None:
         """Forget the messages of an ordered route after a crash, as a search does."""
@@ -135,7 +147,7 @@ class Recorder:
             lost, step = queue.popleft()
             if not lost:
                 return
-            self._steps.append((self.agenda.now, *step))
+            self._steps.append((self.event_queue.now, *step))
 
     @property
     def schedule(self) -> tuple[Choice, ...]:

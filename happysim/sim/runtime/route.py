@@ -63,8 +63,8 @@ class Route:
     """The channel from `source` to `target`. `kinds` are the message classes `target` handles."""
 
     __slots__ = (
-        "_agenda",
         "_echoed",
+        "_event_queue",
         "_free_at",
         "_held",
         "_is_plain",
@@ -99,7 +99,7 @@ class Route:
 
     def __init__(
         self,
-        agenda: EventQueue,
+        event_queue: EventQueue,
         source: str,
         target: Receiver,
         kinds: Any,
@@ -108,7 +108,11 @@ class Route:
         *,
         ordered: bool,
     ) -> None:
-        self._agenda, self._push, self._ticket = agenda, agenda.push, agenda.ticket
+        self._event_queue, self._push, self._ticket = (
+            event_queue,
+            event_queue.push,
+            event_queue.ticket,
+        )
         self.source, self.kinds = source, kinds
         self.target: Any = target
         self.ordered = ordered
@@ -148,7 +152,7 @@ class Route:
             self._sample_reorder = held_back.sampler(self.draw) if link.reorder else None
             if self._occupied_ns:
                 # Rescale the backlog to the new bandwidth.
-                now = self._agenda.now
+                now = self._event_queue.now
                 waits = max(0, self._free_at - now)
                 self._free_at = now + waits * link.occupied_ns // self._occupied_ns
             self._occupied_ns, self._loss = link.occupied_ns, link.loss
@@ -310,7 +314,7 @@ class Route:
         held, self._held = self._held, []
         for message, operation in held:
             self.sent -= 1
-            self.send(message, operation, self._agenda.now)
+            self.send(message, operation, self._event_queue.now)
 
     @property
     def holds_back(self) -> bool:
@@ -332,7 +336,7 @@ class Route:
                 self._held += echoed
                 return
             for message, operation in echoed:
-                self._depart(message, operation, self._agenda.now + self._delay())
+                self._depart(message, operation, self._event_queue.now + self._delay())
 
     def counts(self) -> Traffic:
         """Return the message counts so far."""

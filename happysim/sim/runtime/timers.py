@@ -20,8 +20,8 @@ class Timers:
     """The timers and the clock of one node."""
 
     __slots__ = (
-        "_agenda",
         "_clock_stops",
+        "_event_queue",
         "clock",
         "deadlines",
         "draw",
@@ -31,8 +31,8 @@ class Timers:
         "wall_ahead",
     )
 
-    def __init__(self, name: str, agenda: EventQueue, draw: Callable[[], float]) -> None:
-        self.name, self._agenda, self.draw = name, agenda, draw
+    def __init__(self, name: str, event_queue: EventQueue, draw: Callable[[], float]) -> None:
+        self.name, self._event_queue, self.draw = name, event_queue, draw
         # The event queue calls this with a timer and its entry. The owning node sets it.
         self.on_timer_event: Callable[[str, int, None], None]
         # None means a clock that shows the true time.
@@ -67,11 +67,11 @@ class Timers:
         known = self.entries.get(name)
         if known is None or due < known:
             self.entries[name] = due
-            self._agenda.at(due, self.on_timer_event, name, due)
+            self._event_queue.at(due, self.on_timer_event, name, due)
 
     def resume(self, name: str, low: int, span: int) -> None:
         """Set a timer that is pending in an initial world in mid-run, as if it was just set."""
-        self.set(name, low, span, self._agenda.now)
+        self.set(name, low, span, self._event_queue.now)
 
     def take(self, name: str) -> bool:
         """Consume the queue entry of timer `name`. If it is due, unset it and return True."""
@@ -79,13 +79,13 @@ class Timers:
         deadline = self.deadlines.get(name)
         if deadline is None:
             return False
-        agenda, clock = self._agenda, self.clock
-        due = deadline if clock is None else clock.when(deadline, agenda.now)
+        event_queue, clock = self._event_queue, self.clock
+        due = deadline if clock is None else clock.when(deadline, event_queue.now)
         if due is None:
             return False
-        if due > agenda.now:
+        if due > event_queue.now:
             self.entries[name] = due
-            push, ticket = agenda.push, agenda.ticket
+            push, ticket = event_queue.push, event_queue.ticket
             push((due, ticket(), self.on_timer_event, name, due, None))
             return False
         del self.deadlines[name]
@@ -98,14 +98,14 @@ class Timers:
 
     def reschedule(self) -> None:
         """Reschedule every timer, after a clock change."""
-        now = self._agenda.now
+        now = self._event_queue.now
         self.entries.clear()
         for name, deadline in self.deadlines.items():
             due = deadline if self.clock is None else self.clock.when(deadline, now)
             if due is not None:
                 due = max(due, now)
                 self.entries[name] = due
-                self._agenda.at(due, self.on_timer_event, name, due)
+                self._event_queue.at(due, self.on_timer_event, name, due)
 
     def turn_clock(self, *, jump_ns: int = 0, drift_more: Fraction = _NONE, stops: int = 0) -> None:
         """Add `jump_ns` to the clock, `drift_more` to its drift and `stops` to its freezes.
@@ -121,5 +121,5 @@ class Timers:
             )
         self.clock = clock
         self._clock_stops += stops
-        clock.set(self._agenda.now, jump_ns=jump_ns, drift=drift, frozen=self._clock_stops > 0)
+        clock.set(self._event_queue.now, jump_ns=jump_ns, drift=drift, frozen=self._clock_stops > 0)
         self.reschedule()

@@ -256,7 +256,7 @@ class LiveWorld(NodesByName):
     def now(self) -> int:
         """Nanoseconds since the run began."""
         self._note(WIDE)
-        return self._cluster.agenda.now
+        return self._cluster.event_queue.now
 
     @property
     def now_seconds(self) -> float:

@@ -30,7 +30,7 @@ from happysim.smt.errors import TooLargeError
 from happysim.smt.local.box import Box
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.step.local_step import DOWN, UP, NodeState
-from happysim.worlds.tables.rows import COSTS, CRASHES, Cell, Effect, Ledger
+from happysim.worlds.tables.rows import COSTS, CRASHES, Cell, Effect, FaultState
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -42,7 +42,7 @@ _WITHIN_EVALUATIONS_MAX = 20_000
 COUNTED_FAULTS = CRASHES | {COSTS["fills"]}
 
 
-def counted_faults_max(ledger: Ledger) -> float:
+def counted_faults_max(ledger: FaultState) -> float:
     """Return the total budget in `ledger` for the faults in `COUNTED_FAULTS`."""
     return ledger.budgets[COSTS["crashes"] - 1] + ledger.budgets[COSTS["fills"] - 1]
 
@@ -120,7 +120,7 @@ class Closure:
     start: World
     graphs: list[Graph]
     in_flight: dict[int, int]
-    ledger: Ledger
+    ledger: FaultState
     is_cut: bool = False
     is_separable: bool = True
     rounds: float = math.inf
@@ -210,7 +210,7 @@ class _ClosureBuilder:
         # Per process: the states that `within` has rejected in this round.
         self.left_out: list[set[int]] = [set() for _ in slots]
         self.todo: list[tuple[int, int, int]] = []
-        ledger: Ledger = self.tables.fault_budgets.values[start.ledger]
+        ledger: FaultState = self.tables.fault_budgets.values[start.ledger]
         self.faults_max = counted_faults_max(ledger)
         in_flight = self._in_flight(cells)
         self.closure = Closure(start, self.graphs, in_flight, ledger, copies_max=copies_max)

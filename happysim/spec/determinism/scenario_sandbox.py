@@ -51,9 +51,9 @@ class ScenarioSandbox(Sandbox):
         return super().answer(reach, real, *args, **kwargs)
 
 
-def _on_import(surroundings: Sandbox, args: tuple[Any, ...]) -> None:
-    if type(surroundings) is ScenarioSandbox and args[0].partition(".")[0] in DRIVERS:
-        sandboxed(None, surroundings.guard_drivers)
+def _on_import(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
+    if type(sandbox) is ScenarioSandbox and args[0].partition(".")[0] in DRIVERS:
+        sandboxed(None, sandbox.guard_drivers)
 
 
 LISTENERS["import"] = _on_import

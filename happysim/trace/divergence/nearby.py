@@ -20,7 +20,7 @@ from itertools import count
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.lassos import follow_lasso
-from happysim.search.run_checker import judge_of
+from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, first_world, follow, stand_in
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Broken
@@ -28,7 +28,7 @@ from happysim.trace.divergence.changed_programs import programs_of
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, latest_readings
 from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
 from happysim.trace.file.format import Trace
-from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
@@ -79,7 +79,7 @@ class NearbySearch:
         self._latest = list(latest_readings(step.choice for step in self._steps))
         self._matcher = Matcher(self._steps, world.tables.names)
         self._programs = programs_of(world)
-        self._judge = judge_of(None if prop.sort.is_of_runs else prop)
+        self._judge = checker_of(None if prop.sort.is_of_runs else prop)
         self._queues: tuple[list[tuple[int, int, _State]], ...] = ([], [])
         self._order = count()
         self._seen: set[tuple[tuple[int, ...], int]] = set()
@@ -139,7 +139,7 @@ class NearbySearch:
             self._worlds.add(world.numbers)
             if self._judge.first(world) is not None:
                 return self._confirm(self._prop, state)
-            if self._no_raise is not None and stuck_in(world) is not None:
+            if self._no_raise is not None and deadlock_in(world) is not None:
                 return self._confirm(self._no_raise, state)
         if self._prop.sort.is_of_runs and state.position == len(self._steps):
             self._whole_runs_left -= 1

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from happysim.model.choice import Choice
-from happysim.search.run_checker import judge_of
+from happysim.search.run_checker import checker_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.worlds.program_forms import stuck_in
+from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
@@ -118,6 +118,6 @@ class _Builder:
                 graph.is_truncated = True
                 return None
             self.numbers[world.numbers] = len(graph.states)
-            found, stuck = judge_of(graph.marks).first(world), stuck_in(world)
+            found, stuck = checker_of(graph.marks).first(world), deadlock_in(world)
             graph.states.append(State(world, depth, found=found, deadlock=stuck))
         return self.numbers[world.numbers]

@@ -27,6 +27,6 @@ class WithDrawnTimers(GuidedSimulation):
     """Follows its guide in everything but the delays of timers."""
 
     def _new_cluster(
-        self, world: World, agenda: EventQueue, seed: int, link: Any, recorder: Recorder | None
+        self, world: World, event_queue: EventQueue, seed: int, link: Any, recorder: Recorder | None
     ) -> Cluster:
-        return _Cluster(self._guide, world, agenda, seed, recorder)
+        return _Cluster(self._guide, world, event_queue, seed, recorder)

@@ -6,7 +6,8 @@ the *image* of a world under a swap, each of the two processes has the other's s
 cached by number.
 
 The protocol is not assumed to be symmetric. Whenever a local step is computed, its images are
-compared with the handler's real steps from the image of the state (`worlds/symmetry/symmetry_check.py`).
+compared with the handler's real steps from the image of the state
+(`worlds/symmetry/symmetry_check.py`).
 
 Source: Ip and Dill, *Better verification through symmetry*, 1996 (scalarsets). They enforce
 symmetry with a type system; we check it at run time.
@@ -30,7 +31,7 @@ from happysim.model.timer import DataTimer
 from happysim.step.local_step import NodeState, ScriptState
 from happysim.step.process import NodeProcess
 from happysim.worlds.client_history.history import Call, History
-from happysim.worlds.tables.rows import Cell, Envelope, Ledger, Numbering
+from happysim.worlds.tables.rows import Cell, Envelope, FaultState, Numbering
 
 if TYPE_CHECKING:
     from happysim.worlds.tables.tables import Tables
@@ -251,7 +252,7 @@ class Symmetry:
         """Return the image of `ledger`. Raises `ScenarioError` if its partition is undeclared."""
         known = self._known[swap].get(("ledger", ledger))
         if known is None:
-            value: Ledger = self.tables.fault_budgets.values[ledger]
+            value: FaultState = self.tables.fault_budgets.values[ledger]
             side = frozenset(self.slot(swap, slot) for slot in value.cut)
             image = value._replace(cut=self.tables.fault_budgets.side_like(side))
             known = self._known[swap]["ledger", ledger] = self.tables.fault_budgets.number(image)

@@ -16,7 +16,7 @@ from happysim.worlds.tables.rows import (
     PAID,
     PARTITION,
     RESTARTS,
-    Ledger,
+    FaultState,
     Numbering,
 )
 
@@ -25,7 +25,7 @@ class FaultBudgets(Numbering):
     """Numbers the ledgers of one `Tables`. In ledger 0, no budget has been used."""
 
     def __init__(self, processes: Sequence[Process], faults: Faults) -> None:
-        super().__init__(Ledger(faults.budgets))
+        super().__init__(FaultState(faults.budgets))
         self.faults = faults
         self.names = [each.name for each in processes]
         # Slots of nodes: client scripts reach both sides of a partition.
@@ -41,7 +41,7 @@ class FaultBudgets(Numbering):
             known = self.paid[ledger, cost] = self._pay(self.values[ledger], cost)
         return known
 
-    def _pay(self, ledger: Ledger, cost: int) -> int:
+    def _pay(self, ledger: FaultState, cost: int) -> int:
         if cost == IGNORED:
             return self.number(ledger)
         if cost == FAIL:
@@ -65,15 +65,15 @@ class FaultBudgets(Numbering):
 
     def network_faults(self, ledger: int) -> list[tuple[int, Choice]]:
         """Return the enabled partitions and heals, each as (next ledger, choice)."""
-        value: Ledger = self.values[ledger]
+        value: FaultState = self.values[ledger]
         made = []
         if value.budgets[PARTITION - 1] and not value.cut:
             for side in self.splits:
-                after = Ledger(_less(value.budgets, PARTITION), value.down, side)
+                after = FaultState(_less(value.budgets, PARTITION), value.down, side)
                 choice = Choice(Kind.PARTITION, what=self.cut_text(side))
                 made.append((self.number(after), choice))
         if value.budgets[HEAL - 1] and value.cut:
-            after = Ledger(_less(value.budgets, HEAL), value.down)
+            after = FaultState(_less(value.budgets, HEAL), value.down)
             made.append((self.number(after), Choice(Kind.HEAL)))
         return made
 

@@ -21,7 +21,7 @@ from happysim.model.host import Host, picks_text
 from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised_by
 from happysim.step.process import NodeProcess, Process, _other_picks
 from happysim.worlds.tables.fault_budgets import FaultBudgets
-from happysim.worlds.tables.rows import FREE, IGNORED, PAID, Cell, Effect, Ledger, Numbering
+from happysim.worlds.tables.rows import FREE, IGNORED, PAID, Cell, Effect, FaultState, Numbering
 from happysim.worlds.tables.tables import Tables
 
 _Side = frozenset[int]
@@ -113,7 +113,7 @@ class _JointBudgets(FaultBudgets):
         # A partition between programs is a step of those programs.
         self.between = [each for each in self.splits if programs & each and programs - each]
 
-    def _pay(self, ledger: Ledger, cost: int) -> int:
+    def _pay(self, ledger: FaultState, cost: int) -> int:
         if cost <= IGNORED or cost in PAID:
             return super()._pay(ledger, cost)
         paid, cut = self.costs.values[cost]
@@ -121,7 +121,7 @@ class _JointBudgets(FaultBudgets):
         down = ledger.down + paid.count("crashes") - paid.count("restarts")
         if min(left) < 0 or down > max(self.faults.down_max, ledger.down) or (cut and ledger.cut):
             return -1
-        return self.number(Ledger(tuple(left), down, ledger.cut if cut is None else cut))
+        return self.number(FaultState(tuple(left), down, ledger.cut if cut is None else cut))
 
     def was_paid(self, budget: int) -> bool:
         costs = {cost for (_, cost), after in self.paid.items() if cost > IGNORED and after >= 0}

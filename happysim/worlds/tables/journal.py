@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.content.describe import describe
 from happysim.errors import CheckpointError
-from happysim.worlds.tables.rows import Effect, Ledger
+from happysim.worlds.tables.rows import Effect, FaultState
 from happysim.worlds.texts import state_texts
 
 if TYPE_CHECKING:
@@ -143,7 +143,7 @@ def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
         left = tuple(math.inf if each is None else each for each in budgets)
         # A checkpoint of an earlier release lacks the budgets that were added since.
         left += (0,) * (len(tables.budgets) - len(left))
-        if ledgers.number(Ledger(left, down, frozenset(cut))) != number:
+        if ledgers.number(FaultState(left, down, frozenset(cut))) != number:
             raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
     for ledger, cost, after in data["paid"]:
         if ledgers.pay(ledger, cost) != after:

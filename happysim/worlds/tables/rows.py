@@ -118,7 +118,7 @@ class Cell(NamedTuple):
     inbox: Inbox
 
 
-class Ledger(NamedTuple):
+class FaultState(NamedTuple):
     """The fault state: remaining budgets, number of nodes down, and one side of any partition."""
 
     budgets: tuple[float, ...]

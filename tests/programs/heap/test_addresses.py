@@ -124,9 +124,9 @@ def test_nested_task_groups_are_hashed_in_polynomial_time(monkeypatch) -> None:
             return watchdog.cancel()
 
     sorted_sets = []
-    real = fingerprint.Walk._sort_keys
+    real = fingerprint.HeapEncoder._sort_keys
     monkeypatch.setattr(
-        fingerprint.Walk, "_sort_keys", lambda *args: sorted_sets.append(0) or real(*args)
+        fingerprint.HeapEncoder, "_sort_keys", lambda *args: sorted_sets.append(0) or real(*args)
     )
     assert_holds(verdict_on(program("main", level, 12)))
     assert 0 < len(sorted_sets) < 2**12

@@ -10,7 +10,7 @@ from dataclasses import make_dataclass
 import pytest
 
 from happysim import World, program
-from happysim.programs.shims.files.virtual_disk import Folder
+from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.sandbox.current_handler import running_in
 from tests.support.programs import verdict_on
 
@@ -93,7 +93,7 @@ def test_the_watchdog_keeps_nothing_alive_while_a_state_is_hashed(monkeypatch):
             return 0
 
     made = make_dataclass("Made", ["name"], frozen=True)(Name())
-    monkeypatch.setattr(Folder, "descriptors", staticmethod(made.__hash__))
+    monkeypatch.setattr(VirtualDisk, "descriptors", staticmethod(made.__hash__))
     world = World.of(program("p", drops_a_cursor, folder="a.db"))
     while world.choices():
         world = world.step(world.choices()[0])

@@ -219,7 +219,7 @@ def test_the_first_difference_is_named_by_its_path() -> None:
         box = Box()
         box.name, box.inner = "same", Plugin()
         box.inner.counts = [0, count]
-        return with_walk(lambda walk: walk.tell(box) or walk.encoding(), {})
+        return with_walk(lambda walk: walk.add(box) or walk.encoding(), {})
 
     assert not first_difference(encoding(1), encoding(1))
     found = first_difference(encoding(1), encoding(2))

@@ -29,7 +29,7 @@ from happysim import (
     show,
     simulate,
 )
-from happysim.programs.states.instance_pool import SpareRuns
+from happysim.programs.states.instance_pool import InstancePool
 from tests.support.commands import Command, commands
 from tests.support.redis import connect, needs_redis, redis
 
@@ -362,8 +362,8 @@ def test_it_does_not_matter_when_the_collector_frees_a_client(monkeypatch) -> No
         gc.collect(1)  # Only paused runs are exposed to it, and replays are not.
         real(*arguments)
 
-    real = SpareRuns.keep
-    monkeypatch.setattr(SpareRuns, "keep", keep)
+    real = InstancePool.keep
+    monkeypatch.setattr(InstancePool, "keep", keep)
     verdict = verdict_on(*pair(lambda: leaves_garbage() + leaves_garbage()))
     assert verdict.holds
     assert not [each for each in verdict.notes if "input history" in each]

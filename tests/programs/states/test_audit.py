@@ -9,8 +9,8 @@ import pytest
 from happysim import World, always, check, explore, program, simulated
 from happysim.errors import DeterminismError
 from happysim.programs.heap.fingerprint import Opaque
-from happysim.programs.heap.fingerprint_rules import tell_by
-from happysim.programs.states.instance import Running
+from happysim.programs.heap.fingerprint_rules import register_rules
+from happysim.programs.states.instance import Instance
 from happysim.sandbox import watchdog
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.spec.stopped import stop_in
@@ -45,7 +45,7 @@ class Unseen:
     """Stands for state that a fingerprint misses."""
 
 
-tell_by({f"{__name__}.Unseen": lambda each: ()})
+register_rules({f"{__name__}.Unseen": lambda each: ()})
 
 
 async def hides_an_order(forbidden):
@@ -100,7 +100,7 @@ def _unreadable(value):
     raise Opaque("a Sealed")
 
 
-tell_by({f"{__name__}.Sealed": _unreadable})
+register_rules({f"{__name__}.Sealed": _unreadable})
 
 
 async def holds_it_forever():
@@ -174,7 +174,7 @@ def test_the_time_budget_ends_a_step_with_many_branches(monkeypatch):
         watchdog._HERE.watch.deadline = 0.0
         real(self, *arguments)
 
-    real = Running._begin
-    monkeypatch.setattr(Running, "_begin", run_out_of_time)
+    real = Instance._begin
+    monkeypatch.setattr(Instance, "_begin", run_out_of_time)
     assert stop_in(check(fine(program("p", rolls)), seconds=600).reason).cause == "seconds"
     assert len(begun) < 5

@@ -8,7 +8,7 @@ import pytest
 
 from happysim import World, always, bfs, check, program, simulate
 from happysim.programs.states import transition_cache, view
-from happysim.programs.states.instance import Running
+from happysim.programs.states.instance import Instance
 
 beats = 0
 counts = defaultdict(int)
@@ -92,8 +92,8 @@ def test_a_proxy_keeps_showing_its_state():
 
 @pytest.mark.parametrize("held", [None, opaque])
 def test_a_watched_simulation_does_not_replay_its_run_at_each_step(monkeypatch, held):
-    steps, happen = [], Running.happen
-    monkeypatch.setattr(Running, "happen", lambda *given: steps.append(0) or happen(*given))
+    steps, happen = [], Instance.happen
+    monkeypatch.setattr(Instance, "happen", lambda *given: steps.append(0) or happen(*given))
     monkeypatch.setattr(transition_cache, "_CHECKED_EVERY", 1000)
 
     def scenario():

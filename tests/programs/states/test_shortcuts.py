@@ -12,7 +12,7 @@ from happysim.programs.packets import End
 from happysim.programs.states import instance_pool as spare_runs
 from happysim.programs.states import local_state as local
 from happysim.programs.states import transition_cache as states
-from happysim.programs.states.instance import Running
+from happysim.programs.states.instance import Instance
 from happysim.search.programs.until_raised import until_raised
 from tests.support.programs import arrival, assert_holds, verdict_on
 
@@ -79,14 +79,14 @@ def results(*arguments, faults=None, **options):
 
 def without_shortcuts(monkeypatch):
     """Replay each step from the start, and do not renumber connections or timers."""
-    told = local.Content
+    told = local.Fingerprinter
 
     def as_made(self, walk):
         walk.all([self.running.loop.pending[key] for key in self.keys])
         return self.keys
 
-    monkeypatch.setattr(spare_runs.SpareRuns, "nearest", lambda self, at: (None, at.first_way()))
-    monkeypatch.setattr(states, "Content", lambda running, renumbers: told(running, False))
+    monkeypatch.setattr(spare_runs.InstancePool, "nearest", lambda self, at: (None, at.first_way()))
+    monkeypatch.setattr(states, "Fingerprinter", lambda running, renumbers: told(running, False))
     monkeypatch.setattr(told, "_tell_pending", as_made)
 
 
@@ -185,7 +185,7 @@ async def jobs(rounds, is_wrong=False):
 
 def test_most_steps_go_on_with_a_run_that_is_alive(monkeypatch):
     made = []
-    monkeypatch.setattr(states, "Running", lambda each: made.append(each) or Running(each))
+    monkeypatch.setattr(states, "Instance", lambda each: made.append(each) or Instance(each))
     report = explore(World.of(program("p", jobs, 12, overlaps=0)))
 
     # If only the first instance of each state were kept, half of these steps would need a new one.

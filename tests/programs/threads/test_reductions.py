@@ -14,7 +14,7 @@ import pytest
 from happysim import World, bfs, check, no_deadlock, program
 from happysim.programs.shims import threads
 from happysim.programs.states import local_state
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads import locks
 from happysim.sandbox.stacks import is_iterated_next
 from properties.support.sizes import sized
@@ -85,9 +85,11 @@ def finishes_meanwhile():
 
 def explored(monkeypatch, function, options):
     """Return the outcomes of `function`, and how many steps were computed."""
-    steps, compute = [], States._compute
+    steps, compute = [], TransitionCache._compute
     with monkeypatch.context() as patch:
-        patch.setattr(States, "_compute", lambda *given: steps.append(1) or compute(*given))
+        patch.setattr(
+            TransitionCache, "_compute", lambda *given: steps.append(1) or compute(*given)
+        )
         return outcomes_of(function, **options), len(steps)
 
 

@@ -34,7 +34,7 @@ from happysim.programs.states import live
 from happysim.programs.states.live import LiveSteps
 from happysim.programs.states.local_state import Content
 from happysim.sandbox import watchdog
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs import complete_runs
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import LiveWalker
@@ -80,7 +80,7 @@ def test_runs_never_give_holds_and_are_counted_in_the_reason():
 
 
 def runs_of(scenario, *properties, **places):
-    return CompleteRuns(JudgedSearch(scenario_of(scenario), properties, Bounds()), 1, **places)
+    return CompleteRuns(CheckedSearch(scenario_of(scenario), properties, Bounds()), 1, **places)
 
 
 def test_later_runs_take_no_fingerprints(monkeypatch):
@@ -225,7 +225,7 @@ def assert_repeats(scenario, names, read, count):
             return True
         return repr([world[name].is_done and world[name].read(read) for name in names])
 
-    search = JudgedSearch(shows_its_end.scenario, [shows_its_end], Bounds())
+    search = CheckedSearch(shows_its_end.scenario, [shows_its_end], Bounds())
     walker, profile, ends = LiveWalker(search), Profile(), []
     for number in range(count):
         draw = Random(number)

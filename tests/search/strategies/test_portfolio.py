@@ -34,7 +34,7 @@ from happysim import (
 from happysim.front.reporting.growth import growth_in
 from happysim.kernel import reference
 from happysim.kernel.switch import VARIABLE
-from happysim.search.checked_search import JudgedSearch
+from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.sim.declared_swarm import DeclaredSwarm
@@ -224,7 +224,7 @@ def is_young_or_never_fell(world: World) -> bool:
 
 
 def after_runs(prop: Property, work: int) -> MixedRuns:
-    mixed = MixedRuns(JudgedSearch(prop.scenario, [prop], Bounds(history=True)), seed=1)
+    mixed = MixedRuns(CheckedSearch(prop.scenario, [prop], Bounds(history=True)), seed=1)
     while not mixed.found and mixed.work < work:
         mixed.run()
     return mixed

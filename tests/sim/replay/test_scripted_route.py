@@ -49,9 +49,9 @@ def coming(found: ScriptedRoute) -> list[int]:
 
 
 def test_a_scripted_route_has_no_fast_path() -> None:
-    surroundings: Any = (EventQueue(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
-    assert Route(*surroundings, ordered=False).fast_path is not None
-    assert ScriptedRoute(*surroundings, ordered=False).fast_path is None
+    sandbox: Any = (EventQueue(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
+    assert Route(*sandbox, ordered=False).fast_path is not None
+    assert ScriptedRoute(*sandbox, ordered=False).fast_path is None
 
 
 @pytest.mark.parametrize(("ordered", "first"), [(False, [1, 2, 1]), (True, [1])])

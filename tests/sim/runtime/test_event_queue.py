@@ -16,49 +16,49 @@ __all__ = ["kernel"]
 
 
 def test_calls_are_ordered_by_time_and_then_by_insertion() -> None:
-    agenda, made = EventQueue(), []
+    event_queue, made = EventQueue(), []
     for time, name in ((5, "b"), (3, "a"), (5, "c"), (9, "late")):
-        agenda.at(time, lambda name, *_: made.append((agenda.now, name)), name)
-    agenda.run_until(8)
+        event_queue.at(time, lambda name, *_: made.append((event_queue.now, name)), name)
+    event_queue.run_until(8)
     assert made == [(3, "a"), (5, "b"), (5, "c")]
-    assert agenda.now == 8
-    assert agenda.step()
+    assert event_queue.now == 8
+    assert event_queue.step()
     assert made[-1] == (9, "late")
-    assert not agenda.step()
+    assert not event_queue.step()
 
 
 def test_setting_stopped_halts_the_queue_and_its_time() -> None:
-    agenda = EventQueue()
+    event_queue = EventQueue()
 
     def stop(*_: object) -> None:
-        agenda.stopped = True
+        event_queue.stopped = True
 
-    agenda.at(2, stop)
-    agenda.at(4, stop)
-    agenda.run_until(10)
-    assert agenda.now == 2
-    assert len(agenda.queue) == 1
+    event_queue.at(2, stop)
+    event_queue.at(4, stop)
+    event_queue.run_until(10)
+    assert event_queue.now == 2
+    assert len(event_queue.queue) == 1
 
 
 def test_many_calls_are_made_in_sorted_order() -> None:
-    random, agenda = Random(1), EventQueue()
+    random, event_queue = Random(1), EventQueue()
     made: list[int] = []
     times = [random.below(50) << random.below(80) for _ in range(2_000)]
     for number, time in enumerate(times):
-        agenda.at(time, lambda number, *_: made.append(number), number)
+        event_queue.at(time, lambda number, *_: made.append(number), number)
     wanted = sorted(range(len(times)), key=times.__getitem__)
-    assert [entry[3] for entry in agenda.queue.entries()] == wanted
-    while agenda.step():
-        assert agenda.now == times[made[-1]]
+    assert [entry[3] for entry in event_queue.queue.entries()] == wanted
+    while event_queue.step():
+        assert event_queue.now == times[made[-1]]
     assert made == wanted
 
 
 def test_huge_times_are_supported() -> None:
-    agenda = EventQueue()
+    event_queue = EventQueue()
     never = 10**300
-    agenda.at(never, lambda *_: None)
-    agenda.run_until(2**70)
-    assert (agenda.now, agenda.next_at, len(agenda.queue)) == (2**70, never, 1)
+    event_queue.at(never, lambda *_: None)
+    event_queue.run_until(2**70)
+    assert (event_queue.now, event_queue.next_at, len(event_queue.queue)) == (2**70, never, 1)
 
 
 class Restless(Node):

@@ -200,7 +200,7 @@ def test_a_random_fault_moves_up_to_a_scheduled_one() -> None:
 @dataclass(frozen=True)
 class LatePause(f.Pause):
     def drawn(self, simulation: Any, random: Any) -> Fault | None:
-        return self if simulation.agenda.now > 30 * SECOND else None
+        return self if simulation.event_queue.now > 30 * SECOND else None
 
 
 def test_a_user_defined_fault_stays_inside_its_window() -> None:

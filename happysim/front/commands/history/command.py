@@ -20,7 +20,7 @@ from happysim.front.commands.history.report import (
     reading_lines,
     size_text,
 )
-from happysim.front.commands.history.result import Judged, Proof
+from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.json_output import add_json, verdict_record
@@ -249,7 +249,11 @@ def _check_file(
 
 
 def _report(
-    path: Path, contents: Contents, judged: Judged, options: argparse.Namespace, console: Console
+    path: Path,
+    contents: Contents,
+    judged: HistoryResult,
+    options: argparse.Namespace,
+    console: Console,
 ) -> ResultStatus:
     counts = counts_of(contents)
     lines = [f"{path}: {judged.text} ({size_text(contents, counts)})"]

@@ -6,7 +6,7 @@ import argparse
 from dataclasses import replace
 from functools import partial
 
-from happysim.front.commands.history.result import Judged, Proof
+from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.check.verdict import COARSE, judge, limits_for, wrong_part
@@ -25,11 +25,11 @@ LINEARIZABLE = ("linearizable", "linearizability")
 
 def judge_calls(
     found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
-) -> Judged:
+) -> HistoryResult:
     """Check the calls of a file against the consistency model of the options."""
     if options.contract is None or options.contract.lower() in LINEARIZABLE:
         verdict = judge(found, object, options.budget, limits.seconds_left, limits.memory_mib)
-        made = Judged(verdict.holds or None, verdict.explanation, "", LINEARIZABLE[0])
+        made = HistoryResult(verdict.holds or None, verdict.explanation, "", LINEARIZABLE[0])
         if verdict.broken:
             prove = partial(_minimized, found, object, verdict, limits)
             made = replace(made, holds=False, text="not linearizable", prove=prove)
@@ -55,7 +55,7 @@ def _minimized(
 
 def _judge_contract(
     found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
-) -> Judged:
+) -> HistoryResult:
     try:
         contract = contract_of(options.contract)
     except HistoryError as error:
@@ -76,12 +76,12 @@ def _judge_contract(
     verdict = check(found.history)
     if verdict.broken:
         prove = partial(_reasons, found, verdict)
-        return Judged(False, contract.verdict(False), "", contract.name, prove=prove)
+        return HistoryResult(False, contract.verdict(False), "", contract.name, prove=prove)
     if verdict.holds and found.unplaced.is_coarse:
         orders = (found.one_by_one(backwards=each) for each in (False, True))
         if not all(check(each).holds for each in orders):
-            return Judged(None, COARSE, "", contract.name)
-    return Judged(verdict.finding.holds, verdict.explanation, "", contract.name)
+            return HistoryResult(None, COARSE, "", contract.name)
+    return HistoryResult(verdict.finding.holds, verdict.explanation, "", contract.name)
 
 
 def _reasons(found: FileHistory, verdict: Consistency) -> Proof:

@@ -11,7 +11,7 @@ from types import ModuleType
 from typing import NamedTuple
 
 from happysim.front.commands.history.consistency import judge_calls
-from happysim.front.commands.history.result import Judged
+from happysim.front.commands.history.result import HistoryResult
 from happysim.front.commands.history.transactions import TRANSACTIONS, judge_transactions
 from happysim.front.commands.history.workloads import judge_workload
 from happysim.front.discovery.property_files import import_file
@@ -51,7 +51,7 @@ class OwnModel(NamedTuple):
 
 def judge_contents(
     contents: Contents, own: OwnModel | None, options: argparse.Namespace, limits: Limits
-) -> Judged:
+) -> HistoryResult:
     """Check one reading of a file against the model of the options, or the one that fits."""
     recording, name = contents.recording, options.model
     if contents.are_transactions and name != _REGISTERS:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from happysim.front.commands.history.models import OwnModel, judge_contents
-from happysim.front.commands.history.result import Judged
+from happysim.front.commands.history.result import HistoryResult
 from happysim.front.commands.history.unchecked import unchecked_results
 from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.cells import has_lookalikes
@@ -68,7 +68,7 @@ def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
 
 def judge_table(
     table: Table, own: OwnModel | None, options: argparse.Namespace, limits: Limits
-) -> tuple[Contents, Judged]:
+) -> tuple[Contents, HistoryResult]:
     """Read and check a parsed file. Raises `FileError` if it is ambiguous, or `LimitReached`."""
     contents = contents_of(table, reading_of(options, own), limits)
     try:
@@ -93,7 +93,7 @@ def judge_table(
         except (FileError, UnknownOperation):
             continue  # the file cannot be read that way
         except LimitReached:
-            verdict = Judged(None, "", "")
+            verdict = HistoryResult(None, "", "")
         if verdict.holds is None and each.otherwise:
             judged.notes.append(f"{each.cause}; the verdict with {each.option} is unknown")
         elif verdict.holds is (not judged.holds):
@@ -128,7 +128,7 @@ def _may_answer(found: Recording) -> bool:
 
 
 def _of_answers(
-    contents: Contents, judged: Judged, options: argparse.Namespace
+    contents: Contents, judged: HistoryResult, options: argparse.Namespace
 ) -> Iterator[_Alternative]:
     """Yield the other meanings that the results of calls may have."""
     if texts := contents.maybe_absent:
@@ -167,7 +167,10 @@ def _of_answers(
 
 
 def _alternatives(
-    contents: Contents, judged: Judged, options: argparse.Namespace, outcomes: dict[str, str | None]
+    contents: Contents,
+    judged: HistoryResult,
+    options: argparse.Namespace,
+    outcomes: dict[str, str | None],
 ) -> Iterator[_Alternative]:
     found = contents.recording
     yield from _of_answers(contents, judged, options)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.content.freeze import freeze
-from happysim.front.commands.history.result import Judged
+from happysim.front.commands.history.result import HistoryResult
 from happysim.histories.check.workloads.finding import counted
 from happysim.histories.fields.records import ignored_headings
 from happysim.histories.files import Contents
@@ -40,7 +40,7 @@ def size_text(contents: Contents, counts: dict[str, int]) -> str:
     return f"{counted(counts['calls'], noun)} of {counted(counts['clients'], 'client')}"
 
 
-def reading_lines(contents: Contents, judged: Judged, counts: dict[str, int]) -> list[str]:
+def reading_lines(contents: Contents, judged: HistoryResult, counts: dict[str, int]) -> list[str]:
     """Return the lines that say how the file was read."""
     records, found = contents.records, contents.recording
     model = f"model {judged.model}" + (f", initially {judged.initial}" if judged.initial else "")
@@ -67,7 +67,9 @@ def reading_lines(contents: Contents, judged: Judged, counts: dict[str, int]) ->
     ]
 
 
-def details_of(contents: Contents, judged: Judged, calls: list[dict[str, Any]]) -> dict[str, Any]:
+def details_of(
+    contents: Contents, judged: HistoryResult, calls: list[dict[str, Any]]
+) -> dict[str, Any]:
     """Return the `details` of a result for `--json`."""
     records, found = contents.records, contents.recording
     return {

@@ -22,7 +22,7 @@ class Proof(NamedTuple):
 
 
 @dataclass
-class Judged:
+class HistoryResult:
     """A verdict. `holds` is None if it is unknown.
 
     Attributes:

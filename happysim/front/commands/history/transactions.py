@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
-from happysim.front.commands.history.result import Judged, Proof
+from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
 from happysim.histories.calls.transactions import FileTransactions, transactions_of
 from happysim.histories.recording import FileError, Recording
@@ -24,7 +24,9 @@ _COARSE = (
 )
 
 
-def judge_transactions(recording: Recording, options: argparse.Namespace, limits: Limits) -> Judged:
+def judge_transactions(
+    recording: Recording, options: argparse.Namespace, limits: Limits
+) -> HistoryResult:
     """Check the transactions of a file against the isolation level of the options."""
     if options.html is not None:
         raise UsageError("--html draws calls on one object; it cannot draw transactions")
@@ -37,7 +39,7 @@ def judge_transactions(recording: Recording, options: argparse.Namespace, limits
     found = transactions_of(recording, limits)
     model = _model(options.model, found)
     if all(each.status != COMMITTED for each in found.transactions):
-        return Judged(None, "unknown: no transaction committed", model, level)
+        return HistoryResult(None, "unknown: no transaction committed", model, level)
     budget = {} if options.budget is None else {"budget": options.budget}
     try:
         verdict = isolation(
@@ -51,8 +53,10 @@ def judge_transactions(recording: Recording, options: argparse.Namespace, limits
         hint = "; --model registers allows repeated values and --initial" * (model == "rw")
         raise FileError(f"{error}{hint}") from None
     if verdict.holds and found.is_coarse and stronger.order is not Order.NONE:
-        return Judged(None, _COARSE, model, level)
-    made = Judged(verdict.holds or None, verdict.explanation.partition("\n")[0], model, level)
+        return HistoryResult(None, _COARSE, model, level)
+    made = HistoryResult(
+        verdict.holds or None, verdict.explanation.partition("\n")[0], model, level
+    )
     if verdict.broken:
         made.holds, made.prove = False, partial(_proof, found, verdict)
         made.anomalies = tuple(each.name for each in verdict.anomalies)

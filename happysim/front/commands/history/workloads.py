@@ -6,7 +6,7 @@ import argparse
 from functools import cache, partial
 
 from happysim.front.commands.history.consistency import LINEARIZABLE, judge_calls
-from happysim.front.commands.history.result import Judged, Proof
+from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.adds import FetchingCounter, adds_of
 from happysim.histories.check.minimize import WrongPart
@@ -21,7 +21,7 @@ _SETS, COUNTERS = ("set", "set-full", "broadcast"), ("counter", "pn-counter")
 
 def judge_workload(
     name: str, found: Recording, options: argparse.Namespace, limits: Limits
-) -> Judged:
+) -> HistoryResult:
     """Check the calls of a file as the workload `name`."""
     is_strict = options.contract is not None
     if is_strict and (name not in _SETS or options.contract.lower() not in LINEARIZABLE):
@@ -40,7 +40,7 @@ def judge_workload(
             adds.model = name
             return adds
     text = {True: "valid", False: "invalid", None: "unknown"}[finding.holds]
-    made = Judged(
+    made = HistoryResult(
         finding.holds,
         f"{text}: {finding.summary}" if finding.summary else text,
         name,

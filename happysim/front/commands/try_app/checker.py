@@ -99,7 +99,7 @@ class Checker:
 
         A token in a header is not valid before its real issue time.
         """
-        return program(APP, self.app, real_clocks=bool(self.headers)).happysim_start.real_clocks
+        return program(APP, self.app, real_clocks=bool(self.headers)).happysim_config.real_clocks
 
     def _app(self, **options: Any) -> Program:
         made = program(
@@ -111,11 +111,11 @@ class Checker:
             preemptions=self.preemptions,
             **options,
         )
-        start = replace(made.happysim_start, real_clocks=self._clocks)
+        start = replace(made.happysim_config, real_clocks=self._clocks)
         if self.files:
             arguments = self.app, tuple(map(tuple, self.files))
             start = replace(start, main=serve_with_files, arguments=arguments)
-        vars(made)["happysim_start"] = start
+        vars(made)["happysim_config"] = start
         return made
 
     def _clients(self, rounds: Rounds) -> Program:

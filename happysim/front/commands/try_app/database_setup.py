@@ -28,12 +28,12 @@ from happysim.programs.config import US_PER_S, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.program import Program, program
-from happysim.programs.schedulers.runs.server_run import ServedRun
+from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.servers.outside import relay_of
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.script import run_script
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
-from happysim.programs.states.instance import TURNS_MAX, Running
+from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.intercept import sandboxed
 
@@ -165,11 +165,11 @@ def after_sql(sql: str, path: str) -> SetUpFile:
 def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> list[SetUpFile]:
     """Run `function` as a program, and return the files on its virtual disk."""
     made = program("setup", function, latency=0)
-    start, *served = in_one_world([each.happysim_start for each in (made, *servers)])
+    start, *served = in_one_world([each.happysim_config for each in (made, *servers)])
     isolation = Isolation(start)
     while True:
-        running = Running(isolation, TURNS_MAX)
-        with closing(ServedRun([running], 0, served)) as run:
+        running = Instance(isolation, TURNS_MAX)
+        with closing(ServerRun([running], 0, served)) as run:
             try:
                 run.to_the_end(_DAY_US)
             except StartAgain:
@@ -178,7 +178,7 @@ def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> l
                 raise
             except Exception as error:
                 raise _failure(error) from error
-            return sandboxed(None, _copies, running.surroundings.folder)
+            return sandboxed(None, _copies, running.sandbox.folder)
 
 
 def databases_in(folder: Any) -> list[str]:

@@ -78,7 +78,7 @@ def _app(options: Any) -> Any:
     target = f"{module_of(options.app)}:{options.app.partition(':')[2] or 'app'}"
     given = {name: getattr(options, name) for name in ("slow", "overlaps", "preemptions")}
     try:
-        start = program(APP, target, **given).happysim_start
+        start = program(APP, target, **given).happysim_config
     except Exception as error:
         if missing := database_setup.missing_table(error, options.setup is not None):
             raise missing from error

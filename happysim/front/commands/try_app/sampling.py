@@ -13,16 +13,16 @@ from happysim.front.commands.try_app.database_setup import databases_in
 from happysim.front.commands.try_app.story import Step
 from happysim.model.choice import Faults
 from happysim.model.raised import Raised
-from happysim.programs.config import US_PER_S, Start, in_one_world
+from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.http_clients import APP
 from happysim.programs.packets import DATA, RESET, Packet
 from happysim.programs.schedulers.node import Program
-from happysim.programs.schedulers.runs.server_run import ServedRun
+from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.servers.machine import Input, Machine, Move
 from happysim.programs.shims.files.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
-from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Running
+from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.task_text import globals_text, task_texts, thread_texts
 from happysim.programs.tasks import Task
@@ -80,7 +80,7 @@ class Sampler:
     notes: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
-        given = [each.happysim_start for each in (self.app, self.clients, *self.servers)]
+        given = [each.happysim_config for each in (self.app, self.clients, *self.servers)]
         starts = in_one_world(given, faults=self.faults)
         self._start, self._isolation = starts[1], Isolation(starts[0])
         self.notes, self._servers = starts[0].remarks.fixed, starts[2:]
@@ -91,7 +91,7 @@ class Sampler:
         """Run the app once, with `main` as its clients. Only with `records` are steps kept."""
         clients = Isolation(replace(self._start, target=main, main=main, arguments=arguments))
         while True:
-            runs = [Running(each, TURNS_MAX) for each in (self._isolation, clients)]
+            runs = [Instance(each, TURNS_MAX) for each in (self._isolation, clients)]
             run = _Recorded(runs, draw, records, self._servers)
             result = raised = failure = None
             try:
@@ -106,14 +106,14 @@ class Sampler:
                 result, raised, failure = None, raised_by(f"program {APP}", error), error
             finally:
                 with closing(run):
-                    folder = run.app.surroundings.folder if records else None
+                    folder = run.app.sandbox.folder if records else None
                     databases = sandboxed(None, databases_in, folder)
             return Sample(result, raised, run.steps, run.was_interrupted, failure, databases)
 
 
-class _Recorded(ServedRun):
+class _Recorded(ServerRun):
     def __init__(
-        self, runs: list[Running], draw: Draw, records: bool, servers: list[Start]
+        self, runs: list[Instance], draw: Draw, records: bool, servers: list[ProgramConfig]
     ) -> None:
         super().__init__(runs, draw.seed, servers)
         self.app, self.draw, self.records = runs[0], draw, records
@@ -140,9 +140,9 @@ class _Recorded(ServedRun):
 
     def _postpone(self, key: int) -> None:
         """Let the app's pending event `key` come after all else that is due with it."""
-        self.agenda[:] = sorted(
+        self.event_queue[:] = sorted(
             (at + (run is self.app and what == key), rank, number, run, what)
-            for at, rank, number, run, what in self.agenda
+            for at, rank, number, run, what in self.event_queue
         )
 
     def _tasks(self) -> list[Task]:
@@ -162,7 +162,7 @@ class _Recorded(ServedRun):
             return super()._when(least, most)
         return self.now + least, next(self.numbers) + disorder * self.random()
 
-    def _enter(self, run: Running | None) -> None:
+    def _enter(self, run: Instance | None) -> None:
         """Run the clients inside the app, because swapping the app's globals takes long."""
         if self.inside is run:
             return
@@ -180,7 +180,7 @@ class _Recorded(ServedRun):
         self._enter(self.app)
         sandboxed(None, self.app.isolation.check)
 
-    def _step(self, run: Running, kind: str, what: Any) -> None:
+    def _step(self, run: Instance, kind: str, what: Any) -> None:
         if run is not self.app:
             super()._step(run, kind, what)
             return
@@ -216,7 +216,7 @@ class _Recorded(ServedRun):
         return move
 
     def _disk(self) -> Disk:
-        folder = self.app.surroundings.folder
+        folder = self.app.sandbox.folder
         return () if folder is None else sandboxed(None, folder.disk)
 
     def _is_due(self) -> bool:
@@ -227,7 +227,7 @@ class _Recorded(ServedRun):
 
     def _perhaps_crash(self) -> None:
         """Crash after a write or an answer: first without a loss, then losing all unsynced data."""
-        folder = self.app.surroundings.folder
+        folder = self.app.sandbox.folder
         if folder is None or self.app.is_busy:
             return
         before, self.disk = self.disk, sandboxed(None, folder.disk)
@@ -240,8 +240,8 @@ class _Recorded(ServedRun):
 
     def _restart(self, event: str, disk: Disk, loses: bool) -> None:
         old, self.restarts = self.app, 1
-        kept = (e for e in self.agenda if e[3] is not old or self._outlives_sender(e[4]))
-        self.agenda[:] = sorted(kept)
+        kept = (e for e in self.event_queue if e[3] is not old or self._outlives_sender(e[4]))
+        self.event_queue[:] = sorted(kept)
         self.now += 1  # A reset that arrived together with an answer would discard it.
         for end in old.loop.network.ends:
             self._send(Packet(RESET, end.other))
@@ -249,7 +249,7 @@ class _Recorded(ServedRun):
         self._enter(old)
         old.close()
         self._enter(None)
-        self.app = self.runs[APP] = Running(old.isolation, TURNS_MAX)
+        self.app = self.runs[APP] = Instance(old.isolation, TURNS_MAX)
         left = (
             File(each.name, (each.contents[0 if loses else -1],)) if each.contents else each
             for each in disk

@@ -25,7 +25,7 @@ def _ignoring_finalizers() -> Iterator[None]:
     real = sys.unraisablehook
 
     def hook(unraisable: Any) -> None:
-        loop = getattr(here.surroundings, "loop", None)
+        loop = getattr(here.sandbox, "loop", None)
         is_of_run = loop is not None and not loop.is_over
         if is_of_run and not issubclass(unraisable.exc_type, ResourceWarning):
             real(unraisable)

@@ -172,7 +172,7 @@ def _close(fixture: Generator[Any, None, None]) -> None:
 
 def _run() -> Any:
     """Return the sandbox of the current run."""
-    return here.surroundings or ON_STOCK
+    return here.sandbox or ON_STOCK
 
 
 def _itself(value: Any) -> Any:

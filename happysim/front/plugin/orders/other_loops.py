@@ -47,7 +47,7 @@ def _own_loop(task_factory: Any, handler: Any) -> asyncio.AbstractEventLoop:
 
 def _reject(what: str) -> NoReturn:
     loop: Any = asyncio.get_event_loop()
-    loop.refuse(what, _ONLY_ASYNCIO)
+    loop.reject(what, _ONLY_ASYNCIO)
     raise AssertionError("unreachable")
 
 

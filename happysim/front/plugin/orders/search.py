@@ -204,7 +204,7 @@ class Search:
 
     def _compare_with_stock(self, verdict: Broken, failure: Failure) -> None:
         """Raise `DiffersFromStock` if stock asyncio has a schedule that the emulation lacks."""
-        start, is_different = self.programs[0].happysim_start, False
+        start, is_different = self.programs[0].happysim_config, False
         # A stock run would write to redirected servers, and lack a delay that the test asks for.
         if any(map(relay_of, ENGINES.values())) or start.latency[0] or verdict.of.scenario.loose:
             return

@@ -49,7 +49,7 @@ class _Secure:
 class Connection(asyncio.Protocol):
     """One client. Every port takes both plain connections and TLS."""
 
-    happysim_untold = ("loop",)
+    happysim_unhashed = ("loop",)
 
     transport: Any = None
     # The parser exists only during a request, so that idle connections have few states.
@@ -200,7 +200,7 @@ class Connection(asyncio.Protocol):
 
 
 class _Request:
-    happysim_untold = ("title",)
+    happysim_unhashed = ("title",)
 
     task: asyncio.Task[None]
     # The part of the body that has arrived and that the app has not read.

@@ -21,7 +21,7 @@ class Disconnected(OSError):
 class WebSocket:
     """A connection that has asked for the upgrade."""
 
-    happysim_untold = ("events",)
+    happysim_unhashed = ("events",)
 
     task: asyncio.Task[None]
     # The fragments of a message that is not complete, and what came before the app accepted.
@@ -34,7 +34,7 @@ class WebSocket:
         try:
             wsproto = importlib.import_module("wsproto")
         except ImportError:
-            connection.loop.refuse(
+            connection.loop.reject(
                 "receives a WebSocket request", "that needs `pip install wsproto`"
             )
         self.connection, self.scope, self.events = connection, scope, wsproto.events

@@ -18,7 +18,7 @@ from happysim.programs.net import rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import first_disk
-from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Running
+from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Instance
 from happysim.programs.states.local_state import stuck
 from happysim.programs.states.replay import raised_in
 from happysim.sandbox.intercept import sandboxed
@@ -29,13 +29,13 @@ _T = TypeVar("_T")
 class RandomRun(Scheduler):
     """One run of the programs `runs`, whose schedule is drawn from `seed`."""
 
-    def __init__(self, runs: list[Running], seed: int) -> None:
+    def __init__(self, runs: list[Instance], seed: int) -> None:
         self.runs = {each.start.name: each for each in runs}
         self.random = Random(seed).random
         self.now, self.epoch = 0, -1
         self.inside: Any = None
         # The event queue: time, random tie-breaker, sequence number, program and event.
-        self.agenda: list[tuple[int, float, int, Running, Any]] = []
+        self.event_queue: list[tuple[int, float, int, Instance, Any]] = []
         self.numbers, self.connections = count(), count()
         # By end: when its last packet is due, and the bytes in flight.
         self.last: dict[End, tuple[int, float]] = {}
@@ -45,15 +45,15 @@ class RandomRun(Scheduler):
     def to_the_end(self, until: float) -> dict[str, Any]:
         for run in self.runs.values():
             self._step(run, BEGIN, first_disk(run.start.folder) if run.start.folder else ())
-        while self.agenda and self.awaited:
-            at, _, _, run, what = self.agenda[0]
+        while self.event_queue and self.awaited:
+            at, _, _, run, what = self.event_queue[0]
             busy = self.inside
             if busy.is_busy and not busy.is_done:
                 is_late = busy.loop.has_rung and not _is_timer(run, what)
                 if run is not busy or at > self.now or is_late or self.random() < 0.7:
                     self._step(busy, GO_ON, None)
                     continue
-            heapq.heappop(self.agenda)
+            heapq.heappop(self.event_queue)
             if type(what) is Packet or what in run.loop.pending:
                 if at > until:
                     raise TimeoutError(
@@ -61,14 +61,14 @@ class RandomRun(Scheduler):
                     )
                 self.now = at
                 self._happen(run, what)
-            elif not self.agenda and run.is_busy and not run.is_done:
+            elif not self.event_queue and run.is_busy and not run.is_done:
                 self._step(run, GO_ON, None)
         for run in self.runs.values():
             if not run.is_done and (error := stuck(run)):
                 raise error
         return {name: run.main._result for name, run in self.runs.items()}
 
-    def _happen(self, run: Running, what: Any) -> None:
+    def _happen(self, run: Instance, what: Any) -> None:
         is_packet = type(what) is Packet
         if is_packet:
             self.flying[what.end] -= len(what.data)
@@ -78,18 +78,23 @@ class RandomRun(Scheduler):
             for reply in rules.replies_while_down(what):
                 self._send(reply)
 
-    def _enter(self, run: Running | None) -> None:
+    def _enter(self, run: Instance | None) -> None:
         """A program stays entered until another one runs."""
         if self.inside is not run:
             if self.inside is not None:
                 self.inside.__exit__()
             self.inside = run and run.__enter__()
 
-    def _step(self, run: Running, kind: str, what: Any) -> None:
+    def _step(self, run: Instance, kind: str, what: Any) -> None:
         self._enter(run)
-        loop, agenda = run.loop, self.agenda
+        loop, event_queue = run.loop, self.event_queue
         first, open_ends = loop.expected, [*loop.network.ends]
-        is_tied = agenda and agenda[0][0] == self.now and agenda[0][3] is run and kind != BEGIN
+        is_tied = (
+            event_queue
+            and event_queue[0][0] == self.now
+            and event_queue[0][3] is run
+            and kind != BEGIN
+        )
         run.happen(kind, what, True if is_tied else None, None, self)
         if (error := raised_in(run)) is not None:
             raise error
@@ -99,7 +104,7 @@ class RandomRun(Scheduler):
                 most = least if is_thread and self.sample(4) else most
                 at, tie = self._when(least, most)
                 tie *= run.start.reorders_timers or not is_timer
-                heapq.heappush(agenda, (at, tie, next(self.numbers), run, key))
+                heapq.heappush(event_queue, (at, tie, next(self.numbers), run, key))
         for packet in loop.network.sent:
             self._send(packet)
         if run.is_done:
@@ -120,7 +125,7 @@ class RandomRun(Scheduler):
         if packet.kind != packets.DATAGRAM:
             when = self.last[end] = max(when, self.last.get(end, when))
         self.flying[end] += len(packet.data)
-        heapq.heappush(self.agenda, (*when, next(self.numbers), run, packet))
+        heapq.heappush(self.event_queue, (*when, next(self.numbers), run, packet))
 
     def close(self) -> None:
         try:
@@ -161,5 +166,5 @@ class RandomRun(Scheduler):
         return self.flying[end] + (0 if sock is None else len(sock.buffer)) > room
 
 
-def _is_timer(run: Running, what: Any) -> bool:
+def _is_timer(run: Instance, what: Any) -> bool:
     return what in run.loop.pending and run.loop.pending[what][0].is_timer

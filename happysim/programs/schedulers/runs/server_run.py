@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from happysim.programs import packets
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.engine import Event
 from happysim.programs.net.server_link import peers_of
 from happysim.programs.packets import End, Packet, Peers
@@ -15,19 +15,19 @@ from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.servers.machine import Input, Move, State
 from happysim.programs.servers.states import delay_of, input_of, replies_of, wall_start_us
-from happysim.programs.states.instance import Running
+from happysim.programs.states.instance import Instance
 
 _EVENT = "event"
 
 
-class ServedRun(RandomRun):
+class ServerRun(RandomRun):
     """`servers` are the other processes of the world. `states` has their current states."""
 
     def __init__(
         self,
-        runs: list[Running],
+        runs: list[Instance],
         seed: int,
-        servers: Sequence[Start] = (),
+        servers: Sequence[ProgramConfig] = (),
         first: State | None = None,
     ) -> None:
         """With `first`, the only server starts in that state, and only ticks move its clock."""
@@ -43,7 +43,7 @@ class ServedRun(RandomRun):
 
     def finish(self) -> None:
         """Serve the requests that are still in flight, and close all connections."""
-        for *_, what in sorted(self.agenda):
+        for *_, what in sorted(self.event_queue):
             if type(what) is Packet and what.end.owner in self.servers and what.kind != _EVENT:
                 self._take_packet(what)
         for name in self.servers:
@@ -78,7 +78,7 @@ class ServedRun(RandomRun):
         elapsed = self._ticks if self._is_frozen else self.clock(True)
         return max(self.states[name].now, self._origin + elapsed)
 
-    def _happen(self, run: Running, what: Any) -> None:
+    def _happen(self, run: Instance, what: Any) -> None:
         if type(what) is not Packet or what.end.owner not in self.servers:
             super()._happen(run, what)
         elif what.kind != _EVENT:
@@ -132,4 +132,4 @@ class ServedRun(RandomRun):
 
     def _schedule(self, when: tuple[int, float], packet: Packet) -> None:
         run = self.runs.get(packet.end.client) or next(iter(self.runs.values()))
-        heapq.heappush(self.agenda, (*when, next(self.numbers), run, packet))
+        heapq.heappush(self.event_queue, (*when, next(self.numbers), run, packet))

@@ -6,11 +6,11 @@ from functools import lru_cache
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.programs.config import US_PER_S, Start, in_one_world
+from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.node import Program
-from happysim.programs.schedulers.runs.server_run import ServedRun
-from happysim.programs.states.instance import TURNS_MAX, Running
+from happysim.programs.schedulers.runs.server_run import ServerRun
+from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
 
 
@@ -43,14 +43,14 @@ def _run(
     programs: tuple[Program, ...], seed: int, seconds: float, shows_output: bool
 ) -> dict[str, Any]:
     is_valid = all(isinstance(each, Program) for each in programs)
-    if not is_valid or all(each.happysim_start.server for each in programs):
+    if not is_valid or all(each.happysim_config.server for each in programs):
         raise ScenarioError('run_programs takes programs: run_programs(program("main", main))')
     while True:
         isolations, servers = _isolations(programs)
-        instances = [Running(each, TURNS_MAX) for each in isolations]
+        instances = [Instance(each, TURNS_MAX) for each in isolations]
         for each in instances:
-            each.surroundings.output.is_shown = shows_output
-        run = ServedRun(instances, seed, servers)
+            each.sandbox.output.is_shown = shows_output
+        run = ServerRun(instances, seed, servers)
         try:
             return run.to_the_end(seconds * US_PER_S)
         except StartAgain:
@@ -63,8 +63,8 @@ def _run(
 
 
 @lru_cache(maxsize=8)
-def _isolations(programs: tuple[Program, ...]) -> tuple[list[Isolation], list[Start]]:
-    starts = [each.happysim_start for each in programs]
+def _isolations(programs: tuple[Program, ...]) -> tuple[list[Isolation], list[ProgramConfig]]:
+    starts = [each.happysim_config for each in programs]
     names = tuple(each.name for each in starts)
     if len(set(names)) < len(names) or any(each.cancels or each.cuts for each in starts):
         raise ScenarioError(

@@ -17,13 +17,13 @@ from happysim.programs.schedulers.search.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
 from happysim.programs.states.live import LiveSteps
 from happysim.programs.states.read_log import LOG, ReadLog
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 
 
 class Control(ProgramControl):
     """See `ProgramControl`."""
 
-    def __init__(self, states: dict[str, States]) -> None:
+    def __init__(self, states: dict[str, TransitionCache]) -> None:
         self.states, self.mode = states, Mode()
 
     @property

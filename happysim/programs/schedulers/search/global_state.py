@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.timeline import NOW, PlainTimeline, Timeline
-from happysim.programs.states.local_state import Local
+from happysim.programs.states.local_state import LocalState
 
 
 class Burst(NamedTuple):
@@ -22,13 +22,13 @@ class Burst(NamedTuple):
     is_stepwise: bool = False
 
 
-class Moment(NamedTuple):
+class GlobalState(NamedTuple):
     """A global state. Its `timeline` must not be changed. A partition has a `side`, and `held`.
 
     `spent` names a budget once for each fault that was injected.
     """
 
-    programs: tuple[Local, ...]
+    programs: tuple[LocalState, ...]
     timeline: PlainTimeline = Timeline(NOW)
     spent: tuple[str, ...] = ()
     side: tuple[str, ...] = ()

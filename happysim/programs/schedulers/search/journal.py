@@ -1,9 +1,9 @@
 """Records the choices of a random run, and repeats them in the state search.
 
-Both use `System` and `Change`, so they have the same events. But the search orders equal events and
-numbers connections by fingerprint, which a live run does not have, and so the texts of their
-choices may differ. A journal therefore names each event by its origin: a timer or a thread by the
-step that made it pending, and a connection by how many were opened before it.
+Both use `ProgramSearch` and `Transition`, so they have the same events. But the search orders equal
+events and numbers connections by fingerprint, which a live run does not have, and so the texts of
+their choices may differ. A journal therefore names each event by its origin: a timer or a thread by
+the step that made it pending, and a connection by how many were opened before it.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from typing import Any
 
 from happysim.model.program_runs import Decisions, Guide, Offer, OfferKind, PickKind
 from happysim.programs import packets
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 from happysim.programs.net.connections import renumbered
 from happysim.programs.packets import End
-from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.global_state import GlobalState
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.states.replay import Step
 from happysim.programs.states.strands import thread_strand, traced_line
 
-# The names of the methods of `Change` that are options, other than faults.
+# The names of the methods of `Transition` that are options, other than faults.
 _HAPPEN = "happen"
 _OF_LOOPS = frozenset({"go_on", "start", "end", "rest"})
 _REPAIRS = frozenset({"restart", "heal", "resume"})
@@ -56,7 +56,7 @@ class Journal:
         return self._in_mode(self)
 
     @abstractmethod
-    def decide(self, moment: Moment, options: Mapping[str, Any]) -> str:
+    def decide(self, moment: GlobalState, options: Mapping[str, Any]) -> str:
         """Return which of the `options` of the state `moment` is taken."""
 
     @abstractmethod
@@ -99,7 +99,7 @@ class Journal:
         number = self._connections.get(end.other if end.serves else end)
         return end.client, number, "request" if end.serves else "reply"
 
-    def _option_name(self, moment: Moment, option: tuple[Any, ...]) -> tuple[Any, ...]:
+    def _option_name(self, moment: GlobalState, option: tuple[Any, ...]) -> tuple[Any, ...]:
         if len(option) > 2 and type(option[2]) is int:
             return option[1].__name__, self._name(moment.timeline.event(option[2]))
         return option[1].__name__, *option[2:]
@@ -114,7 +114,7 @@ class Recording(Journal):
         self,
         guide: Guide,
         sample: int,
-        starts: dict[str, Start],
+        starts: dict[str, ProgramConfig],
         in_mode: Callable[[Journal], AbstractContextManager[None]],
     ) -> None:
         super().__init__(Decisions(sample, [], {}), in_mode)
@@ -122,7 +122,7 @@ class Recording(Journal):
         self._places = {name: at for at, name in enumerate(starts)}
         self._offers: dict[Hashable, Offer] = {}
 
-    def decide(self, moment: Moment, options: Mapping[str, Any]) -> str:
+    def decide(self, moment: GlobalState, options: Mapping[str, Any]) -> str:
         offers, known = [], self._offers
         for option in options.values():
             name = self._option_name(moment, option)
@@ -145,7 +145,7 @@ class Recording(Journal):
         self.decisions.events.append(name)
         self._offers.pop(name, None)  # The next packet of a connection has the same name.
 
-    def _offer(self, moment: Moment, option: tuple[Any, ...], name: tuple[Any, ...]) -> Offer:
+    def _offer(self, moment: GlobalState, option: tuple[Any, ...], name: tuple[Any, ...]) -> Offer:
         method = name[0]
         if method == _HAPPEN:
             event = moment.timeline.event(option[2])
@@ -207,7 +207,7 @@ class Repeating(Journal):
         self._events = deque(decisions.events)
         self._picks = {program: iter(each) for program, each in decisions.picks.items()}
 
-    def decide(self, moment: Moment, options: Mapping[str, Any]) -> str:
+    def decide(self, moment: GlobalState, options: Mapping[str, Any]) -> str:
         wanted: Any = self._events[0] if self._events else None
         for text, option in options.items():
             if self._option_name(moment, option) == wanted:

@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from happysim.model.note import Note, NoteKind
-from happysim.programs.config import Start
+from happysim.programs.config import ProgramConfig
 
 
 def unending(
-    starts: Sequence[Start], known: Mapping[str, Any], steps: Iterable[tuple[str, str, str]]
+    starts: Sequence[ProgramConfig], known: Mapping[str, Any], steps: Iterable[tuple[str, str, str]]
 ) -> Iterator[str]:
     """Yield a note on each non-server that cannot end. A step is (state, choice, next state)."""
     before, taken = defaultdict(list), defaultdict(set)

@@ -13,15 +13,15 @@ from typing import Any, NamedTuple
 
 from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
-from happysim.programs.config import US_PER_S, Start, microseconds, seconds
+from happysim.programs.config import US_PER_S, ProgramConfig, microseconds, seconds
 from happysim.programs.packets import End, Packet
 from happysim.programs.schedulers.search import pause_limit
-from happysim.programs.schedulers.search.global_state import Moment
-from happysim.programs.schedulers.search.program_search import ENDS, System
+from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.program_search import ENDS, ProgramSearch
 from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event
-from happysim.programs.schedulers.search.transition import Change
+from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.states.instance import PACKET
-from happysim.programs.states.local_state import Local
+from happysim.programs.states.local_state import LocalState
 
 # The end of a pause is a datagram to this port, which no socket can have.
 _RESUME = -2
@@ -48,13 +48,13 @@ def is_resume(packet: Packet | None) -> bool:
     return packet is not None and packet.end.port == _RESUME
 
 
-def _actor(event: Event, start: Start) -> str:
+def _actor(event: Event, start: ProgramConfig) -> str:
     """Return the program that stalls if `event` is late."""
     packet = event.packet
     return packet.end.client if packet and event.owner in start.servers else event.owner
 
 
-class PausingChange(Change):
+class PausingTransition(Transition):
     """While a program is paused, none of its events is due before the end of the pause."""
 
     def pause(self, name: str, length: Length) -> None:
@@ -82,7 +82,7 @@ class PausingChange(Change):
             pause_limit.count(self.timeline)
         super()._fire(event)
 
-    def outcome(self) -> tuple[str, Moment]:
+    def outcome(self) -> tuple[str, GlobalState]:
         if "pauses" in self.spent:
             pause_limit.forget_past(self.timeline)
         return super().outcome()
@@ -158,30 +158,30 @@ class PausingChange(Change):
             super()._step(name, kind, what)
 
 
-class PausingSystem(System):
+class PausingSearch(ProgramSearch):
     """Offers a pause just before each event that may come next."""
 
-    change: type[Change] = PausingChange
+    change: type[Transition] = PausingTransition
 
-    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+    def __init__(self, starts: Sequence[ProgramConfig], renumbers: bool = False) -> None:
         super().__init__(starts, renumbers)
         self._world = starts[0]
         self._was_cut_short = False
 
-    def _options(self, moment: Moment) -> list[Any]:
+    def _options(self, moment: GlobalState) -> list[Any]:
         found = super()._options(moment)
         paused = {each.owner for each in moment.timeline.events if is_resume(each.packet)}
         is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
         if "pauses" in moment.spent:
             found = [*self._while_paused(moment, found, paused)]
             found = [each for each in found if is_busy or not self._has_to_wait(moment, each)]
-            found.sort(key=lambda each: each[1] is PausingChange.resume)
+            found.sort(key=lambda each: each[1] is PausingTransition.resume)
         if self._has(moment, "pauses") and not is_busy and found and found[0][0] != ENDS:
             found += self._pauses(moment, found, paused)
         return found
 
-    def _has_to_wait(self, moment: Moment, option: Any) -> bool:
-        if option[1] is not Change.happen or not pause_limit.has_to_wait(
+    def _has_to_wait(self, moment: GlobalState, option: Any) -> bool:
+        if option[1] is not Transition.happen or not pause_limit.has_to_wait(
             moment.timeline, option[2]
         ):
             return False
@@ -190,26 +190,30 @@ class PausingSystem(System):
         self._was_cut_short |= is_timer
         return is_timer
 
-    def _while_paused(self, moment: Moment, options: list[Any], paused: set[str]) -> Iterator[Any]:
+    def _while_paused(
+        self, moment: GlobalState, options: list[Any], paused: set[str]
+    ) -> Iterator[Any]:
         for option in options:
             _, method, *arguments = option
             if not arguments or type(arguments[0]) is not int:
-                if method is not Change.cancel or arguments[0] not in paused:
+                if method is not Transition.cancel or arguments[0] not in paused:
                     yield option
             elif not is_resume((event := moment.timeline.event(arguments[0])).packet):
                 if _actor(event, self._world) in paused:
                     continue
                 is_stalled = moment.timeline.bound(arguments[0], 0) > event.most
-                is_stalled &= method is Change.happen and not event.is_timer
-                yield (option[0], PausingChange.resume, *arguments) if is_stalled else option
-            elif method is Change.happen:
-                yield f"resume {event.owner}", PausingChange.resume, *arguments
+                is_stalled &= method is Transition.happen and not event.is_timer
+                yield (option[0], PausingTransition.resume, *arguments) if is_stalled else option
+            elif method is Transition.happen:
+                yield f"resume {event.owner}", PausingTransition.resume, *arguments
 
-    def _pauses(self, moment: Moment, options: list[Any], paused: set[str]) -> list[Any]:
+    def _pauses(self, moment: GlobalState, options: list[Any], paused: set[str]) -> list[Any]:
         programs = dict(zip(self.states, moment.programs, strict=True))
         found: dict[str, Any] = {}
         for text, method, *arguments in options:
-            event: Any = moment.timeline.event(arguments[0]) if method is Change.happen else None
+            event: Any = (
+                moment.timeline.event(arguments[0]) if method is Transition.happen else None
+            )
             name = "" if event is None else _actor(event, self._world)
             if not name or name in paused or name in self._world.servers:
                 continue
@@ -217,7 +221,7 @@ class PausingSystem(System):
             length = self._may_pause(local, event) and self._length(moment, programs, event)
             if not length:
                 continue
-            found.setdefault(name, (f"pause {name}", PausingChange.pause, name, length))
+            found.setdefault(name, (f"pause {name}", PausingTransition.pause, name, length))
             if event.packet is None:
                 is_of_one = bool(local.waits.threads[event.place])
             else:
@@ -226,14 +230,16 @@ class PausingSystem(System):
             if is_of_one and local.waits.is_concurrent:
                 what = "the reply " * (event.packet is not None and event.owner == name)
                 what += text if self.is_alone else text.partition(": ")[2]
-                option = f"pause {name} before {what}", PausingChange.delay, *arguments, length
+                option = f"pause {name} before {what}", PausingTransition.delay, *arguments, length
                 found[f"{name} {arguments[0]}"] = option
         return [*found.values()]
 
-    def _may_pause(self, local: Local, event: Event) -> bool:
+    def _may_pause(self, local: LocalState, event: Event) -> bool:
         return local.is_up
 
-    def _length(self, moment: Moment, programs: dict[str, Local], event: Event) -> Length | None:
+    def _length(
+        self, moment: GlobalState, programs: dict[str, LocalState], event: Event
+    ) -> Length | None:
         """Return how long a pause before `event` may last, or None if nothing could notice it."""
         timeline = moment.timeline
         times = [
@@ -254,7 +260,7 @@ class PausingSystem(System):
         horizon = int(2 * max(lasts, default=0)) + US_PER_S
         return Length(least if lasts and least < _HOUR_US else 0, _HOUR_US, horizon)
 
-    def _leases(self, programs: dict[str, Local]) -> list[int]:
+    def _leases(self, programs: dict[str, LocalState]) -> list[int]:
         """Return the microseconds until other deadlines than timers."""
         return []
 
@@ -273,7 +279,7 @@ class PausingSystem(System):
         return found
 
 
-def _is_deadline(programs: dict[str, Local], due: Event) -> bool:
+def _is_deadline(programs: dict[str, LocalState], due: Event) -> bool:
     if due.place < 0:
         return False
     local = programs[due.owner]

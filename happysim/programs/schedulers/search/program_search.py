@@ -13,22 +13,22 @@ from happysim.model.choice import DISK_BUDGETS
 from happysim.model.note import assumption, unexplored
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.programs import packets
-from happysim.programs.config import US_PER_S, Start, seconds
+from happysim.programs.config import US_PER_S, ProgramConfig, seconds
 from happysim.programs.errors import ProgramError
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.control import Control
-from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.global_state import GlobalState
 from happysim.programs.schedulers.search.nontermination import unending
 from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
-from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Change
+from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Transition
 from happysim.programs.shims.files.virtual_disk import first_disk
-from happysim.programs.states.local_state import Local
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.local_state import LocalState
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.reductions import SKIPPED, note_of_workers
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
-# The text of a choice, the method of `Change` that applies it, and that method's arguments.
+# The text of a choice, the method of `Transition` that applies it, and that method's arguments.
 _Option = tuple[Any, ...]
 
 
@@ -39,7 +39,7 @@ class Reached(NamedTuple):
     """
 
     name: str
-    moment: Moment
+    moment: GlobalState
     options: dict[str, _Option]
     faults: int
     wait: float
@@ -52,16 +52,17 @@ def _latency_note(names: list[str], least: float, most: float, overlaps: float) 
     return assumption(text + at_once, f"latency {took}", detail="latency")
 
 
-class System(Control):
+class ProgramSearch(Control):
     """The state space of a world's programs.
 
-    If the engine itself crashes the only program, the faults in its `Start` have no crashes.
+    If the engine itself crashes the only program, the faults in its `ProgramConfig` have no
+    crashes.
     """
 
-    change: type[Change] = Change
+    change: type[Transition] = Transition
 
-    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
-        """Set `renumbers` only if a `Change` takes every step; see `connections`."""
+    def __init__(self, starts: Sequence[ProgramConfig], renumbers: bool = False) -> None:
+        """Set `renumbers` only if a `Transition` takes every step; see `connections`."""
         super().__init__({each.name: self._states_of(each, renumbers) for each in starts})
         self.faults, self.remarks = starts[0].faults, starts[0].remarks
         self.first = tuple(
@@ -77,11 +78,11 @@ class System(Control):
         # A cache of the repairs and faults of programs, keyed by everything that they depend on.
         self._at_rest: dict[Any, tuple[list[_Option], list[_Option]]] = {}
 
-    def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Change]:
+    def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Transition]:
         """Start all programs: for the first time, or on the `disks` that a crash of all left."""
         pairs = zip(self.states.values(), disks, strict=False)
         programs = tuple(states.known[name] for states, name in pairs) or self.first
-        change = self.change(self.states, Moment(programs), picks)
+        change = self.change(self.states, GlobalState(programs), picks)
         change.begin(has_crashed=bool(disks))
         return self._reached(change), change
 
@@ -112,7 +113,7 @@ class System(Control):
     def _gathered(self) -> list[set[Any]]:
         return [*super()._gathered(), self._arrivals, self._spent]
 
-    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Transition]:
         """Take the option `text` in the state `name`. Raises the program's error, or `Stuck`."""
         before = self.known[name]
         change, option = self.change(self.states, before.moment, picks), before.options[text]
@@ -122,7 +123,7 @@ class System(Control):
             self._steps[name, text, reached.name] = None
         return reached, change
 
-    def _reached(self, change: Change) -> Reached:
+    def _reached(self, change: Transition) -> Reached:
         awaited = map(_IS_DONE, map(change.programs.__getitem__, self._awaited))
         if self._awaited and all(awaited) and not change.unstarted:
             change.end()
@@ -135,19 +136,19 @@ class System(Control):
             faults = len(
                 [each for each in options if each[1] not in _NO_FAULTS and each[0] != ENDS]
             )
-            bounds = [moment.timeline.bound(0, e[2]) for e in options if e[1] is Change.happen]
+            bounds = [moment.timeline.bound(0, e[2]) for e in options if e[1] is Transition.happen]
             wait = int(-max(bounds, default=0)) / US_PER_S
             found = self.known[name] = Reached(name, moment, _by_text(options), faults, wait)
             self._spent.update(moment.spent)
         return found
 
-    def _states_of(self, start: Start, renumbers: bool) -> States:
-        return States(start, renumbers)
+    def _states_of(self, start: ProgramConfig, renumbers: bool) -> TransitionCache:
+        return TransitionCache(start, renumbers)
 
     def _packet_text(self, event: Event) -> str:
         return event.text
 
-    def _start(self, name: str) -> Start:
+    def _start(self, name: str) -> ProgramConfig:
         return self.states[name].start
 
     def _of(self, name: str, text: str) -> str:
@@ -155,10 +156,10 @@ class System(Control):
 
     # -- choices ---------------------------------------------------------------------------------
 
-    def _options(self, moment: Moment) -> list[_Option]:
+    def _options(self, moment: GlobalState) -> list[_Option]:
         if moment.unstarted:
             name = moment.unstarted[0][0]
-            return [(self._of(name, BEGINS), Change.start, name)]
+            return [(self._of(name, BEGINS), Transition.start, name)]
         programs = dict(zip(self.states, moment.programs))  # noqa: B905 - `strict` is slow
         busy = next(compress(programs, map(_IS_BUSY, moment.programs)), "")
         found: list[_Option] = []
@@ -175,12 +176,12 @@ class System(Control):
             elif not start.reorders_timers and _is_behind(moment, at):
                 continue
             text = self._packet_text(event) if event.packet else event.text
-            found.append((text, Change.happen, at))
+            found.append((text, Transition.happen, at))
             if event.packet and not busy and (loses or event.stream):
                 faults += self._faults_of_packet(moment, event.packet, text, at)
         if busy:
             cancels = self._cancels(moment, busy, programs[busy])
-            return [(self._of(busy, GOES_ON), Change.go_on, busy), *found, *cancels]
+            return [(self._of(busy, GOES_ON), Transition.go_on, busy), *found, *cancels]
         key = moment.spent, moment.side, *map(_STATUS, moment.programs)
         if (known := self._at_rest.get(key)) is None:
             known = self._at_rest[key] = [*self._repairs(moment)], [*self._faults(moment)]
@@ -189,12 +190,12 @@ class System(Control):
             self._check_rest(moment)
         faults += known[1]
         # Offer an explicit end, because a world is quiescent only if it has no choice left.
-        return [*(found or [(ENDS, Change.end)] * bool(faults)), *faults]
+        return [*(found or [(ENDS, Transition.end)] * bool(faults)), *faults]
 
-    def _without_twins(self, moment: Moment, options: list[_Option]) -> list[_Option]:
+    def _without_twins(self, moment: GlobalState, options: list[_Option]) -> list[_Option]:
         """Leave out the start of a worker if an older one that is alike can start instead."""
         timeline = moment.timeline
-        events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Change.happen}
+        events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Transition.happen}
         places = {(each.owner, each.place): at for at, each in events.items()}
         skipped = set()
         for name, local in zip(self.states, moment.programs, strict=True):
@@ -203,9 +204,11 @@ class System(Control):
                 if older and younger and _may_swap(timeline, older, younger):
                     skipped.add(younger)
                     note_of_workers(self._start(name), SKIPPED)
-        return [each for each in options if each[1] is not Change.happen or each[2] not in skipped]
+        return [
+            each for each in options if each[1] is not Transition.happen or each[2] not in skipped
+        ]
 
-    def _check_rest(self, moment: Moment) -> None:
+    def _check_rest(self, moment: GlobalState) -> None:
         for name, each in zip(self.states, moment.programs, strict=True):
             if each.stuck is not None:
                 raise each.stuck.with_traceback(None)
@@ -218,18 +221,18 @@ class System(Control):
                     )
                 )
 
-    def _has(self, moment: Moment, budget: str) -> bool:
+    def _has(self, moment: GlobalState, budget: str) -> bool:
         return bool(moment.spent.count(budget) < getattr(self.faults, budget))
 
     def _faults_of_packet(
-        self, moment: Moment, packet: Packet, text: str, at: int
+        self, moment: GlobalState, packet: Packet, text: str, at: int
     ) -> Iterator[_Option]:
         name = packet.end.owner
         is_segment, is_datagram = packet.kind == packets.DATA, packet.kind == packets.DATAGRAM
         if is_segment and len(packet.data) > 1:
             cuts = self._start(name).cuts
             if moment.spent.count(f"cuts {name}") < cuts:
-                yield f"{text}, cut", Change.cut, at
+                yield f"{text}, cut", Transition.cut, at
             if not cuts:
                 self.remarks.fixed.add(
                     assumption(
@@ -248,25 +251,25 @@ class System(Control):
                 )
         may_drop = self.faults.may_drop(packet.end.client, packet.end.server)
         if (is_segment or is_datagram) and may_drop and self._has(moment, "drops"):
-            yield f"drop {text}", Change.drop, at
+            yield f"drop {text}", Transition.drop, at
         if is_datagram and self._has(moment, "duplicates"):
-            yield f"duplicate {text}", Change.duplicate, at
+            yield f"duplicate {text}", Transition.duplicate, at
 
-    def _repairs(self, moment: Moment) -> Iterator[_Option]:
+    def _repairs(self, moment: GlobalState) -> Iterator[_Option]:
         for name, each in zip(self.states, moment.programs, strict=True):
             if not each.is_up and not each.is_done and self._has(moment, "restarts"):
-                yield f"restart {name}", Change.restart, name
+                yield f"restart {name}", Transition.restart, name
         if moment.side and self._has(moment, "heals"):
-            yield "heal", Change.heal
+            yield "heal", Transition.heal
 
-    def _faults(self, moment: Moment) -> Iterator[_Option]:
+    def _faults(self, moment: GlobalState) -> Iterator[_Option]:
         """The result is cached by `spent`, `side` and the `_STATUS` of each program."""
         faults, names = self.faults, list(self.states)
         down = sum(not each.is_up and not each.is_done for each in moment.programs)
         may_crash = self._has(moment, "crashes") and down < faults.down_max
         for name, each in zip(names, moment.programs, strict=True):
             if may_crash and each.is_up and name in (faults.crashable or names):
-                yield f"crash {name}", Change.crash, name
+                yield f"crash {name}", Transition.crash, name
             yield from self._cancels(moment, name, each)
         if not moment.side and self._has(moment, "partitions"):
             sides = (
@@ -275,12 +278,16 @@ class System(Control):
             for side in faults.splits or sides:
                 here = tuple(name for name in names if name in side)
                 if here and (there := [name for name in names if name not in side]):
-                    yield f"partition {' '.join(here)} | {' '.join(there)}", Change.partition, here
+                    yield (
+                        f"partition {' '.join(here)} | {' '.join(there)}",
+                        Transition.partition,
+                        here,
+                    )
 
-    def _cancels(self, moment: Moment, name: str, local: Local) -> Iterator[_Option]:
+    def _cancels(self, moment: GlobalState, name: str, local: LocalState) -> Iterator[_Option]:
         if moment.spent.count(f"cancels {name}") < self._start(name).cancels:
             for text, task in local.cancellable:
-                yield self._of(name, text), Change.cancel, name, task
+                yield self._of(name, text), Transition.cancel, name, task
 
     # -- for the verdict -------------------------------------------------------------------------
 
@@ -348,7 +355,9 @@ _SHARED = assumption(
     "framework internals not compared",
 )
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
-_NO_FAULTS = frozenset({Change.happen, Change.go_on, Change.start, Change.restart, Change.heal})
+_NO_FAULTS = frozenset(
+    {Transition.happen, Transition.go_on, Transition.start, Transition.restart, Transition.heal}
+)
 _IS_BUSY, _IS_DONE = attrgetter("is_busy"), attrgetter("is_done")
 _TWINS = attrgetter("twins")
 _STATUS = attrgetter("is_up", "is_done", "cancellable")
@@ -364,7 +373,7 @@ def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
     )
 
 
-def _is_behind(moment: Moment, at: int) -> bool:
+def _is_behind(moment: GlobalState, at: int) -> bool:
     """Return whether an older timer of the same program is due no later than the one at `at`."""
     timer = moment.timeline.event(at)
     return any(

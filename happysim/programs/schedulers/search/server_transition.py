@@ -15,12 +15,12 @@ from typing import Any
 from happysim.model.host import UNNAMED
 from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
-from happysim.programs.config import US_PER_S, Start, without_ticks
+from happysim.programs.config import US_PER_S, ProgramConfig, without_ticks
 from happysim.programs.engine import ServerError
 from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
-from happysim.programs.schedulers.search.pauses import PausingChange
-from happysim.programs.schedulers.search.transition import Change
+from happysim.programs.schedulers.search.pauses import PausingTransition
+from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.servers.states import ServerStates
 
 # A program that starts late does so at a datagram to this port, which no socket can have.
@@ -42,17 +42,17 @@ def is_start(packet: Packet | None) -> bool:
     return packet is not None and packet.end.port == _START
 
 
-def is_request(each: Any, start: Start) -> bool:
+def is_request(each: Any, start: ProgramConfig) -> bool:
     """Return whether `each` is a request to a server in the world of `start`."""
     return type(each) is Packet and each.kind == packets.DATA and each.end.owner in start.servers
 
 
-def _has_several_clients(start: Start) -> bool:
+def _has_several_clients(start: ProgramConfig) -> bool:
     return len(start.names) > len(start.servers) + 1
 
 
-class ServedChange(PausingChange):
-    """A `Change` in a world with real servers; see the module's docstring."""
+class ServerTransition(PausingTransition):
+    """A `Transition` in a world with real servers; see the module's docstring."""
 
     _stamps = 0
 
@@ -90,7 +90,9 @@ class ServedChange(PausingChange):
         self._stamps += 1
         return now
 
-    def _trial(self, name: str, take: Callable[[ServedChange], None]) -> ServedChange | None:
+    def _trial(
+        self, name: str, take: Callable[[ServerTransition], None]
+    ) -> ServerTransition | None:
         """Return a copy after `take`, if that step of the program `name` may read the clock."""
         trial = self._tried(name, take)
         after = trial.programs[name]
@@ -102,7 +104,7 @@ class ServedChange(PausingChange):
         """A program that listens starts at once, because others expect that."""
         world = self.states[name].start
         if not has_crashed and world.server is None and _has_several_clients(world):
-            trial = self._trial(name, lambda each: Change._begin(each, name, False))
+            trial = self._trial(name, lambda each: Transition._begin(each, name, False))
             if trial is not None and not trial.programs[name].ports:
                 start = Packet(packets.DATAGRAM, End(name, name, _START, 0, True))
                 self._add(self._arrival(start), 0, 0)

@@ -12,16 +12,17 @@ from happysim.programs.packets import Packet
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import PACES
 from happysim.programs.schedulers.search.pauses import is_resume
-from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON, System
+from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON, ProgramSearch
 from happysim.programs.schedulers.search.server_transition import is_start
 from happysim.programs.schedulers.search.transition import EARLY
-from happysim.programs.schedulers.search.with_servers import ServedSystem
+from happysim.programs.schedulers.search.with_servers import ServerSearch
 from happysim.programs.schedulers.simulation.channel import Acknowledged, Segment
 from happysim.programs.schedulers.simulation.timed_program import text_of_entry
 from happysim.programs.states.instance import CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.threads.switching import NEXT_LINE
 
-# By the name of a method of `Change` whose argument is a program: the kind and the text of a step.
+# By the name of a method of `Transition` whose argument is a program: the kind and the text of a
+# step.
 _OF_PROGRAMS = {
     "start": (StepKind.START, BEGINS),
     "go_on": (StepKind.CONTINUE, GOES_ON),
@@ -36,7 +37,9 @@ _ENDS = {packets.EOF: "end of stream", packets.CLOSE: "closes the connection"}
 _OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
 
 
-def step_of(system: System, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
+def step_of(
+    system: ProgramSearch, choice: Choice, node: Any, moved: Any, message: Any
+) -> ProgramStep:
     """See `ProgramControl.step_of`."""
     picks = picks_of(choice, ())
     if node is None or choice.kind is not Kind.FIRE:
@@ -68,10 +71,10 @@ def _of_world(choice: Choice, message: Any) -> ProgramStep:
     return ProgramStep(kind, choice.node, f"{word} {what}".strip(), choice.source)
 
 
-def _of_timed(system: System, node: Any) -> ProgramStep:
-    if not node.own or not node.agenda:
+def _of_timed(system: ProgramSearch, node: Any) -> ProgramStep:
+    if not node.own or not node.event_queue:
         return ProgramStep(StepKind.START, node.name, BEGINS)
-    _, _, kind, what = node.agenda[0]
+    _, _, kind, what = node.event_queue[0]
     if kind == DUE:
         return _of_pending(node.name, node.happysim_local().pending[what])
     if kind == PACKET:
@@ -81,7 +84,7 @@ def _of_timed(system: System, node: Any) -> ProgramStep:
     return ProgramStep(_OF_TIMED.get(kind, StepKind.OTHER), node.name, text_of_entry(kind, what))
 
 
-def _of_option(system: System, state: str, text: str, after: str) -> ProgramStep:
+def _of_option(system: ProgramSearch, state: str, text: str, after: str) -> ProgramStep:
     first = next(iter(system.states))
     if not state:
         return ProgramStep(StepKind.START, first, BEGINS)
@@ -103,13 +106,13 @@ def _of_option(system: System, state: str, text: str, after: str) -> ProgramStep
         step = _of_pending(event.owner, programs[event.owner].pending[event.place])
     else:
         step = _of_packet(system, event.packet)
-    if isinstance(system, ServedSystem):
+    if isinstance(system, ServerSearch):
         step = step._replace(reply=system.replies.get((state, text, after), ""))
     return _with_fault(step, name)
 
 
 def _with_fault(step: ProgramStep, method: str) -> ProgramStep:
-    """Return the step in which `method` of `Change` is applied to the event of `step`."""
+    """Return the step in which `method` of `Transition` is applied to the event of `step`."""
     if method in _OF_PACKETS:
         return step._replace(kind=_OF_PACKETS[method], detail=f"{method} {step.detail}")
     if method == "cut":
@@ -126,7 +129,7 @@ def _of_pending(program: str, pending: Pending) -> ProgramStep:
     return ProgramStep(kind, program, pending.text)
 
 
-def _of_packet(system: System, packet: Packet) -> ProgramStep:
+def _of_packet(system: ProgramSearch, packet: Packet) -> ProgramStep:
     end = packet.end
     if is_start(packet):
         return ProgramStep(StepKind.START, end.owner, BEGINS)

@@ -28,7 +28,7 @@ class Event(NamedTuple):
     # Identifies it within a state, in 16 bytes.
     content: bytes
     owner: str = ""
-    # The index into its owner's `Local.pending`, or -1.
+    # The index into its owner's `LocalState.pending`, or -1.
     place: int = -1
     # Events with the same nonempty stream happen in order.
     stream: bytes = b""

@@ -20,13 +20,13 @@ from happysim.programs.net.connections import Numbering, renumbered
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import PACES, STEPWISE, Scheduler
 from happysim.programs.schedulers.search.branches import Branch
-from happysim.programs.schedulers.search.global_state import Burst, Moment
+from happysim.programs.schedulers.search.global_state import Burst, GlobalState
 from happysim.programs.schedulers.search.picks import BRANCHES_MAX, Mode, Picks
 from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, dues
 from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.replay import Step
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
 
 _T = TypeVar("_T")
@@ -42,10 +42,12 @@ _PICK_KINDS: dict[tuple[Any, ...], PickKind] = {
 }
 
 
-class Change(Scheduler):
+class Transition(Scheduler):
     """A mutable copy of a global state during one step. `records` are for the client history."""
 
-    def __init__(self, states: Mapping[str, States], moment: Moment, picks: Picks) -> None:
+    def __init__(
+        self, states: Mapping[str, TransitionCache], moment: GlobalState, picks: Picks
+    ) -> None:
         self.states, self.picks = states, picks
         picks.drawn = moment.drawn or (0,) * len(states)
         self.programs = dict(zip(states, moment.programs))  # noqa: B905 - `strict` is slow
@@ -57,7 +59,7 @@ class Change(Scheduler):
         self._start = next(iter(states.values())).start
         self._dialled: list[End] = []
 
-    def outcome(self) -> tuple[str, Moment]:
+    def outcome(self) -> tuple[str, GlobalState]:
         """Return the fingerprint and the canonical form of the resulting state."""
         timeline, programs = self.timeline, tuple(self.programs.values())
         if self.is_over:
@@ -68,7 +70,7 @@ class Change(Scheduler):
         spent = tuple(sorted(self.spent))
         rest = spent, self.side, tuple(held), self.is_over, burst, drawn, self.unstarted
         content = _hashed(rest) + "".join(map(_NAME, programs)).encode() + timeline.canonical()
-        return blake2b(content, digest_size=16).hexdigest(), Moment(programs, timeline, *rest)
+        return blake2b(content, digest_size=16).hexdigest(), GlobalState(programs, timeline, *rest)
 
     # -- events and faults -----------------------------------------------------------------------
 

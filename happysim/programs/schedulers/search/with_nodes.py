@@ -20,11 +20,11 @@ from happysim.programs.blame import own_errors_rejected
 from happysim.programs.net.node_messages import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
 from happysim.programs.schedulers.member import Member, check_alive
-from happysim.programs.schedulers.search.global_state import Moment
+from happysim.programs.schedulers.search.global_state import GlobalState
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, System
-from happysim.programs.schedulers.search.transition import Change
-from happysim.programs.states.local_state import Local
+from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, ProgramSearch
+from happysim.programs.schedulers.search.transition import Transition
+from happysim.programs.states.local_state import LocalState
 
 _UNTIMED = assumption(
     "nodes and scripts are untimed, so any timeout may fire while a program waits for one of "
@@ -35,7 +35,7 @@ _UNTIMED = assumption(
 _UNCOUNTED = ("partitions", "heals")
 
 
-class _JointChange(Change):
+class _JointTransition(Transition):
     # None in a trial step, which sends no messages to nodes.
     host: Any = None
 
@@ -59,17 +59,17 @@ class _JointChange(Change):
         return may_ring, may_arrive if may_arrive is None else may_arrive or is_open
 
 
-class JointSystem(System):
+class JointSearch(ProgramSearch):
     """Programs beside nodes. The world, not this class, decides on quiescence and partitions."""
 
-    def _options(self, moment: Moment) -> list[Any]:
+    def _options(self, moment: GlobalState) -> list[Any]:
         for each in moment.programs:
             check_alive(each)
-        of_world = Change.partition, Change.heal
+        of_world = Transition.partition, Transition.heal
         found = super()._options(moment)
         return [each for each in found if each[0] != ENDS and each[1] not in of_world]
 
-    def _check_rest(self, moment: Moment) -> None:
+    def _check_rest(self, moment: GlobalState) -> None:
         for name, each in zip(self.states, moment.programs, strict=True):
             if each.is_up and each.stuck is None and not self._start(name).is_app:
                 self.remarks.fixed.add(
@@ -94,22 +94,22 @@ class JointProgram(Member):
     happysim_goes_on: ClassVar[str] = "next"
     happysim_is_costly: ClassVar[bool] = True
     happysim_hidden: ClassVar[frozenset[str]] = frozenset({"own", "state"})
-    _system: ClassVar[JointSystem]
+    _system: ClassVar[JointSearch]
     _place: ClassVar[int]
 
     options: tuple[str, ...] = ()
     state: str = ""
 
     @classmethod
-    def _moment(cls, state: str) -> Moment:
+    def _moment(cls, state: str) -> GlobalState:
         system = cls._system
-        return system.known[state].moment if state else Moment(system.first)
+        return system.known[state].moment if state else GlobalState(system.first)
 
     @classmethod
     def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
         """Return the options of this program in `state`."""
         if not state:
-            return {} if cls._place else {BEGINS: (BEGINS, Change.begin, False)}
+            return {} if cls._place else {BEGINS: (BEGINS, Transition.begin, False)}
         timeline, name = cls._moment(state).timeline, cls._states.start.name
         return {
             text: each
@@ -121,7 +121,7 @@ class JointProgram(Member):
     def happysim_at(cls, state: str) -> tuple[dict[str, Any], set[str]]:
         """Return its fields in `state`, and its kinds of choices plus "down" and "waiting"."""
         moment, options = cls._moment(state), cls._options(state)
-        local: Local = moment.programs[cls._place]
+        local: LocalState = moment.programs[cls._place]
         name = cls._states.start.name
         has_begun = bool(state) and not moment.unstarted
         rests = has_begun and not any(each.is_busy for each in moment.programs)
@@ -149,7 +149,7 @@ class JointProgram(Member):
     @classmethod
     def _step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
         moment, name = cls._moment(state), cls._states.start.name
-        change = _JointChange(cls._system.states, moment, Picks(host, cls._system.mode))
+        change = _JointTransition(cls._system.states, moment, Picks(host, cls._system.mode))
         change.host, change.is_over = host, moment.is_over
         try:
             if kind == "fire":
@@ -171,7 +171,7 @@ class JointProgram(Member):
         return cls._system._reached(change).name
 
     @classmethod
-    def _heeds(cls, host: Host, moment: Moment, message: Any) -> bool:
+    def _heeds(cls, host: Host, moment: GlobalState, message: Any) -> bool:
         local = moment.programs[cls._place]
         if type(message) is HostPing:
             host.reply(HostPong(message.sequence, message.origin))

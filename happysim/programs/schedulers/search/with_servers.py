@@ -14,20 +14,20 @@ from happysim.errors import ScenarioError
 from happysim.model.choice import Faults
 from happysim.model.note import assumption
 from happysim.programs import packets
-from happysim.programs.config import Start, seconds
+from happysim.programs.config import ProgramConfig, seconds
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
-from happysim.programs.schedulers.search.global_state import Moment
-from happysim.programs.schedulers.search.pauses import PausingSystem
+from happysim.programs.schedulers.search.global_state import GlobalState
+from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Reached
-from happysim.programs.schedulers.search.server_transition import ServedChange, is_start
+from happysim.programs.schedulers.search.server_transition import ServerTransition, is_start
 from happysim.programs.schedulers.search.timeline import Event
-from happysim.programs.schedulers.search.transition import Change
+from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.servers.machine import Input
 from happysim.programs.servers.states import ServerLocal, ServerStates, input_of, wall_start_us
-from happysim.programs.states.local_state import Local
-from happysim.programs.states.transition_cache import States
+from happysim.programs.states.local_state import LocalState
+from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.thread import without_address
 from happysim.sandbox.intercept import sandboxed
 
@@ -52,12 +52,12 @@ def faults_with_servers(
     return replace(faults, crashable=faults.crashable or clients)
 
 
-class ServedSystem(PausingSystem):
+class ServerSearch(PausingSearch):
     """The state space of programs and servers."""
 
-    change = ServedChange
+    change = ServerTransition
 
-    def __init__(self, starts: Sequence[Start], renumbers: bool = False) -> None:
+    def __init__(self, starts: Sequence[ProgramConfig], renumbers: bool = False) -> None:
         self._origin = wall_start_us(list(starts))
         super().__init__(starts, renumbers)
         self._servers = {n: e for n, e in self.states.items() if type(e) is ServerStates}
@@ -65,12 +65,12 @@ class ServedSystem(PausingSystem):
         # By state, choice and next state, or "" for any: the replies in that step.
         self.replies: dict[tuple[str, str, str], str] = {}
 
-    def _states_of(self, start: Start, renumbers: bool) -> States:
+    def _states_of(self, start: ProgramConfig, renumbers: bool) -> TransitionCache:
         if start.server is None:
             return super()._states_of(start, renumbers)
         return ServerStates(start, self._origin)
 
-    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Change]:
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Transition]:
         for each in self._servers.values():
             each.last = None
         reached = ""
@@ -94,7 +94,7 @@ class ServedSystem(PausingSystem):
         for name, each in self._servers.items():
             if each.last is not None and each.machine.is_at(each.last.after):
                 timeline, state = reached.moment.timeline, each.last.after
-                due = (e[2] for e in reached.options.values() if e[1] is Change.happen)
+                due = (e[2] for e in reached.options.values() if e[1] is Transition.happen)
                 events = [e for e in map(timeline.event, due) if e.owner == name]
                 inputs = [input_of(e.packet) for e in events if e.packet]
                 inputs += [Input(event=e) for e in state.survey.events if e.at is None]
@@ -116,7 +116,7 @@ class ServedSystem(PausingSystem):
             text = kind.describe_reply(packet.data)
         return f"{end.other.owner} -> {end.owner}: {without_address(text)}"
 
-    def _options(self, moment: Moment) -> list[Any]:
+    def _options(self, moment: GlobalState) -> list[Any]:
         programs = dict(zip(self.states, moment.programs, strict=True))
         events = [each for each in moment.timeline.events if each.owner]
         is_idle = not moment.unstarted and not any(each.is_busy for each in moment.programs)
@@ -125,18 +125,18 @@ class ServedSystem(PausingSystem):
         if is_idle and events and not any(self._repairs(moment)):
             self._check_rest(moment)
             faults = [*self._faults(moment)]
-            return [*[(ENDS, ServedChange.rest)] * bool(faults), *faults]
-        starting = [(Change.restart, each.owner) for each in events if is_start(each.packet)]
+            return [*[(ENDS, ServerTransition.rest)] * bool(faults), *faults]
+        starting = [(Transition.restart, each.owner) for each in events if is_start(each.packet)]
         options = [each for each in super()._options(moment) if each[1:] not in starting]
         return self._independent(moment, options) or options
 
-    def _independent(self, moment: Moment, options: list[Any]) -> list[Any]:
+    def _independent(self, moment: GlobalState, options: list[Any]) -> list[Any]:
         """Return the arrival and the loss of a packet that commutes with all other `options`."""
         prompt = [end for each in moment.programs for end in each.waits.prompt]
         if not (prompt or self.faults.drops) or any(each.is_busy for each in moment.programs):
             return []
-        of_packets = [each for each in options if each[1] in (Change.happen, Change.drop)]
-        change = ServedChange(self.states, moment, Picks.__new__(Picks))  # It takes no step.
+        of_packets = [each for each in options if each[1] in (Transition.happen, Transition.drop)]
+        change = ServerTransition(self.states, moment, Picks.__new__(Picks))  # It takes no step.
         for _, _, at in of_packets:
             packet = moment.timeline.event(at).packet
             is_reply = packet and packet.end.server in self._servers and not packet.end.serves
@@ -145,7 +145,7 @@ class ServedSystem(PausingSystem):
         return []
 
     def _faults_of_packet(
-        self, moment: Moment, packet: Packet, text: str, at: int
+        self, moment: GlobalState, packet: Packet, text: str, at: int
     ) -> Iterator[Any]:
         client = moment.programs[self._world.names.index(packet.end.client)]
         if is_start(packet) or packet.end._replace(serves=False) in client.waits.spared:
@@ -154,16 +154,20 @@ class ServedSystem(PausingSystem):
             yield from super()._faults_of_packet(moment, packet, text, at)
         else:
             found = super()._faults_of_packet(moment, packet._replace(data=b""), text, at)
-            yield from (each for each in found if each[1] is Change.drop)
+            yield from (each for each in found if each[1] is Transition.drop)
 
-    def _faults(self, moment: Moment) -> Iterator[Any]:
+    def _faults(self, moment: GlobalState) -> Iterator[Any]:
         for text, method, *arguments in super()._faults(moment):
-            yield text, ServedChange.crash_client if method is Change.crash else method, *arguments
+            yield (
+                text,
+                ServerTransition.crash_client if method is Transition.crash else method,
+                *arguments,
+            )
 
-    def _may_pause(self, local: Local, event: Event) -> bool:
+    def _may_pause(self, local: LocalState, event: Event) -> bool:
         return local.is_up or is_start(event.packet)
 
-    def _leases(self, programs: dict[str, Local]) -> list[int]:
+    def _leases(self, programs: dict[str, LocalState]) -> list[int]:
         states = [each.state for each in programs.values() if type(each) is ServerLocal]
         return [at - e.now for e in states if e for at in e.survey.leases if at > e.now]
 
@@ -201,6 +205,6 @@ class ServedSystem(PausingSystem):
         return found
 
 
-def _is_passive(programs: dict[str, Local], each: Event) -> bool:
+def _is_passive(programs: dict[str, LocalState], each: Event) -> bool:
     local = programs[each.owner]
     return each.place >= 0 and type(local) is ServerLocal and local.events[each.place].is_passive

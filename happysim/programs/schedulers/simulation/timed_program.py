@@ -31,7 +31,7 @@ from happysim.programs.schedulers.simulation.channel import (
 )
 from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
-from happysim.programs.states.local_state import Local
+from happysim.programs.states.local_state import LocalState
 
 _T = TypeVar("_T")
 _US, _MS = 1_000, 1_000_000
@@ -45,12 +45,12 @@ _FAULT_EVERY = 4
 
 
 class TimedProgram(Member):
-    """A simulated program. `agenda` is its event queue of (time, tie-breaker, kind, detail)."""
+    """A simulated program. `event_queue` holds tuples of (time, tie-breaker, kind, detail)."""
 
     # The ports that programs open by themselves when they start.
     _first_ports: ClassVar[Callable[[], dict[tuple[bool, Port], str]]]
 
-    agenda: list[tuple[int, int, str, Any]] = field(default_factory=list)
+    event_queue: list[tuple[int, int, str, Any]] = field(default_factory=list)
     channels: dict[str, Channel] = field(default_factory=dict)
     ports: dict[tuple[bool, Port], str] = field(default_factory=dict)
     # By end: the bytes written since it was last reported writable.
@@ -66,7 +66,7 @@ class TimedProgram(Member):
     # The records that `Rot` may corrupt, by name. True means that the file is intact.
     file: dict[str, bool] = durable(default={})
 
-    def happysim_local(self) -> Local:
+    def happysim_local(self) -> LocalState:
         return self._states.known.get(self.ended or self.own) or self._states.down(self.disk)
 
     def on_start(self, host: Host) -> None:
@@ -138,22 +138,22 @@ class _Turn(Scheduler):
     def finish(self) -> None:
         """Run as a real loop does: take the arrivals, then the due timers, then the callbacks."""
         node, host = self.node, self.host
-        for _ in range(len(node.agenda)):
-            if due := [each for each in node.agenda if each[0] <= self.now]:
+        for _ in range(len(node.event_queue)):
+            if due := [each for each in node.event_queue if each[0] <= self.now]:
                 entry = min(due, key=self._is_timer)
-                node.agenda.remove(entry)
+                node.event_queue.remove(entry)
                 # Real ties are never exact, so all effects of the first event may precede the
                 # second.
                 is_apart = entry[0] == self.now and self.sample(2) == 0
                 self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
-        if self.local.is_busy and all(each[2] != GO_ON for each in node.agenda):
+        if self.local.is_busy and all(each[2] != GO_ON for each in node.event_queue):
             self.plan(1000, 1000, GO_ON, None)
         check_alive(self.local)
         if self._durable() != self._kept:
             host.sync()
         host.cancel_timer("next")
-        if node.agenda:
-            at, _, kind, what = node.agenda[0]
+        if node.event_queue:
+            at, _, kind, what = node.event_queue[0]
             host.set_timer("next", self._text(kind, what), seconds=max(0, at - self.now) / NS_PER_S)
 
     def _is_timer(self, entry: tuple[Any, ...]) -> bool:
@@ -168,16 +168,18 @@ class _Turn(Scheduler):
 
     def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
         """Queue an event. Delays are mostly short, and end on a millisecond so that some tie."""
-        agenda, span = self.node.agenda, (most_us - least_us) * _US
+        event_queue, span = self.node.event_queue, (most_us - least_us) * _US
         at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
         when = min(at + -at % _MS, self.now + most_us * _US), self.sample(1 << 16)
         if kind == DUE and self.local.pending[what].is_timer and not self.start.reorders_timers:
             when = when[0], 0
         if kind == PACKET and what.kind != packets.DATAGRAM:
-            before = [each[:2] for each in agenda if each[2] == PACKET and each[3].end == what.end]
+            before = [
+                each[:2] for each in event_queue if each[2] == PACKET and each[3].end == what.end
+            ]
             when = max([when, *before])
-        agenda.append((*when, kind, what))
-        agenda.sort(key=lambda each: each[:2])
+        event_queue.append((*when, kind, what))
+        event_queue.sort(key=lambda each: each[:2])
 
     def _happen(self, kind: str, what: Any, is_last: bool) -> None:
         local = self.local
@@ -221,9 +223,9 @@ class _Turn(Scheduler):
             self.plan(0, 0, CANCEL, None)
 
     def _plan_pending(self, origins: tuple[int, ...]) -> None:
-        self.node.agenda = [
+        self.node.event_queue = [
             (at, tie, kind, origins.index(what) if kind == DUE else what)
-            for at, tie, kind, what in self.node.agenda
+            for at, tie, kind, what in self.node.event_queue
             if kind != DUE or what in origins
         ]
         for place, pending in enumerate(self.local.pending):
@@ -265,10 +267,10 @@ class _Turn(Scheduler):
 
     def _plan_resend(self, peer: str) -> None:
         channel, node = self._channel(peer), self.node
-        others = [each for each in node.agenda if each[2:] != (_RESEND, peer)]
+        others = [each for each in node.event_queue if each[2:] != (_RESEND, peer)]
         if not channel.unacknowledged:
-            node.agenda = others
-        elif len(others) == len(node.agenda):
+            node.event_queue = others
+        elif len(others) == len(node.event_queue):
             self.plan(channel.resend_ns // _US, channel.resend_ns // _US, _RESEND, peer)
 
     def _resend(self, peer: str) -> None:
@@ -297,7 +299,7 @@ class _Turn(Scheduler):
     def _lose(self, peer: str, boot: int) -> None:
         """Reset the connections to a restarted `peer`, except those still being opened."""
         node = self.node
-        coming = [each[3] for each in node.agenda if each[2] == PACKET]
+        coming = [each[3] for each in node.event_queue if each[2] == PACKET]
         again = self._channel(peer).unopened()
         node.channels[peer] = Channel((node.boot, boot))
         opening = [each.end for each in coming if each.kind == packets.CONNECT]

@@ -11,7 +11,7 @@ from typing import Any
 
 from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.shims.files.overlay import NotEmulated, failure, system
-from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, Folder, IsReal, OpenFile
+from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, OpenFile, VirtualDisk
 from happysim.programs.threads.thread import Wait
 
 # The values of `fcntl`, which Windows lacks. They are the same on Linux, macOS and the BSDs.
@@ -21,12 +21,12 @@ _F_GETFD, _F_SETFD, _F_GETFL, _F_SETFL = 1, 2, 3, 4
 _PIPE_BYTES = 16 << 10
 
 
-def _plain(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+def _plain(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     """Make a call that other threads cannot notice."""
     return getattr(system, name)(disk.file(fd).real, *args)
 
 
-def _read(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+def _read(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     if disk.file(fd).pipe is not None:
         return _read_pipe(name, disk, fd, *args)
     if disk.loop.threads.all and _may_race(disk, disk.file(fd)):
@@ -34,20 +34,20 @@ def _read(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
     return _plain(name, disk, fd, *args)
 
 
-def _may_race(disk: Folder, file: OpenFile) -> bool:
+def _may_race(disk: VirtualDisk, file: OpenFile) -> bool:
     """Return False for the read by which `readall` finds the end, and for a library's files."""
     if file.node is None and not disk.is_data(file.path):
         return False
     return not 0 < system.lseek(file.real, 0, os.SEEK_CUR) == system.fstat(file.real).st_size
 
 
-def _write(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+def _write(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     if disk.file(fd).pipe is not None and name in ("write", "writev"):
         return _write_pipe(disk, fd, b"".join(args if name == "write" else args[0]))
     return _written(disk, fd, lambda real: getattr(system, name)(real, *args))
 
 
-def _pipe(disk: Folder, flags: int = 0) -> tuple[int, ...]:
+def _pipe(disk: VirtualDisk, flags: int = 0) -> tuple[int, ...]:
     # Other processes need real descriptors.
     is_shared = "multiprocessing" in map(package_of, callers())
     if is_shared or "processes" in disk.loop.start.allows or is_aside():
@@ -60,7 +60,7 @@ def _pipe(disk: Folder, flags: int = 0) -> tuple[int, ...]:
     return made
 
 
-def _read_pipe(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
+def _read_pipe(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
     disk.switch()
     file = disk.file(fd)
     if not file.flags & (os.O_NONBLOCK | os.O_WRONLY):
@@ -71,12 +71,12 @@ def _read_pipe(name: str, disk: Folder, fd: Any, *args: Any) -> Any:
     return found
 
 
-def _is_readable(disk: Folder, file: OpenFile) -> bool:
+def _is_readable(disk: VirtualDisk, file: OpenFile) -> bool:
     others = disk.open.values()
     return bool(file.pipe) or not any(e.pipe is file.pipe and e.flags & os.O_WRONLY for e in others)
 
 
-def _write_pipe(disk: Folder, fd: Any, data: bytes) -> Any:
+def _write_pipe(disk: VirtualDisk, fd: Any, data: bytes) -> Any:
     disk.switch()
     file = disk.file(fd)
     assert file.pipe is not None
@@ -87,7 +87,7 @@ def _write_pipe(disk: Folder, fd: Any, data: bytes) -> Any:
     return count
 
 
-def _written(disk: Folder, fd: Any, write: Callable[[int], Any]) -> Any:
+def _written(disk: VirtualDisk, fd: Any, write: Callable[[int], Any]) -> Any:
     if disk.file(fd).node is not None:
         disk.switch()
     file = disk.file(fd)
@@ -99,14 +99,14 @@ def _written(disk: Folder, fd: Any, write: Callable[[int], Any]) -> Any:
     return found
 
 
-def _real(disk: Folder, fd: int) -> int:
+def _real(disk: VirtualDisk, fd: int) -> int:
     try:
         return disk.file(fd).real
     except IsReal:
         return fd
 
 
-def _between(disk: Folder, source: int, target: int, copy: Callable[[int, int], Any]) -> Any:
+def _between(disk: VirtualDisk, source: int, target: int, copy: Callable[[int, int], Any]) -> Any:
     """Call `copy` with the real descriptors of `source` and `target`."""
     if source in DESCRIPTORS and target < DESCRIPTORS.start:
         raise NotEmulated("copies a file to a real descriptor", "open the target in the program")
@@ -115,29 +115,29 @@ def _between(disk: Folder, source: int, target: int, copy: Callable[[int, int], 
     return _written(disk, target, lambda real: copy(_real(disk, source), real))
 
 
-def _sendfile(disk: Folder, out_fd: int, in_fd: int, offset: Any, count: int) -> Any:
+def _sendfile(disk: VirtualDisk, out_fd: int, in_fd: int, offset: Any, count: int) -> Any:
     return _between(disk, in_fd, out_fd, lambda old, new: system.sendfile(new, old, offset, count))
 
 
-def _copy_file_range(disk: Folder, src: int, dst: int, *args: Any, **how: Any) -> Any:
+def _copy_file_range(disk: VirtualDisk, src: int, dst: int, *args: Any, **how: Any) -> Any:
     return _between(disk, src, dst, lambda *both: system.copy_file_range(*both, *args, **how))
 
 
-def _close(disk: Folder, fd: int) -> None:
+def _close(disk: VirtualDisk, fd: int) -> None:
     if disk.file(fd).lock or disk.file(fd).pipe is not None:
         disk.switch()
         disk.file(fd)
     disk.remove(fd)
 
 
-def _closerange(disk: Folder, low: int, high: int) -> None:
+def _closerange(disk: VirtualDisk, low: int, high: int) -> None:
     if low < DESCRIPTORS.start:
         raise NotEmulated("closes a range of real descriptors", "close each file that it opened")
     for each in [each for each in disk.open if low <= each < high]:
         disk.remove(each)
 
 
-def _dup2(disk: Folder, fd: int, fd2: int, inheritable: bool = True) -> int:
+def _dup2(disk: VirtualDisk, fd: int, fd2: int, inheritable: bool = True) -> int:
     if (fd in DESCRIPTORS) != (fd2 in DESCRIPTORS):
         raise NotEmulated(
             "calls os.dup2() with a real and a virtual descriptor",
@@ -152,29 +152,29 @@ def _dup2(disk: Folder, fd: int, fd2: int, inheritable: bool = True) -> int:
     return fd2
 
 
-def _get_inheritable(disk: Folder, fd: int) -> bool:
+def _get_inheritable(disk: VirtualDisk, fd: int) -> bool:
     disk.file(fd)
     return fd in disk.inheritable
 
 
-def _set_inheritable(disk: Folder, fd: int, inheritable: bool) -> None:
+def _set_inheritable(disk: VirtualDisk, fd: int, inheritable: bool) -> None:
     disk.file(fd)
     (disk.inheritable.add if inheritable else disk.inheritable.discard)(fd)
 
 
-def _set_blocking(disk: Folder, fd: int, blocking: bool) -> None:
+def _set_blocking(disk: VirtualDisk, fd: int, blocking: bool) -> None:
     file = disk.file(fd)
     system.set_blocking(file.real, blocking)
     file.flags = file.flags & ~os.O_NONBLOCK | (0 if blocking else os.O_NONBLOCK)
 
 
-def _isatty(disk: Folder, fd: int) -> bool:
+def _isatty(disk: VirtualDisk, fd: int) -> bool:
     if fd < DESCRIPTORS.start:
         raise IsReal
     return False
 
 
-def _flock(disk: Folder, fd: Any, operation: int) -> None:
+def _flock(disk: VirtualDisk, fd: Any, operation: int) -> None:
     """As on Linux, a description gives up its lock before it tries to get another kind."""
     disk.file(fd)
     wanted = operation & ~_LOCK_NB
@@ -192,7 +192,7 @@ def _flock(disk: Folder, fd: Any, operation: int) -> None:
         file.lock = wanted
 
 
-def _is_free(disk: Folder, file: OpenFile, wanted: int) -> bool:
+def _is_free(disk: VirtualDisk, file: OpenFile, wanted: int) -> bool:
     return not any(
         each.lock and _LOCK_EX in (each.lock, wanted)
         for each in disk.open.values()
@@ -200,7 +200,7 @@ def _is_free(disk: Folder, file: OpenFile, wanted: int) -> bool:
     )
 
 
-def _lockf(disk: Folder, fd: Any, cmd: int, *region: Any) -> None:
+def _lockf(disk: VirtualDisk, fd: Any, cmd: int, *region: Any) -> None:
     """POSIX locks belong to a process, so the threads of one program never wait for them."""
     access = disk.file(fd).flags & (os.O_WRONLY | os.O_RDWR)
     if cmd == _LOCK_UN:
@@ -211,11 +211,11 @@ def _lockf(disk: Folder, fd: Any, cmd: int, *region: Any) -> None:
         raise failure(errno.EBADF)
 
 
-def _os_lockf(disk: Folder, fd: int, command: int, length: int) -> None:
+def _os_lockf(disk: VirtualDisk, fd: int, command: int, length: int) -> None:
     _lockf(disk, fd, _LOCK_EX if command in (os.F_LOCK, os.F_TLOCK) else _LOCK_UN)
 
 
-def _fcntl(disk: Folder, fd: Any, cmd: int, arg: Any = 0) -> Any:
+def _fcntl(disk: VirtualDisk, fd: Any, cmd: int, arg: Any = 0) -> Any:
     file, fcntl = disk.file(fd), sys.modules["fcntl"]
     number = fd if isinstance(fd, int) else fd.fileno()
     if cmd == _F_GETFD:
@@ -235,7 +235,7 @@ def _fcntl(disk: Folder, fd: Any, cmd: int, arg: Any = 0) -> Any:
     return 0
 
 
-def _ioctl(disk: Folder, fd: Any, request: int, *args: Any) -> None:
+def _ioctl(disk: VirtualDisk, fd: Any, request: int, *args: Any) -> None:
     disk.file(fd)
     # `pathlib` tries to clone a file before it copies it.
     if request == getattr(sys.modules["fcntl"], "FICLONE", None):
@@ -243,7 +243,7 @@ def _ioctl(disk: Folder, fd: Any, request: int, *args: Any) -> None:
     raise NotEmulated("calls fcntl.ioctl() on a file", "mock that call")
 
 
-def _rejected(name: str, disk: Folder, *args: Any) -> None:
+def _rejected(name: str, disk: VirtualDisk, *args: Any) -> None:
     if not any(isinstance(each, int) and each >= DESCRIPTORS.start for each in args[:2]):
         raise IsReal
     raise NotEmulated(f"calls os.{name}() on a virtual descriptor", "mock that call")

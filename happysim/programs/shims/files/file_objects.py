@@ -16,8 +16,8 @@ from functools import partial
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, Folder, IsReal, disk_of
-from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, VirtualDisk, disk_of
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -33,8 +33,8 @@ class _BufferLock:
         return not self.is_held
 
     def __enter__(self) -> None:
-        if self.is_held and isinstance(here.surroundings, ProgramSurroundings):
-            here.surroundings.loop.threads.wait(self._is_free, None, Wait.LOCK)
+        if self.is_held and isinstance(here.sandbox, ProgramSandbox):
+            here.sandbox.loop.threads.wait(self._is_free, None, Wait.LOCK)
         self.is_held = True
 
     def __exit__(self, *error: object) -> None:
@@ -43,7 +43,7 @@ class _BufferLock:
 
 def _finalize(file: Any) -> None:
     """Close a file that its run has dropped. The collector runs at arbitrary moments outside."""
-    folder = getattr(here.surroundings, "folder", None)
+    folder = getattr(here.sandbox, "folder", None)
     if folder is not None and file in folder.files:
         was_finalizing, folder.is_finalizing = folder.is_finalizing, True
         try:
@@ -65,7 +65,7 @@ LIKE_REAL: dict[type, Any] = {getattr(io, name): _like_real(name) for name in _N
 _CLASSES = {each.__base__: each for each in LIKE_REAL.values()}
 
 
-def _is_virtual(folder: Folder, file: Any) -> bool:
+def _is_virtual(folder: VirtualDisk, file: Any) -> bool:
     if isinstance(file, int):
         return file >= DESCRIPTORS.start
     try:
@@ -77,7 +77,7 @@ def _is_virtual(folder: Folder, file: Any) -> bool:
     return True
 
 
-def open_file(around: ProgramSurroundings, real: Any, file: Any, *args: Any, **how: Any) -> Any:
+def open_file(around: ProgramSandbox, real: Any, file: Any, *args: Any, **how: Any) -> Any:
     """Emulate `open`."""
     folder = sandboxed(None, disk_of, around)
     if not sandboxed(None, _is_virtual, folder, file):
@@ -92,18 +92,18 @@ def open_file(around: ProgramSurroundings, real: Any, file: Any, *args: Any, **h
     return made
 
 
-def temporary_names(around: ProgramSurroundings, real: Any) -> Iterator[str]:
+def temporary_names(around: ProgramSandbox, real: Any) -> Iterator[str]:
     """Emulate `tempfile._get_candidate_names`."""
     return real() if is_aside() else _Names()
 
 
 class _Names(Iterator[str]):
     def __next__(self) -> str:
-        around: Any = here.surroundings
+        around: Any = here.sandbox
         return str(around.entropy(4).hex())
 
 
-def temporary_folder(around: ProgramSurroundings, real: Any, *args: Any) -> Any:
+def temporary_folder(around: ProgramSandbox, real: Any, *args: Any) -> Any:
     """Look for the temporary folder outside the run, because Python caches the result."""
     return sandboxed(None, real, *args)
 
@@ -114,7 +114,7 @@ def forgetting(forget: Callable[[Any], object]) -> Callable[..., None]:
     Otherwise its finalizer would look for a virtual file on the real disk.
     """
 
-    def init(around: ProgramSurroundings, real: Any, made: Any, *args: Any, **how: Any) -> None:
+    def init(around: ProgramSandbox, real: Any, made: Any, *args: Any, **how: Any) -> None:
         real(made, *args, **how)
         if not is_aside():
             around.at_end.append(partial(_if_alive, forget, weakref.ref(made)))

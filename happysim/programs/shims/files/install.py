@@ -20,16 +20,16 @@ from typing import Any
 
 from happysim.programs.fidelity.system import CALL, CALLS
 from happysim.programs.frames import is_aside
-from happysim.programs.heap.fingerprint import tell_by
+from happysim.programs.heap.fingerprint import register_rules
 from happysim.programs.shims.files import file_objects
 from happysim.programs.shims.files.descriptor_calls import FCNTL_CALLS, OS_CALLS
 from happysim.programs.shims.files.overlay import NotEmulated, read_file, status_of
 from happysim.programs.shims.files.path_calls import PATH_CALLS
-from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, Folder, IsReal, disk_of
-from happysim.programs.shims.install import stand_in
+from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, VirtualDisk, disk_of
+from happysim.programs.shims.install import install_shim
 from happysim.programs.shims.sqlite import connection as sqlite
 from happysim.programs.shims.sqlite.cursor import Cursor
-from happysim.programs.shims.time_and_random import ProgramSurroundings
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.early_bindings import intercept_defaults
 from happysim.sandbox.intercept import LISTENERS, Sandbox, sandboxed
 
@@ -48,7 +48,7 @@ def lead_files() -> None:
         real = inspect.unwrap(getattr(owner, name), stop=_is_mock)
         if inspect.isbuiltin(real) or getattr(real, "__module__", "") == "tempfile":
             waiting.remove(shim)
-            stand_in(owner, name, instead)
+            install_shim(owner, name, instead)
     for module, name in _OPEN_ALIASES.items():
         if module in sys.modules:
             setattr(sys.modules[module], name, builtins.open)
@@ -72,10 +72,10 @@ def _closer() -> Any:
 @cache
 def _waiting() -> list[_Shim]:
     """Return the list of the shims that are not installed yet."""
-    tell_by(
+    register_rules(
         {
-            # `Folder.descriptors` has their state.
-            "happysim.programs.shims.files.virtual_disk.Folder": lambda folder: None,
+            # `VirtualDisk.descriptors` has their state.
+            "happysim.programs.shims.files.virtual_disk.VirtualDisk": lambda folder: None,
             "happysim.programs.shims.files.inodes.OpenFile": lambda file: (
                 file.node or file.path,
                 file.flags,
@@ -119,7 +119,7 @@ def _waiting() -> list[_Shim]:
 def _classified(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
     """Return `emulate`, which adds a note unless the call `name` is known to be exact."""
 
-    def noting(disk: Folder, *args: Any, **how: Any) -> Any:
+    def noting(disk: VirtualDisk, *args: Any, **how: Any) -> Any:
         found = emulate(disk, *args, **how)
         disk.loop.note(CALL.note(name))
         return found
@@ -130,7 +130,7 @@ def _classified(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
 def _call(
     emulate: Callable[..., Any],
     paths: tuple[str, ...],
-    around: ProgramSurroundings,
+    around: ProgramSandbox,
     real: Any,
     /,
     *args: Any,
@@ -145,7 +145,7 @@ def _call(
         # A copy, because its traceback would make a cycle that delays the callers' finalizers.
         error = copy.copy(raised)
     if isinstance(error, NotEmulated):
-        around.loop.refuse(*error.args)
+        around.loop.reject(*error.args)
     if isinstance(error, OSError):
         given = [*args, *(how[each] for each in paths[len(args) :] if each in how)][: len(paths)]
         names = [each if each is None or type(each) is int else os.fspath(each) for each in given]
@@ -155,9 +155,9 @@ def _call(
     return real(*args, **how)
 
 
-def _open_dbm(around: ProgramSurroundings, real: Any, *args: Any, **how: Any) -> Any:
+def _open_dbm(around: ProgramSandbox, real: Any, *args: Any, **how: Any) -> Any:
     if "files" not in around.loop.start.allows and not is_aside():
-        around.loop.refuse("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
+        around.loop.reject("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
     return real(*args, **how)
 
 
@@ -168,15 +168,15 @@ def _inside(folder: str, path: Any) -> Any:
 
 def _check_open(around: Sandbox, args: tuple[Any, ...]) -> None:
     """Reject a read that bypasses the shims, if it would not find what the program wrote."""
-    if not isinstance(around, ProgramSurroundings) or around.folder is None or is_aside():
+    if not isinstance(around, ProgramSandbox) or around.folder is None or is_aside():
         return
     if sandboxed(None, _differs, around.folder, args[0]):
-        around.loop.refuse(
+        around.loop.reject(
             "opens a virtual file with io.FileIO() or in an extension module", "use open()"
         )
 
 
-def _differs(folder: Folder, file: Any) -> bool:
+def _differs(folder: VirtualDisk, file: Any) -> bool:
     if isinstance(file, int):
         return file in DESCRIPTORS
     try:
@@ -194,5 +194,5 @@ def _content(real: str) -> bytes | None:
 
 
 def _check_mmap(around: Sandbox, args: tuple[Any, ...]) -> None:
-    if isinstance(around, ProgramSurroundings) and args[0] in DESCRIPTORS:
-        around.loop.refuse("maps a file into memory", "read and write the file instead")
+    if isinstance(around, ProgramSandbox) and args[0] in DESCRIPTORS:
+        around.loop.reject("maps a file into memory", "read and write the file instead")

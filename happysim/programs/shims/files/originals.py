@@ -97,7 +97,7 @@ class _File:
 
     def open(self, made: Any) -> None:
         """Turn the copy `made` into an open file, inside its run."""
-        real, around = self.real, vars(here)["surroundings"]
+        real, around = self.real, vars(here)["sandbox"]
         buffering = -1 if type(getattr(real, "buffer", real)) is not io.FileIO else 0
         file: Any = open(self._descriptor(), self.raw.mode, buffering)  # noqa: PTH123, SIM115
         getattr(file, "raw", file).name = self.path or file.fileno()
@@ -115,12 +115,12 @@ class _File:
 
 def _unopened(like_real: type) -> type:
     def opening(self: Any, name: str) -> Any:
-        if name in ("__class__", "__dict__") or here.surroundings is None:
+        if name in ("__class__", "__dict__") or here.sandbox is None:
             return object.__getattribute__(self, name)
         object.__getattribute__(self, "original").open(self)
         return getattr(self, name)
 
-    space = {"__getattribute__": opening, "__slots__": (), "happysim_untold": ("original",)}
+    space = {"__getattribute__": opening, "__slots__": (), "happysim_unhashed": ("original",)}
     return type(like_real)("Unopened", (like_real,), space)
 
 

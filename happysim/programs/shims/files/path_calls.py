@@ -1,7 +1,7 @@
 """The functions of `os` that take a path, on a program's virtual disk.
 
-Each has the parameters of the real one, after the disk. A thread may pause in `Folder.reach`, so
-no variable holds a path of the overlay before that: it would become part of the state.
+Each has the parameters of the real one, after the disk. A thread may pause in `VirtualDisk.reach`,
+so no variable holds a path of the overlay before that: it would become part of the state.
 """
 
 # ruff: noqa: PTH110, PTH116, PTH118, PTH119 - paths are strings, because each file operation comes here
@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 
 from happysim.programs.shims.files.overlay import NotEmulated, failure, parent_of, system
-from happysim.programs.shims.files.virtual_disk import Folder, IsReal, Node, OpenFile
+from happysim.programs.shims.files.virtual_disk import IsReal, Node, OpenFile, VirtualDisk
 
 _O_TMPFILE = getattr(os, "O_TMPFILE", -1)
 _CHANGES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
@@ -41,7 +41,9 @@ def _spelt(like: Any, text: str) -> Any:
     )
 
 
-def _existing(disk: Folder, path: Any, dir_fd: _Fd, follows: bool, changes: bool = False) -> str:
+def _existing(
+    disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool, changes: bool = False
+) -> str:
     """Resolve a path or a descriptor. Raises `OSError` if nothing is there."""
     if isinstance(path, int):
         if (found := disk.path_of(disk.file(path))) is None:
@@ -52,14 +54,14 @@ def _existing(disk: Folder, path: Any, dir_fd: _Fd, follows: bool, changes: bool
     return found
 
 
-def _vacant(disk: Folder, found: str) -> str:
+def _vacant(disk: VirtualDisk, found: str) -> str:
     """Return the real path at which to create `found`."""
     if disk.overlay.status(found) is not None:
         raise failure(errno.EEXIST)
     return disk.writable(found, is_entry=True)
 
 
-def _changed(disk: Folder, path: Any, dir_fd: _Fd, follows: bool) -> tuple[Any, Node]:
+def _changed(disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool) -> tuple[Any, Node]:
     """Return the real path or descriptor by which to change an inode, and its node."""
     disk.changed()
     if isinstance(path, int) and (file := disk.file(path)).node is not None:
@@ -68,7 +70,9 @@ def _changed(disk: Folder, path: Any, dir_fd: _Fd, follows: bool) -> tuple[Any, 
     return disk.writable(found), disk.node_at(found)
 
 
-def _open(disk: Folder, path: Any, flags: int, mode: int = 0o777, *, dir_fd: _Fd = None) -> int:
+def _open(
+    disk: VirtualDisk, path: Any, flags: int, mode: int = 0o777, *, dir_fd: _Fd = None
+) -> int:
     if os.fsdecode(path) == os.devnull:
         return disk.add(OpenFile(system.open(path, flags), flags, os.devnull, None))
     is_exclusive = flags & os.O_CREAT and flags & os.O_EXCL
@@ -99,18 +103,18 @@ def _open(disk: Folder, path: Any, flags: int, mode: int = 0o777, *, dir_fd: _Fd
     return disk.add(OpenFile(real, flags, found, node))
 
 
-def _stat(disk: Folder, path: Any, *, dir_fd: _Fd = None, follow_symlinks: bool = True) -> Any:
+def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: bool = True) -> Any:
     if isinstance(path, int):
         file = disk.file(path)
         return disk.shown(system.fstat(file.real), file.node)
     return disk.status(_existing(disk, path, dir_fd, follow_symlinks))
 
 
-def _lstat(disk: Folder, path: Any, *, dir_fd: _Fd = None) -> Any:
+def _lstat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> Any:
     return _stat(disk, os.fspath(path), dir_fd=dir_fd, follow_symlinks=False)
 
 
-def _access(disk: Folder, path: Any, mode: int, *, dir_fd: _Fd = None, **how: Any) -> Any:
+def _access(disk: VirtualDisk, path: Any, mode: int, *, dir_fd: _Fd = None, **how: Any) -> Any:
     try:
         found = _existing(disk, path, dir_fd, how.get("follow_symlinks", True))
     except OSError:
@@ -119,17 +123,17 @@ def _access(disk: Folder, path: Any, mode: int, *, dir_fd: _Fd = None, **how: An
     return system.access(real, mode, **how)
 
 
-def _readlink(disk: Folder, path: Any, *, dir_fd: _Fd = None) -> Any:
+def _readlink(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> Any:
     found = _existing(disk, path, dir_fd, False)
     return _spelt(path, system.readlink(disk.overlay.locate(found)))
 
 
-def _listdir(disk: Folder, path: Any = None) -> list[Any]:
+def _listdir(disk: VirtualDisk, path: Any = None) -> list[Any]:
     path = "." if path is None else path
     return [_spelt(path, each) for each in disk.names(_existing(disk, path, None, True))]
 
 
-def _scandir(disk: Folder, path: Any = None) -> Entries:
+def _scandir(disk: VirtualDisk, path: Any = None) -> Entries:
     path = "." if path is None else path
     found = _existing(disk, path, None, True)
     entries = []
@@ -142,13 +146,13 @@ def _scandir(disk: Folder, path: Any = None) -> Entries:
     return Entries(entries)
 
 
-def _mkdir(disk: Folder, path: Any, mode: int = 0o777, *, dir_fd: _Fd = None) -> None:
+def _mkdir(disk: VirtualDisk, path: Any, mode: int = 0o777, *, dir_fd: _Fd = None) -> None:
     found = disk.reach(_entry(path), dir_fd, False, True)
     system.mkdir(_vacant(disk, found), mode)
     disk.created(found)
 
 
-def _rmdir(disk: Folder, path: Any, *, dir_fd: _Fd = None) -> None:
+def _rmdir(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> None:
     found = _existing(disk, _entry(path), dir_fd, False, True)
     if not stat.S_ISDIR(disk.status(found).st_mode):
         raise failure(errno.ENOTDIR)
@@ -159,14 +163,16 @@ def _rmdir(disk: Folder, path: Any, *, dir_fd: _Fd = None) -> None:
     system.rmdir(disk.writable(found, is_entry=True))
 
 
-def _unlink(disk: Folder, path: Any, *, dir_fd: _Fd = None) -> None:
+def _unlink(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> None:
     found = _existing(disk, os.fspath(path), dir_fd, False, True)
     if stat.S_ISDIR(disk.status(found).st_mode):
         system.unlink(disk.overlay.own(found))  # It fails, with the errno of this system.
     system.unlink(disk.writable(found, is_entry=True))
 
 
-def _both(disk: Folder, src: Any, dst: Any, how: dict[str, Any], follows: bool) -> tuple[str, str]:
+def _both(
+    disk: VirtualDisk, src: Any, dst: Any, how: dict[str, Any], follows: bool
+) -> tuple[str, str]:
     """Resolve the two paths of `rename` or `link`."""
     found: list[str] = []
     for resolve in (
@@ -183,7 +189,7 @@ def _both(disk: Folder, src: Any, dst: Any, how: dict[str, Any], follows: bool) 
     return found[0], found[1]
 
 
-def _rename(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
+def _rename(disk: VirtualDisk, src: Any, dst: Any, **how: Any) -> None:
     if any(os.path.basename(_entry(each)) in (".", "..") for each in (src, dst)):
         disk.resolve(src, how.get("src_dir_fd"), False)
         disk.resolve(dst, how.get("dst_dir_fd"), False)
@@ -193,7 +199,7 @@ def _rename(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
     system.rename(real, disk.writable(new, is_entry=True) + _slash(dst))
 
 
-def _link(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
+def _link(disk: VirtualDisk, src: Any, dst: Any, **how: Any) -> None:
     # Without a `dir_fd`, Python before 3.13 calls link(2), which on Linux follows no link.
     has_fd = how.get("src_dir_fd") is not None or how.get("dst_dir_fd") is not None
     follows = how.get("follow_symlinks", has_fd)
@@ -205,14 +211,14 @@ def _link(disk: Folder, src: Any, dst: Any, **how: Any) -> None:
 
 
 def _symlink(
-    disk: Folder, src: Any, dst: Any, target_is_directory: bool = False, *, dir_fd: _Fd = None
+    disk: VirtualDisk, src: Any, dst: Any, target_is_directory: bool = False, *, dir_fd: _Fd = None
 ) -> None:
     found = disk.reach(_entry(dst), dir_fd, False, True)
     system.symlink(src, _vacant(disk, found) + _slash(dst))
     disk.created(found)
 
 
-def _truncate(disk: Folder, path: Any, length: int) -> None:
+def _truncate(disk: VirtualDisk, path: Any, length: int) -> None:
     if isinstance(path, int):
         disk.file(path)
         disk.switch()
@@ -229,7 +235,7 @@ def _truncate(disk: Folder, path: Any, length: int) -> None:
 
 
 def _chmod(
-    disk: Folder, path: Any, mode: int, *, dir_fd: _Fd = None, follow_symlinks: bool = True
+    disk: VirtualDisk, path: Any, mode: int, *, dir_fd: _Fd = None, follow_symlinks: bool = True
 ) -> None:
     real, node = _changed(disk, path, dir_fd, follow_symlinks)
     if node.mode is not None:
@@ -241,13 +247,19 @@ def _chmod(
 
 
 def _chown(
-    disk: Folder, path: Any, uid: int, gid: int, *, dir_fd: _Fd = None, follow_symlinks: bool = True
+    disk: VirtualDisk,
+    path: Any,
+    uid: int,
+    gid: int,
+    *,
+    dir_fd: _Fd = None,
+    follow_symlinks: bool = True,
 ) -> None:
     real, _ = _changed(disk, path, dir_fd, follow_symlinks)
     system.chown(real, uid, gid, follow_symlinks=isinstance(real, int))
 
 
-def _utime(disk: Folder, path: Any, times: Any = None, **how: Any) -> None:
+def _utime(disk: VirtualDisk, path: Any, times: Any = None, **how: Any) -> None:
     dir_fd, follows = how.pop("dir_fd", None), how.pop("follow_symlinks", True)
     real, node = _changed(disk, path, dir_fd, follows)
     system.utime(real, times, **how, follow_symlinks=isinstance(real, int))
@@ -257,33 +269,33 @@ def _utime(disk: Folder, path: Any, times: Any = None, **how: Any) -> None:
     disk.changed()
 
 
-def _chdir(disk: Folder, path: Any) -> None:
+def _chdir(disk: VirtualDisk, path: Any) -> None:
     found = _existing(disk, path, None, True)
     if not stat.S_ISDIR(disk.status(found).st_mode):
         raise failure(errno.ENOTDIR)
     disk.cwd = found
 
 
-def _getcwd(disk: Folder) -> str:
+def _getcwd(disk: VirtualDisk) -> str:
     if not disk.cwd:
         raise IsReal
     return disk.cwd
 
 
-def _statvfs(disk: Folder, path: Any) -> Any:
+def _statvfs(disk: VirtualDisk, path: Any) -> Any:
     found = _existing(disk, path, None, True)
     while not os.path.exists(found):
         found = parent_of(found)
     return system.statvfs(found)
 
 
-def _listxattr(disk: Folder, path: Any = None, *, follow_symlinks: bool = True) -> list[str]:
+def _listxattr(disk: VirtualDisk, path: Any = None, *, follow_symlinks: bool = True) -> list[str]:
     _stat(disk, "." if path is None else path, follow_symlinks=follow_symlinks)
     return []
 
 
 def _rejected(name: str) -> Callable[..., None]:
-    def reject(disk: Folder, path: Any, *args: Any, **how: Any) -> None:
+    def reject(disk: VirtualDisk, path: Any, *args: Any, **how: Any) -> None:
         _ = disk.file(path) if isinstance(path, int) else disk.resolve(path, how.get("dir_fd"))
         raise NotEmulated(f"calls os.{name}(), which its virtual disk lacks", "mock that call")
 

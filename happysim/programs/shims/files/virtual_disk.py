@@ -42,7 +42,7 @@ from happysim.programs.shims.files.overlay import (
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
 from happysim.sandbox.virtual_system import WALL_START_NS
 
-__all__ = ["Disk", "File", "Folder", "IsReal", "Node", "OpenFile", "after_crash", "first_disk"]
+__all__ = ["Disk", "File", "IsReal", "Node", "OpenFile", "VirtualDisk", "after_crash", "first_disk"]
 
 # Those of sockets follow.
 DESCRIPTORS = range(1 << 29, 1 << 30)
@@ -66,15 +66,15 @@ class IsReal(Exception):
     """The call is not about the virtual disk. It goes to the system, if the sandbox permits."""
 
 
-def disk_of(around: Any) -> Folder:
+def disk_of(around: Any) -> VirtualDisk:
     """Return the disk of the run with the sandbox `around`. It is created on first use."""
     if around.folder is None:
-        around.folder = Folder(around.loop, ())
-    folder: Folder = around.folder
+        around.folder = VirtualDisk(around.loop, ())
+    folder: VirtualDisk = around.folder
     return folder
 
 
-class Folder:
+class VirtualDisk:
     """The files of one run. Its methods are called outside the program's sandbox."""
 
     def __init__(self, loop: Loop, disk: Disk) -> None:

@@ -11,11 +11,11 @@ import sys
 from functools import partial, partialmethod
 from typing import Any
 
-from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.net.server_link import ServerEndpoint
 from happysim.programs.shims.postgres.link import Link, served, server_at
 from happysim.programs.shims.postgres.versions import check_version, is_known
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import attributes_of
 
 # A pool that replaces its connections only after this many queries is assumed never to do so.
@@ -141,4 +141,4 @@ def install() -> None:
         "asyncpg.connresource.ConnectionResource": _of_resource,
         "asyncpg.pool.PoolConnectionHolder": _of_holder,
     }
-    tell_by(rules)
+    register_rules(rules)

@@ -132,7 +132,7 @@ def is_emulated(name: str, args: tuple[int, ...]) -> bool:
 class Call:
     """One call. Its arguments are addresses, so no frame that may pause holds them itself."""
 
-    happysim_untold = ("args", "loop")
+    happysim_unhashed = ("args", "loop")
 
     def __init__(self, loop: Any, name: str, args: tuple[int, ...]) -> None:
         self.loop, self.name, self.args = loop, name.removesuffix("64"), args

@@ -16,7 +16,7 @@ from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.postgres_wire import Parse
 from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.shims.install import stand_in
+from happysim.programs.shims.install import install_shim
 
 _NO_KEY = wire.message(wire.KEY, bytes(8))
 # Not 0, because a fingerprint leaves out attributes that are false.
@@ -41,14 +41,14 @@ def server_at(loop: Any, host: object) -> str:
 
 
 def served(owner: Any, name: str, instead: Callable[..., Any]) -> None:
-    """Install a shim, as `stand_in` does, for the programs whose world has PostgreSQL."""
+    """Install a shim, as `install_shim` does, for the programs whose world has PostgreSQL."""
 
     def call(around: Any, real: Any, /, *args: Any, **how: Any) -> Any:
         if not servers_of(around.loop):
             return real(*args, **how)
         return instead(around, real, *args, **how)
 
-    stand_in(owner, name, call)
+    install_shim(owner, name, call)
 
 
 class Link(ServerEndpoint):

@@ -13,12 +13,12 @@ from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any
 
-from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.loop import settle
 from happysim.programs.shims.postgres import libpq
 from happysim.programs.shims.postgres.link import served
 from happysim.programs.shims.postgres.versions import is_known
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.thread import Wait
 
 _READ, _WRITE = 1, 2
@@ -256,4 +256,4 @@ def install() -> None:
     for package in ("psycopg_binary._psycopg", "psycopg_c._psycopg"):
         rules |= {f"{package}.Transformer": _of_transformer}
         rules |= {f"{package}.{each}": _nothing for each in ("CDumper", "CLoader")}
-    tell_by(rules)
+    register_rules(rules)

@@ -12,11 +12,11 @@ from collections.abc import Callable
 from functools import cache, partial, update_wrapper
 from typing import Any, cast
 
-from happysim.programs.heap.fingerprint import Opaque, tell_by
+from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.shims.postgres import libpq
 from happysim.programs.shims.postgres.link import Link, served, servers_of
 from happysim.programs.shims.postgres.versions import is_known
-from happysim.programs.shims.time_and_random import ProgramSurroundings as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import attributes_of, mutable
 from happysim.sandbox.intercept import here
@@ -52,7 +52,7 @@ def _locking(real: Any) -> Any:
     """Wrap a method. Its `self` has to be a named parameter, or a paused stack cannot be read."""
 
     def method(owner: Any, /, *args: Any, **how: Any) -> Any:
-        around: Any = here.surroundings
+        around: Any = here.sandbox
         if type(around) is not Around or not servers_of(around.loop):
             return real(owner, *args, **how)
         return _locked(around, real, owner, args, how)
@@ -172,4 +172,6 @@ def install() -> None:
         "psycopg2._psycopg.type": lambda caster: (caster.name, caster.values),
         "psycopg2.Error": _of_error,
     }
-    tell_by(rules | {f"psycopg2.extensions.{each}": lambda it: it.adapted for each in _ADAPTERS})
+    register_rules(
+        rules | {f"psycopg2.extensions.{each}": lambda it: it.adapted for each in _ADAPTERS}
+    )

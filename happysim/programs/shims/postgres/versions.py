@@ -24,7 +24,7 @@ def check_version(loop: Any, package: str) -> None:
     """Reject the program of `loop`, which is about to connect, unless `package` is known."""
     if not is_known(package):
         series = " to ".join(dict.fromkeys("{}.{}".format(*each) for each in KNOWN[package]))
-        loop.refuse(
+        loop.reject(
             f"uses {package} {_version(package)}",
             f"it may wait or keep state outside the scheduler; install {package} {series}",
         )

@@ -19,7 +19,7 @@ from happysim.programs.shims.sqlite.session import (
     PRAGMA,
     Session,
     noted,
-    refuse,
+    reject,
     threads_here,
 )
 from happysim.programs.shims.sqlite.sql_functions import lead_functions
@@ -53,7 +53,7 @@ def connect(around: Any, real: Any, database: Any, *args: Any, **how: Any) -> An
     except IsReal:
         return real(database, *args, **how)
     if not isinstance(made, Connection):
-        around.loop.refuse(
+        around.loop.reject(
             "gives sqlite3.connect() a factory that is not a class",
             "pass a subclass of sqlite3.Connection",
         )
@@ -72,12 +72,12 @@ def shimmed(factory: Any, shim: type) -> Any:
 
 
 def _located(name: str, is_uri: bool) -> tuple[Database, str]:
-    around: Any = here.surroundings
+    around: Any = here.sandbox
     try:
         return sandboxed(None, lambda: locate(disk_of(around), name, is_uri))
     except NotEmulated as error:
         what = error.args
-    return around.loop.refuse(*what)  # type: ignore[no-any-return]
+    return around.loop.reject(*what)  # type: ignore[no-any-return]
 
 
 class Connection(sqlite3.Connection):
@@ -112,7 +112,7 @@ class Connection(sqlite3.Connection):
     def _join(self, name: str) -> None:
         """Open the database that the running program calls `name`."""
         self._connect(*_located(name, self._session.options.get("uri", False)))
-        disk_of(here.surroundings).connections[noted(self)] = self.happysim_database.descriptors
+        disk_of(here.sandbox).connections[noted(self)] = self.happysim_database.descriptors
 
     def _open(self) -> None:
         if self._opener is not None and not self._session.is_closed:
@@ -148,7 +148,7 @@ class Connection(sqlite3.Connection):
                 session.timeout = int((digits and digits[0]) or 0) / 1000
             sql = f"select {round(session.timeout * 1000)} as timeout"
         elif name == "database_list":
-            root = disk_of(here.surroundings).overlay.root
+            root = disk_of(here.sandbox).overlay.root
             sql = f"select seq, name, replace(file, '{root}', '') as file from pragma_database_list"
         run(sql, parameters)
 
@@ -158,7 +158,7 @@ class Connection(sqlite3.Connection):
             return
         found = _FILE_NAME.search(sql)
         if found is None or (found[1] == "?" and not isinstance(parameters, list | tuple)):
-            refuse(
+            reject(
                 f"computes the file of {word.upper()} in SQL",
                 "pass it as a string literal or a ? parameter",
             )
@@ -229,7 +229,7 @@ class Connection(sqlite3.Connection):
 
     def backup(self, target: Any, **how: Any) -> None:
         if not isinstance(target, Connection):
-            refuse("backs up into a connection of its own class", "use sqlite3.connect()")
+            reject("backs up into a connection of its own class", "use sqlite3.connect()")
         self._open()
         target._open()
         copy = partial(super().backup, target, **how | {"progress": _progress(how.get("progress"))})
@@ -247,7 +247,7 @@ class Connection(sqlite3.Connection):
             self._session.databases[0] = Database()
 
     def blobopen(self, *args: Any, **how: Any) -> Any:
-        refuse("opens a SQLite blob as a file", "read and write it with SQL statements")
+        reject("opens a SQLite blob as a file", "read and write it with SQL statements")
 
     def close(self) -> None:
         self._session.check_thread()
@@ -288,7 +288,7 @@ def _progress(given: Any) -> Callable[[int, int, int], None]:
     def progress(status: int, remaining: int, total: int) -> None:
         # Python would sleep in real time, and retry forever.
         if status in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED):
-            refuse("backs up a database that is locked", "end the open transactions first")
+            reject("backs up a database that is locked", "end the open transactions first")
         if given is not None:
             given(status, remaining, total)
 

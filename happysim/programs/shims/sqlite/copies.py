@@ -113,7 +113,7 @@ def _detect_types(connection: sqlite3.Connection) -> int:
 def _only_reads(file: str, action: int, *details: Any) -> int:
     """Keep a program from writing the real file by a reference that was not replaced by a copy."""
     if action not in _READS and (threads := threads_here()) is not None:
-        threads.loop.refuse(
+        threads.loop.reject(
             f"would change the real {file}, through a connection that cannot be replaced by a copy",
             "keep the connection in a global or an attribute, or connect inside the program",
         )
@@ -180,7 +180,7 @@ class _Original:
         try:
             made._join(self.file or ":memory:")
         except IsReal:
-            threads_here().loop.refuse(
+            threads_here().loop.reject(
                 f"would share its connection to {self.file} with other runs",
                 "name that file in program(..., folder=...)",
             )
@@ -218,7 +218,7 @@ class _Original:
     def value_of(self, sql: str, *parameters: Any) -> Any:
         """Return the one value of a query, which the original runs."""
         if not _is_usable(self.real):
-            threads_here().loop.refuse(
+            threads_here().loop.reject(
                 "calls a SQL function that was registered before it started, on another real "
                 "thread",
                 "connect with check_same_thread=False, or inside the program",

@@ -15,7 +15,7 @@ from happysim.programs.shims.sqlite.session import (
     is_busy,
     is_write,
     noted,
-    refuse,
+    reject,
     threads_here,
 )
 
@@ -112,7 +112,7 @@ class Cursor(sqlite3.Cursor):
                 return fetch()
         except sqlite3.OperationalError as error:
             if is_busy(error) and session.timeout > 0:
-                refuse(
+                reject(
                     "has to wait for a lock while it fetches the rows of RETURNING",
                     "run the statement in a transaction",
                 )

@@ -11,7 +11,7 @@ from hashlib import blake2b
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from happysim.programs.shims.files.overlay import NotEmulated
-from happysim.programs.shims.files.virtual_disk import Folder
+from happysim.programs.shims.files.virtual_disk import VirtualDisk
 from happysim.programs.shims.sqlite.database_file import BESIDE, without_counters
 from happysim.sandbox.intercept import sandboxed
 
@@ -75,7 +75,7 @@ class FileDatabase(Database):
 
     descriptors = len(BESIDE)
 
-    def __init__(self, folder: Folder, place: str) -> None:
+    def __init__(self, folder: VirtualDisk, place: str) -> None:
         super().__init__(place)
         self._folder, self.is_stale = folder, False
         self.name = place.removeprefix(folder.declared)
@@ -98,7 +98,7 @@ class FileDatabase(Database):
         return folder.content(self.place, node)[1]
 
 
-def locate(folder: Folder, name: str, is_uri: bool) -> tuple[Database, str]:
+def locate(folder: VirtualDisk, name: str, is_uri: bool) -> tuple[Database, str]:
     """Return the database that a program calls `name`, and the name to give to SQLite.
 
     Raises `IsReal` if the program may use the real file.
@@ -127,7 +127,7 @@ def locate(folder: Folder, name: str, is_uri: bool) -> tuple[Database, str]:
     return next(shared, SharedDatabase(place, real)), real
 
 
-def _on_disk(folder: Folder, name: str, only_reads: bool) -> tuple[Database, str]:
+def _on_disk(folder: VirtualDisk, name: str, only_reads: bool) -> tuple[Database, str]:
     overlay = folder.overlay
     try:
         path = folder.resolve(name)

@@ -63,21 +63,21 @@ def has_rows_left(cursor: sqlite3.Cursor) -> bool:
 
 def threads_here() -> Any:
     """Return the threads of the running program, or None outside of one."""
-    return getattr(getattr(here.surroundings, "loop", None), "threads", None)
+    return getattr(getattr(here.sandbox, "loop", None), "threads", None)
 
 
 def noted(made: Any) -> Any:
     """Register a connection or cursor with the running program: garbage may hold a lock."""
-    around: Any = here.surroundings
+    around: Any = here.sandbox
     if hasattr(around, "of_sqlite"):
         around.of_sqlite = around.of_sqlite or weakref.WeakSet()
         around.of_sqlite.add(made)
     return made
 
 
-def refuse(what: str, instead: str) -> None:
+def reject(what: str, instead: str) -> None:
     """Reject the running program."""
-    threads_here().loop.refuse(what, instead)
+    threads_here().loop.reject(what, instead)
 
 
 def _hashed(*parts: Any) -> str:
@@ -291,7 +291,7 @@ class Session:
 
     def _holders(self, connection: Any) -> list[Any]:
         places = {each.place for each in self.databases}
-        around: Any = here.surroundings
+        around: Any = here.sandbox
         return [
             (weakref.ref(each), each.in_transaction)
             for each in around.folder.connections

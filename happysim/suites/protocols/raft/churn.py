@@ -122,8 +122,8 @@ class _Churn:
             if not self.is_stopped:
                 action()
 
-        agenda = self.simulation.agenda
-        agenda.at(agenda.now + ns_of(seconds), unless_stopped)
+        event_queue = self.simulation.event_queue
+        event_queue.at(event_queue.now + ns_of(seconds), unless_stopped)
 
     def watch(self) -> None:
         """Poll for a new leader, and schedule its removal.
@@ -131,7 +131,7 @@ class _Churn:
         Polling is frequent enough to catch the leader's first messages in flight.
         """
         plan, random = self.plan, self.random
-        if self.simulation.agenda.now >= self.deadline:
+        if self.simulation.event_queue.now >= self.deadline:
             self.heal()  # The other nodes are not a quorum.
         elected = [name for name in leaders(self.simulation) if name != self.victim]
         if not elected:
@@ -166,7 +166,7 @@ class _Churn:
         else:
             faults = [Partition(side, rest, one_way=means == ONE_WAY)]
         self.victim, self.ends = name, [each.begin(simulation) for each in faults]
-        self.deadline = simulation.agenda.now + ns_of(self.plan.pace * (1.5 + random.unit()))
+        self.deadline = simulation.event_queue.now + ns_of(self.plan.pace * (1.5 + random.unit()))
         self.watch()
 
     def heal(self) -> None:
