@@ -65,12 +65,6 @@ class Mutant:
         return self.lines[-1]
 
     @property
-    def is_of_constant(self) -> bool:
-        """True if a constant is mutated. Its `name` then means little without the source line."""
-        body = ast.parse(self.before).body
-        return isinstance(body[0], ast.Expr) and isinstance(body[0].value, ast.Constant)
-
-    @property
     def name(self) -> str:
         """A description of the mutation that does not depend on line numbers."""
         again = f" (no. {self.repeat})" if self.repeat > 1 else ""

@@ -102,10 +102,6 @@ class Session:
         return backend.rest is Rest.READING and backend.is_synced and backend.status == wire.IDLE
 
     @property
-    def has_timeouts(self) -> bool:
-        return any(name != DEADLOCK for name, _ in self.timeouts)
-
-    @property
     def is_stateless(self) -> bool:
         has_state = self.may_have_state or self.prepared or self.has_temporary or self.deadlines
         return self.is_idle and not has_state
