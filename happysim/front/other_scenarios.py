@@ -11,6 +11,7 @@ from functools import cached_property
 
 from happysim.model.node import Node
 from happysim.model.note import Note, NoteKind, as_notes
+from happysim.model.program_node import is_program
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.check import explore
@@ -107,7 +108,7 @@ class _Other:
         """The report of a short search, or None if that cannot show what never runs."""
         if self._classes is None or capabilities(self.scenario.bounds.by).is_timed:
             return None
-        if any(kind.happysim_is_program or kind.happysim_external for kind in self._classes):
+        if any(is_program(kind) or kind.happysim_external for kind in self._classes):
             return None
         try:
             report = explore(self.scenario.afresh(), by=bfs(), max_worlds=_STATES_MAX)

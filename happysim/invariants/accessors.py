@@ -12,6 +12,7 @@ from happysim.content.freeze import freeze
 from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.shipped import default_accessor
 from happysim.model.node import Node
+from happysim.model.program_node import is_program
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
@@ -83,7 +84,7 @@ class Accessors:
     def _has(self, kind: type[Node], role: str) -> bool:
         accessor = self._accessor(kind, role)
         if not isinstance(accessor, str):
-            return accessor is not None and not kind.happysim_is_program
+            return accessor is not None and not is_program(kind)
         name = accessor.partition(".")[0]
         return name in kind.happysim_fields or hasattr(kind, name) or hasattr(kind, "__getattr__")
 

@@ -18,8 +18,7 @@ from happysim.model.actions import Action, declare
 from happysim.model.external_control import ExternalControl
 from happysim.model.foreign import Foreign, unwrapping
 from happysim.model.host_ping import HostPing, HostPong
-from happysim.model.program_control import ProgramControl
-from happysim.model.raised import Raised
+from happysim.model.program_node import is_program
 
 if TYPE_CHECKING:
     from happysim.model.host import Host
@@ -303,16 +302,9 @@ class Node:
     # Fields left out of texts, because the names of a program's states vary with the Python
     # version.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
-    happysim_is_program: ClassVar[bool] = False
     # Whether its steps are so expensive that a random run computes only the one that it takes.
     happysim_is_costly: ClassVar[bool] = False
-    happysim_control: ClassVar[ProgramControl | None] = None
     happysim_external: ClassVar[ExternalControl | None] = None
-    # For a program: the timer that stands for its next event. See
-    # `happysim.trace.divergence.changed_programs`.
-    happysim_goes_on: ClassVar[str] = ""
-    # For a node that runs several programs: their names, each with the prefix of its fields.
-    happysim_members: ClassVar[dict[str, str]] = {}
 
     if TYPE_CHECKING:
         # Only the views from `world.nodes(Store)` have these, but they are typed as the node class.
@@ -328,7 +320,7 @@ class Node:
             raise ProtocolError(f"{cls.__name__}.{taken}: {_TAKEN[taken]}")
         _own_defaults(cls)
         # Each check makes a class for its programs, which mostly inherits all fields.
-        if not cls.happysim_is_program or inspect.get_annotations(cls):
+        if not is_program(cls) or inspect.get_annotations(cls):
             dataclass(eq=False)(cls)
         declared = dataclasses.fields(cls)
         cls.happysim_fields = tuple(each.name for each in declared if each.name != "name")
@@ -357,20 +349,6 @@ class Node:
     def happysim_assumption(cls) -> str:
         """Return the assumption that verdicts must state for nodes of this class, or ""."""
         return ""
-
-    @classmethod
-    def happysim_held_fixed(cls) -> Sequence[str]:
-        """For programs: return the bounds within which their behaviour was varied."""
-        return ()
-
-    @classmethod
-    def happysim_gap(cls) -> str:
-        """Describe the choices that were too many to try, which rules out `Holds`, or return ""."""
-        return ""
-
-    def happysim_deadlock(self) -> Raised | None:
-        """For a program: return its deadlock if it would stay in this state forever, or None."""
-        return None
 
     def on_start(self, host: Host) -> None:
         """Run when the node starts, and again after each restart. Does nothing by default."""

@@ -12,6 +12,7 @@ from urllib.parse import quote
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.model.host import seconds_pair
 from happysim.model.node import Node
+from happysim.model.program_node import is_program
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
 from happysim.real.links import Wiring
@@ -119,7 +120,7 @@ def _processes(given: tuple[Any, ...]) -> dict[str, NodeProcess]:
         )
     found = {str(each.name): each for each in listed if isinstance(each, NodeProcess)}
     for name, each in found.items():
-        if each.kind.happysim_is_program:
+        if is_program(each.kind):
             raise SpawnError(f"spawn: {name} is an asyncio program; run it with asyncio.run")
     return found
 

@@ -10,6 +10,7 @@ from typing import Any
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.latency import Latency, exponential
+from happysim.model.program_node import is_program
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
 from happysim.sim.faults.early_crashes import EarlyCrashes
 from happysim.sim.runtime.cluster import optional
@@ -137,7 +138,7 @@ def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
     process = live.first_process
     has_disk = any(each.disk.names for each in (process, *process.upgrades))
     is_exposed = has_disk or process.faults.partial_sends > 0
-    return is_exposed and fault.node in ("", live.name) and not live.kind.happysim_is_program
+    return is_exposed and fault.node in ("", live.name) and not is_program(live.kind)
 
 
 def _check_fault(fault: object, what: str) -> None:

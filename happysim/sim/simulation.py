@@ -27,6 +27,7 @@ from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.model.link import Link
 from happysim.model.network import reject_causal
+from happysim.model.program_node import ProgramNode
 from happysim.model.script import Response
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.controls import Controls
@@ -316,7 +317,8 @@ class Simulation(Controls):
             and self.cluster.is_terminal
         ):
             for live in self.nodes:
-                live.raised = live.node.happysim_deadlock()
+                node = live.node
+                live.raised = node.happysim_deadlock() if isinstance(node, ProgramNode) else None
             self._note_end()
         if self._checker is not None and self.broken is None:
             self._checker.check_final()
@@ -397,7 +399,7 @@ def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
     timed = in_form(world)
     if timed is world or "programs" in timed.tables.names:
         return list(plans)
-    names = [each.name for each in timed.nodes() if each.happysim_is_program]
+    names = [each.name for each in timed.nodes() if isinstance(each, ProgramNode)]
     found = []
     for plan in plans:
         if getattr(plan.fault, "node", "") == "programs":

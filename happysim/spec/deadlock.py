@@ -8,6 +8,7 @@ from typing import Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
+from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
 from happysim.spec.property import Answer, Property, PropertyError, always, quiescent
 from happysim.spec.scenario import ScenarioLike
@@ -93,7 +94,7 @@ def no_deadlock(
 
 def _has_clients(world: World) -> bool:
     """Return whether a script, a program or a recorded call defines what it means to finish."""
-    has_programs = any(each[0].happysim_is_program for each in world.node_classes.values())
+    has_programs = any(is_program(each[0]) for each in world.node_classes.values())
     return has_programs or bool(world.script_calls or world.history.lanes)
 
 
@@ -112,7 +113,7 @@ def _unanswered(world: World) -> Iterator[str]:
 
 def _blocked_programs(world: World) -> Iterator[Raised]:
     for name, (kind, *_) in world.node_classes.items():
-        if kind.happysim_is_program and (blocked := world[name].happysim_deadlock()) is not None:
+        if is_program(kind) and (blocked := world[name].happysim_deadlock()) is not None:
             yield blocked
 
 

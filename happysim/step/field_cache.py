@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 from happysim.content.freeze import Frozen, freeze_attributes, thaw
 from happysim.errors import DeterminismError, HappysimError
 from happysim.model.actions import Action
+from happysim.model.program_node import is_program
 from happysim.step.local_step import ADVICE, UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
 from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
@@ -41,7 +42,7 @@ def can_cache(process: Process) -> bool:
         return False
     kind = process.kind
     is_traced = "run" in vars(process)  # Coverage traces the calls of this method.
-    is_plain = not (kind.happysim_is_program or kind.happysim_external or is_traced)
+    is_plain = not (is_program(kind) or kind.happysim_external or is_traced)
     return is_plain and len(kind.happysim_fields) > 1 and can_track(kind)
 
 

@@ -32,6 +32,7 @@ from happysim.model.choice import Faults
 from happysim.model.disk import DiskFault
 from happysim.model.host import Host, picks_text
 from happysim.model.node import Node
+from happysim.model.program_node import is_program, is_searched_program
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer
 from happysim.sandbox.determinism import run_shifted
@@ -90,7 +91,7 @@ class NodeProcess:
         self.disk = NodeDisk(self.kind, self.made_with, self.site, self.faults)
         # A program crashes at its own awaits, not at the syncs of the node that runs it.
         self._has_crash_points = (
-            self.faults.crashes > 0 and self._may_crash and not self.kind.happysim_is_program
+            self.faults.crashes > 0 and self._may_crash and not is_program(self.kind)
         )
         kinds = [kind for name, kind in self.faults.upgrades if name == self.name]
         plain = replace(self.faults, upgrades=()) if kinds else self.faults
@@ -271,7 +272,7 @@ class NodeProcess:
             if name is None:
                 self._check_unknown(event)
                 return [Outcome(state)]
-        elif event.kind == "fire" and self.kind.happysim_goes_on:
+        elif event.kind == "fire" and is_searched_program(self.kind):
             name = self._handler_of(event, state) or ""
             self._calls[name] = 1
             return self._refusal(name).run(outcomes_of_programs, self, state, self._where(name))
@@ -329,7 +330,7 @@ class NodeProcess:
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
         made = self._run_once(state, event, name, picks)
         # A program's steps are cached, and have their own audit.
-        if self._is_checked(name) and not self.kind.happysim_is_program:
+        if self._is_checked(name) and not is_program(self.kind):
             again = run_shifted(partial(self._run_once, state, event, name, picks))
             if again[0] != made[0]:
                 raise DeterminismError(self._difference(name, made[0], again[0]))

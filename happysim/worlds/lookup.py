@@ -15,6 +15,7 @@ from happysim.errors import NoClock, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.host import FULL
 from happysim.model.network import Inbox
+from happysim.model.program_node import is_searched_program
 from happysim.model.raised import Misused
 from happysim.step.local_step import Event, NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
@@ -50,7 +51,7 @@ def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int
     tables: Any = world.tables
     slot = tables.slot_of.get(wanted.node, -1)
     kind = tables.fixed_kinds[slot] if slot >= 0 else None
-    if kind is None or not kind.happysim_goes_on or wanted.kind not in _RUN_PROGRAMS:
+    if not is_searched_program(kind) or wanted.kind not in _RUN_PROGRAMS:
         return _find_listed(world, wanted)
     state, inbox = tables.cells[slot].values[world.cells[slot]]
     with tables.programs.following(wanted.choosing):
@@ -82,7 +83,7 @@ def run_again(world: World, slot: int, choice: Choice) -> None:
 def take_again(world: World, choice: Choice) -> None:
     """Let the program of the enabled `choice` take that step once, even if it is cached."""
     slot = world.tables.slot_of[choice.node]
-    if getattr(world.tables.fixed_kinds[slot], "happysim_goes_on", ""):
+    if is_searched_program(world.tables.fixed_kinds[slot]):
         find_uncached(world, choice)
     else:
         run_again(world, slot, choice)

@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import Node
+from happysim.model.program_node import is_program
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.worlds.views.nodes_by_name import NodesByName
 
@@ -78,7 +79,7 @@ class Past(Generic[_T]):
 
     def covers(self, kind: type[Node]) -> bool:
         """For the engine: return whether nodes of this class are given to `update`."""
-        if kind.happysim_is_program:
+        if is_program(kind):
             return False
         return issubclass(kind, self._of) if isinstance(self._of, type) else self._of(kind)
 

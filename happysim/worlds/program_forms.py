@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from happysim.errors import NotReproduced, ScenarioError
 from happysim.model.choice import OF_HANDLERS, Choice
 from happysim.model.node import TIMED
-from happysim.model.raised import Raised
+from happysim.model.program_node import ProgramNode
 from happysim.worlds.lookup import find, find_uncached, run_again
 from happysim.worlds.world import World
 
@@ -37,7 +37,8 @@ def in_form(world: World, form: str = TIMED) -> World:
 def deadlock_in(world: World) -> str | None:
     """Describe the deadlock if a program is blocked and no step, restart or heal is enabled."""
     nodes = world.own_nodes() if world.tables.has_programs else ()
-    wrong: Raised | None = next(filter(None, (each.happysim_deadlock() for each in nodes)), None)
+    found = (each.happysim_deadlock() for each in nodes if isinstance(each, ProgramNode))
+    wrong = next(filter(None, found), None)
     return wrong.reason if wrong is not None and world.is_terminal else None
 
 

@@ -33,6 +33,7 @@ from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import BUDGETS, Choice, Faults, Kind
 from happysim.model.network import Delivery
 from happysim.model.node import Node
+from happysim.model.program_node import ProgramNode, members_of
 from happysim.model.script import Operation, Request, Script
 from happysim.model.topology import Network
 from happysim.step.local_step import NEW, NodeState
@@ -276,7 +277,8 @@ class World(WorldParts, NodesByName):
         """Return a view of the node called `name`. Raises `ScenarioError` if there is none."""
         slot = self.tables.slot_of.get(name)
         if slot is None:
-            members = {each: node for node in self.own_nodes() for each in node.happysim_members}
+            programs = [node for node in self.own_nodes() if isinstance(node, ProgramNode)]
+            members = {each: node for node in programs for each in node.happysim_members}
             if name in members:
                 member: NodeView = members[name].happysim_member(name)
                 return member
@@ -310,7 +312,7 @@ class World(WorldParts, NodesByName):
         return tuple(
             each
             for node in self.own_nodes(kind)
-            for each in [self[name] for name in node.happysim_members] or [node]
+            for each in [self[name] for name in members_of(node)] or [node]
         )
 
     def own_nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:

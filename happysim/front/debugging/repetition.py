@@ -10,6 +10,7 @@ from typing import Any, Protocol, cast
 from happysim.content.freeze import Frozen, thaw
 from happysim.errors import HappysimError, ProtocolError
 from happysim.model.choice import Choice, Kind
+from happysim.model.program_node import is_program
 from happysim.model.script import LiveScript
 from happysim.programs.observing.instances import Instances, moves_in
 from happysim.programs.states.replay import Diverged
@@ -95,7 +96,7 @@ class Repetition:
                     process._refusal.run(live.start)
                 for answer in state.answers:  # The scenario has taken steps with `after`.
                     process._refusal.run(live.answer, thaw(answer))
-            elif state.status != NEW and not process.kind.happysim_is_program:
+            elif state.status != NEW and not is_program(process.kind):
                 with suppress(ProtocolError):  # It reads a clock, so `after` has started it.
                     repeat_handler(process, process.initial(), Event("start"), "", observed)
 
@@ -114,7 +115,7 @@ class Repetition:
             if isinstance(process, ScriptProcess):
                 if has_raised or _has_advanced(state, _state(self.run.worlds[step], slot)):
                     self._answer(step, process, process.answer_in(event))
-            elif process.kind.happysim_is_program:
+            elif is_program(process.kind):
                 programs = cast("Any", tables.programs).states.values()
                 for states, move in moves_in(programs, partial(take_again, world, choice)):
                     self.programs.repeat(states, move, self.observer.during(step, Part.PROGRAM))

@@ -17,6 +17,7 @@ from happysim.content.edits import How
 from happysim.content.plain_text import plain
 from happysim.front.options import UsageError
 from happysim.model.choice import Choice
+from happysim.model.program_node import members_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised, sent_at
 from happysim.trace.render.captions import Look, captions, states_of
@@ -126,7 +127,7 @@ def _lines(world: World) -> Iterator[tuple[str, _Cell]]:
     programs = {
         (node.name, f"{prefix}_tasks"): (name, "tasks")
         for node in world.own_nodes()
-        for name, prefix in node.happysim_members.items()
+        for name, prefix in members_of(node).items()
     }
     for fact in facts_of(world.tables, world.cells, world.ledger):
         node, name, value = fact
@@ -152,7 +153,7 @@ def _edits(run: Run, number: int) -> list[_Cell]:
 def _classes(world: World) -> list[tuple[str, str]]:
     """Return the name and class of each node. Nodes of one class share a table."""
     classes = {name: kinds[0].__name__ for name, kinds in world.node_classes.items()}
-    programs = [name for node in world.own_nodes() for name in node.happysim_members]
+    programs = [name for node in world.own_nodes() for name in members_of(node)]
     nodes = [(name, classes.get(name, "Script")) for name in world.tables.names]
     return [*((name, "program") for name in programs if name not in world.tables.names), *nodes]
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from happysim.model.node import Handlers, Node
+from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Raised
 from happysim.programs.errors import Stuck
 from happysim.programs.states.local_state import LocalState
@@ -32,10 +33,9 @@ def _shown(name: str) -> property:
     return property(lambda self: getattr(ProgramView(self._states, self.happysim_local()), name))
 
 
-class Member(Node):
+class Member(ProgramNode, Node):
     """A program as a node. It accepts every message. `own` is the name of its local state."""
 
-    happysim_is_program: ClassVar[bool] = True
     _states: ClassVar[TransitionCache]
 
     tasks: tuple[str, ...] = ()
@@ -56,10 +56,6 @@ class Member(Node):
         at = vars(error)["happysim_place"]
         message = getattr(error, "happysim_waits", f"{type(error).__name__}: {error}")
         return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
-
-    @classmethod
-    def happysim_where(cls, handler: str, name: str) -> str:
-        return f"program {name}"
 
     @classmethod
     def of(cls, states: TransitionCache, **held: Any) -> Any:

@@ -19,6 +19,7 @@ from happysim.model.host import Host
 from happysim.model.node import ONE_NODE, TIMED, Node, durable, on
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
+from happysim.model.program_node import ProgramNode
 from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import ProgramConfig, in_one_world
 from happysim.programs.schedulers.members import joint, timed
@@ -54,14 +55,13 @@ def _of_the_only(name: str) -> property:
     return property(lambda self: getattr(self.happysim_member(self.name), name))
 
 
-class Program(Node):
+class Program(ProgramNode, Node):
     """The state of all programs: the position of their tasks, and the enabled events.
 
     Each event is one step, and one choice of the search.
     """
 
-    happysim_goes_on: ClassVar[str] = "next"
-    happysim_is_program: ClassVar[bool] = True
+    happysim_is_searched: ClassVar[bool] = True
     happysim_is_costly: ClassVar[bool] = True
     happysim_config: ClassVar[ProgramConfig]
     _system: ClassVar[ProgramSearch]
@@ -154,10 +154,6 @@ class Program(Node):
 
     app, arguments, globals = map(_of_the_only, ("app", "arguments", "globals"))
     read, result, is_done, files = map(_of_the_only, ("read", "result", "is_done", "files"))
-
-    @classmethod
-    def happysim_where(cls, handler: str, name: str) -> str:
-        return f"program {name}"
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:

@@ -18,6 +18,7 @@ from typing import Any
 
 from happysim.kernel.contract import Exploration
 from happysim.model.note import NoteKind, info, kind_of
+from happysim.model.program_node import is_searched_program, members_of
 from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
@@ -62,7 +63,7 @@ _RUNS_WITHOUT = {
 
 def has_programs(scenario: Scenario) -> bool:
     """Return whether `ProgramRounds` can search `scenario`."""
-    return any(each.kind.happysim_goes_on for each in _nodes(scenario))
+    return any(is_searched_program(each.kind) for each in _nodes(scenario))
 
 
 def _nodes(scenario: Scenario) -> list[NodeProcess]:
@@ -127,7 +128,7 @@ class ProgramRounds:
                 last = self._search_narrowed(worlds)
                 if self._is_decided:  # Keep only its counts: a pass in it proves nothing.
                     return replace(report, worlds=last.worlds, steps=last.steps, depth=last.depth)
-            elif any(len(each.kind.happysim_members) > 2 for each in _nodes(self.scenario)):
+            elif any(len(members_of(each.kind)) > 2 for each in _nodes(self.scenario)):
                 return report  # In a larger cluster, the first narrowed search pays best.
         if has_live_runs(self.tables):
             self._complete_runs(report, worlds, is_last)

@@ -14,6 +14,7 @@ from functools import partial
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import Inbox
+from happysim.model.program_node import is_searched_program
 from happysim.search.runs.walk import Drawing, Enabled, Picker, PlainWalks
 from happysim.step.local_step import Event
 from happysim.worlds.tables.joint_tables import JointTables
@@ -162,7 +163,7 @@ def _plans(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator[Move
     def uncached(event: Event, choice: Choice, cost: int) -> _Planned:
         return own(choice, cost, partial(tables.effects_of, slot, state, event, choice, cost))
 
-    is_program = bool(getattr(tables.fixed_kinds[slot], "happysim_goes_on", ""))
+    is_program = is_searched_program(tables.fixed_kinds[slot])
     for number in tables.network.heads(inbox) if tables.receives(slot, state) else ():
         envelope = tables.envelopes.values[number]
         choice = Choice(Kind.DELIVER, name, tables.names[envelope.source], envelope.text)

@@ -34,6 +34,7 @@ from happysim.model.disk import (
     tears,
     unsynced_after,
 )
+from happysim.model.program_node import is_program
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.sim.runtime.values import SHARED, hints_of, promise_of
 from happysim.step.local_step import AT_RESTART, NodeState
@@ -255,7 +256,7 @@ class LiveDisk:
         made = self._process.disk.made
         budgets = (budget,) if budget else AT_RESTART
         found = restarts(self._names, self._synced, self._now, made, budgets)
-        if self._process.kind.happysim_is_program:  # Its other fields belong to the engine.
+        if is_program(self._process.kind):  # Its other fields belong to the engine.
             found = (each for each in found if each.address.partition("[")[0] in ("", "file"))
         return [each for each in found if address in ("", each.address)]
 

@@ -15,6 +15,7 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
+from happysim.model.program_node import ProgramNode
 from happysim.sim.runtime.changed_fields import STATUS, TIMERS
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
@@ -171,7 +172,7 @@ class LiveWorld(NodesByName):
         live = self._cluster.processes.get(name)
         if not isinstance(live, LiveNode):
             for node in self.nodes():
-                if name in node.happysim_members:
+                if isinstance(node, ProgramNode) and name in node.happysim_members:
                     member: LiveView = node.happysim_member(name)
                     return member
             raise ScenarioError(self._unknown(name))

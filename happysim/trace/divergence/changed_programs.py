@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 
 from happysim.model.node import ONE_NODE
+from happysim.model.program_node import is_searched_program
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.trace.file.format import Trace
@@ -17,7 +18,7 @@ _OF_ONE_NODE = re.compile(r"fire (\S+) next( choosing .*)?")
 def programs_of(world: World) -> frozenset[str]:
     """Return the names of the nodes whose timer stands for the next event of a program."""
     nodes = [each for each in world.tables.processes if isinstance(each, NodeProcess)]
-    return frozenset(each.name for each in nodes if each.kind.happysim_goes_on)
+    return frozenset(each.name for each in nodes if is_searched_program(each.kind))
 
 
 def as_saved(prop: Property, trace: Trace) -> Property:

@@ -19,6 +19,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.content.names import Name
 from happysim.errors import FreezeError
 from happysim.model.choice import unlimited
+from happysim.model.program_node import ProgramNode, is_program
 from happysim.search.schedule import Run
 from happysim.step.local_step import NodeState, ScriptState, is_response, response_parts
 from happysim.step.process import NodeProcess
@@ -77,7 +78,7 @@ def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
         if isinstance(state, ScriptState):
             answers = [value_of(each) for each in state.answers]
             clients.append([process.name, {"answers": answers, "waiting": state.waiting}])
-        elif isinstance(process, NodeProcess) and not process.kind.happysim_is_program:
+        elif isinstance(process, NodeProcess) and not is_program(process.kind):
             texts = world.tables.state_text(slot, world.state_number(slot))
             nodes.append([process.name, _node(process.at(state), state, texts)])
     left = world.faults_left
@@ -121,7 +122,7 @@ def _node(
 
 def _programs(world: World) -> Iterator[list[Any]]:
     for node in world.own_nodes():
-        for name in (node.happysim_members or [node.name]) if node.happysim_is_program else ():
+        for name in (node.happysim_members or [node.name]) if isinstance(node, ProgramNode) else ():
             program = world[name]
             try:
                 result = value_of(freeze(program.result))

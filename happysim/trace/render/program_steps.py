@@ -9,6 +9,7 @@ from typing import Any
 from happysim.content.freeze import thaw
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
+from happysim.model.program_node import ProgramNode, members_of
 from happysim.model.program_step import Activity, ProgramStep
 from happysim.model.raised import Details, Stack
 from happysim.search.schedule import Run
@@ -25,12 +26,10 @@ def step_of(choice: Choice, before: World, after: World | None) -> ProgramStep |
         return None
     node, moved = (_node(each, choice.node) for each in (before, after))
     is_between = choice.kind in (Kind.PARTITION, Kind.HEAL) and tables.joint
-    if not is_between and (
-        node is None or (choice.kind is not Kind.FIRE and node.happysim_members)
-    ):
+    if not is_between and (node is None or (choice.kind is not Kind.FIRE and members_of(node))):
         return None
     message = None
-    if choice.source and not node.happysim_goes_on:
+    if choice.source and not node.happysim_is_searched:
         ends = tables.slot_of[choice.source], tables.slot_of[choice.node]
         message = thaw(tables.envelopes.values[tables.envelopes.with_text(*ends, choice.what)][2])
     return tables.programs.step_of(choice, node, moved, message)
@@ -43,7 +42,9 @@ def steps_of(run: Run) -> Iterator[ProgramStep | None]:
 
 def _node(world: World | None, name: str) -> Any:
     nodes = () if world is None else world.own_nodes()
-    return next((each for each in nodes if each.name == name and each.happysim_is_program), None)
+    return next(
+        (each for each in nodes if each.name == name and isinstance(each, ProgramNode)), None
+    )
 
 
 def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Activity], str]:
@@ -55,7 +56,7 @@ def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Act
     tables, found = run.worlds[0].tables, dict[int, Activity]()
     if tables.programs is None:
         return found, ""
-    nodes = {each.name for each in run.worlds[0].own_nodes() if each.happysim_is_program}
+    nodes = {each.name for each in run.worlds[0].own_nodes() if isinstance(each, ProgramNode)}
     with tables.programs.observing() as observation:
         for number, (choice, world) in enumerate(zip(run.schedule, run.worlds, strict=False), 1):
             if choice.node not in nodes or choice.kind not in _RUN_CODE:
@@ -72,14 +73,14 @@ def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Act
 
 def columns_of(world: World) -> tuple[str, ...]:
     """Return the names of all processes, with the programs of a node in its place."""
-    members = {node.name: node.happysim_members for node in world.own_nodes()}
+    members = {node.name: members_of(node) for node in world.own_nodes()}
     return tuple(each for name in world.tables.names for each in members.get(name) or (name,))
 
 
 def down_programs(world: World) -> set[str]:
     """Return those of several programs that have crashed."""
-    begun = [node for node in world.own_nodes() if node.happysim_members and node.state]
-    views = [world[name] for node in begun for name in node.happysim_members]
+    begun = [node for node in world.own_nodes() if members_of(node) and node.state]
+    views = [world[name] for node in begun for name in members_of(node)]
     return {each.name for each in views if not each.is_up and not each.is_done}
 
 
@@ -90,8 +91,8 @@ def logged_in(world: World) -> list[Stack]:
 
 def programs_in(world: World) -> list[str]:
     """Return the names of the programs of `world`."""
-    programs = [each for each in world.own_nodes() if each.happysim_is_program]
-    return [name for each in programs for name in each.happysim_members or [each.name]]
+    programs = [each for each in world.own_nodes() if isinstance(each, ProgramNode)]
+    return [name for each in programs for name in members_of(each) or [each.name]]
 
 
 def servers_in(world: World) -> list[str]:

@@ -23,6 +23,7 @@ from typing import Any
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.choice import Choice, Faults
 from happysim.model.network import CausalClock, Delivery, Inbox, Stamp
+from happysim.model.program_node import is_program
 from happysim.model.topology import Network
 from happysim.step.local_step import Event
 from happysim.step.process import NodeProcess, Process
@@ -153,9 +154,7 @@ def _check_supported(
             f"symmetric=, {_INSTEAD}"
         )
     for each in processes:
-        if isinstance(each, NodeProcess) and (
-            each.kind.happysim_is_program or each.kind.happysim_external
-        ):
+        if isinstance(each, NodeProcess) and (is_program(each.kind) or each.kind.happysim_external):
             raise ScenarioError(
                 f"{each.name} is a program or an external node, and a causal() network connects "
                 f"only nodes and client scripts; remove it, {_INSTEAD}"

@@ -21,6 +21,7 @@ from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
 from happysim.model.note import joined, unexplored
 from happysim.model.program_control import RunsDiffer
+from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
 from happysim.step.field_cache import FieldCache, can_cache
@@ -105,8 +106,7 @@ class LocalSteps:
     @property
     def held_fixed(self) -> tuple[str, ...]:
         """Notes on the bounds within which programs were explored, and on omitted crashes."""
-        nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
-        found = [text for each in nodes for text in each.kind.happysim_held_fixed()]
+        found = [text for kind in self._program_kinds() for text in kind.happysim_held_fixed()]
         if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
             text = (
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
@@ -124,8 +124,11 @@ class LocalSteps:
     @property
     def gap(self) -> str:
         """Why the exploration is incomplete, so that no property can hold; empty if it is not."""
-        nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
-        return joined(each.kind.happysim_gap() for each in nodes)
+        return joined(kind.happysim_gap() for kind in self._program_kinds())
+
+    def _program_kinds(self) -> list[type[ProgramNode]]:
+        kinds = (each.kind for each in self.processes if isinstance(each, NodeProcess))
+        return [kind for kind in kinds if issubclass(kind, ProgramNode)]
 
     @property
     def allows(self) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from typing import Any
 from happysim.model.choice import Choice, Faults, Kind
 from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
+from happysim.model.program_node import ProgramNode
 from happysim.model.topology import Network
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.step.process import NodeProcess, Process
@@ -92,11 +93,14 @@ class Tables(LocalSteps):
         self._slots_of: dict[type[Node], tuple[int, ...]] = {}
         self.letter_lines = [LetterLines(self.envelopes, self.names, name) for name in self.names]
         self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
-        self.has_programs = any(kind and kind.happysim_is_program for kind in self.fixed_kinds)
+        program_kinds = [
+            kind for kind in self.fixed_kinds if kind and issubclass(kind, ProgramNode)
+        ]
+        self.has_programs = bool(program_kinds)
         self.costly_slots = frozenset(
             slot for slot, kind in enumerate(self.fixed_kinds) if kind and kind.happysim_is_costly
         )
-        controls = (kind.happysim_control for kind in self.fixed_kinds if kind)
+        controls = (kind.happysim_control for kind in program_kinds)
         self.programs = next(filter(None, controls), None)
         self.externals = {
             slot: kind.happysim_external

@@ -6,6 +6,7 @@ from typing import Any, NoReturn
 
 from happysim.content.freeze import Frozen
 from happysim.model.node import Node
+from happysim.model.program_node import members_of
 
 
 class NodesByName:
@@ -29,7 +30,7 @@ class NodesByName:
                 "write `node.name in world` or `node in world.nodes()`"
             )
         classes = self.node_classes
-        return name in classes or any(name in each[0].happysim_members for each in classes.values())
+        return name in classes or any(name in members_of(each[0]) for each in classes.values())
 
     def __iter__(self) -> NoReturn:
         # Yielding names, as a dict does, would make `isinstance(each, Lamp)` silently false.

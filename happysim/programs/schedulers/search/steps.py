@@ -44,7 +44,7 @@ def step_of(
     picks = picks_of(choice, ())
     if node is None or choice.kind is not Kind.FIRE:
         step = _of_world(choice, message)
-    elif not node.happysim_goes_on:
+    elif not node.happysim_is_searched:
         step = _of_timed(system, node)
     elif picked := picks_of(choice, node.options):
         step = _of_option(system, node.state, picked[0], moved.state if moved else "")

@@ -91,7 +91,7 @@ class JointSearch(ProgramSearch):
 class JointProgram(Member):
     """A program beside nodes. `state` names the global state, and is empty until they start."""
 
-    happysim_goes_on: ClassVar[str] = "next"
+    happysim_is_searched: ClassVar[bool] = True
     happysim_is_costly: ClassVar[bool] = True
     happysim_hidden: ClassVar[frozenset[str]] = frozenset({"own", "state"})
     _system: ClassVar[JointSearch]

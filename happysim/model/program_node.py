@@ -1,0 +1,61 @@
+"""`ProgramNode`: what the engine may ask of a node that runs unmodified programs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar
+
+from happysim.model.program_control import ProgramControl
+from happysim.model.raised import Raised
+
+
+class ProgramNode:
+    """The second base class, beside `Node`, of every node that runs programs.
+
+    Its names have a prefix, because properties read the program's own attributes from the node.
+    """
+
+    # The operations on all programs of the world. None until the node is in a world.
+    happysim_control: ClassVar[ProgramControl | None] = None
+    # True in a search, where the node's only timer stands for the next event of its programs.
+    happysim_is_searched: ClassVar[bool] = False
+    # For a node that runs several programs: their names, each with the prefix of its fields.
+    happysim_members: ClassVar[dict[str, str]] = {}
+
+    @classmethod
+    def happysim_where(cls, handler: str, name: str) -> str:
+        """Return the description of the program `name`, for error messages."""
+        return f"program {name}"
+
+    @classmethod
+    def happysim_held_fixed(cls) -> Sequence[str]:
+        """Return the bounds within which the behaviour of the programs was varied."""
+        return ()
+
+    @classmethod
+    def happysim_gap(cls) -> str:
+        """Describe the choices that were too many to try, which rules out `Holds`, or return ""."""
+        return ""
+
+    def happysim_member(self, name: str) -> Any:
+        """Return a read-only view of the program `name`, which is in `happysim_members`."""
+        raise KeyError(name)
+
+    def happysim_deadlock(self) -> Raised | None:
+        """Return the deadlock or failure to report if no further event happens, or None."""
+        return None
+
+
+def is_program(kind: type | None) -> bool:
+    """Return whether nodes of the class `kind` run programs."""
+    return kind is not None and issubclass(kind, ProgramNode)
+
+
+def is_searched_program(kind: type | None) -> bool:
+    """Return whether nodes of the class `kind` run programs in a search, not in a simulation."""
+    return kind is not None and issubclass(kind, ProgramNode) and kind.happysim_is_searched
+
+
+def members_of(node: object) -> Mapping[str, str]:
+    """Return `happysim_members` of a node or its class. It is empty for an ordinary node."""
+    return getattr(node, "happysim_members", {})
