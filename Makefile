@@ -69,13 +69,32 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		--output-file $(LOCK) pyproject.toml
 
 # The scripts left out here have their own targets.
-BENCHMARKS := $(filter-out %/verification.py %/mutation.py %/hazards.py benchmarks/corpus%,$(wildcard benchmarks/*.py))
+NOT_BENCHMARKS := verification mutation hazards corpus%
+BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildcard benchmarks/*.py)))))
 
-bench: $(READY) ## Run all benchmarks
-	@for script in $(BENCHMARKS); do \
-		echo "== $$script"; \
-		PYTHONPATH=. $(RUN) "$$script" || exit 1; \
-	done
+# The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.
+SIZE ?= small
+small_consistency := 2000
+small_explore := --quick
+small_find := --first 3 --seconds 3
+small_histories := --seconds 0.5
+small_kernels := --quick
+small_liveness := --dials 8
+small_on_dask := 5
+small_peers := 5
+small_races := --seconds 0.5
+small_reductions := --quick
+small_simulate := --quick
+small_smt := 1
+small_spawn := writes --writes 300
+small_startup := 3
+small_transactions := 10000
+
+bench: $(addprefix bench-,$(BENCHMARKS)) ## Run each benchmark on small inputs; bench-NAME runs one
+
+bench-%: $(READY)
+	@echo "== benchmarks/$*.py $($(SIZE)_$*)"
+	@PYTHONPATH=. $(RUN) benchmarks/$*.py $($(SIZE)_$*)
 
 # CORPUS holds arguments for the script, such as the name of one package. RELEASES is a folder
 # of scenarios for buggy and fixed releases.
