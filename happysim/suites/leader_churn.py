@@ -50,11 +50,6 @@ def churn(runs: int, seconds: float = SECONDS, latency: float = 0.02) -> Simulat
     return simulated(1, runs, until=seconds, faults=faults, calm=30.0, core="all")
 
 
-def server_names(size: int) -> tuple[str, ...]:
-    """Return `n1`, `n2`, ... for a cluster of `size` servers."""
-    return tuple(f"n{number}" for number in range(1, size + 1))
-
-
 @dataclass(frozen=True)
 class Text:
     """A state machine that appends each command, a word, to a text. `READ` changes nothing."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -18,20 +18,9 @@ from happysim.sim.faults.network import Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import randomly
 from happysim.spec.policy import Policy, capabilities
-from happysim.spec.property import always
 from happysim.suites.counters import faults_and_clocks
 from happysim.suites.protocols.environment import Environment, Plan, lan
-from happysim.suites.suite import Check
 from happysim.worlds.world import World
-
-
-def invariants(*functions: Callable[[World], bool | str]) -> dict[str, Check]:
-    """Return the checks that state each of `functions` with `always`, under its own name."""
-
-    def check(function: Callable[[World], bool | str]) -> Check:
-        return lambda scenario: always(scenario)(function)
-
-    return {each.__name__: check(each) for each in functions}
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,7 @@ from happysim.spec.property import eventually
 from happysim.suites import leader_churn
 from happysim.suites.clients import is_linearizable
 from happysim.suites.counters import Wrap, all_clients_finished, counter_clients
+from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.environment import Environment, Plan, lan
 from happysim.suites.suite import Case, Check
@@ -134,7 +135,7 @@ def cut_link_cases(
 
     `make` creates the world of `Timing.with_counters`. Clients must finish although nothing heals.
     """
-    first, *others = leader_churn.server_names(environment.size)
+    first, *others = server_names(environment.size)
     if timing.check_seconds is None or not others or not environment.allows(Partition()):
         return []
     cuts = {"one_link_cut": others[:1], "first_server_isolated": others}

@@ -16,7 +16,7 @@ from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Jump
 from happysim.sim.nemesis import at
 from happysim.spec.property import always, eventually, monitor, step_always
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants, monitors
 from happysim.suites.protocols.chain.scenarios import Chains, FailureReporter, client
 from happysim.suites.protocols.checks import stated

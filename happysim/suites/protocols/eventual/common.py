@@ -21,8 +21,8 @@ GUIDED_FAULTS = Faults(crashes=2, unsynced_loss=True, partitions=1, drops=2, dup
 SIMULATED_FAULTS = Faults(crashes=1, unsynced_loss=True)
 
 
-def server_names(suite: str, argument: str, count: int) -> tuple[str, ...]:
-    """Return the names of `count` servers. `argument` is the parameter that gave the count."""
+def letter_names(suite: str, argument: str, count: int) -> tuple[str, ...]:
+    """Return `a`, `b`, ... for `count` servers. Errors name the `argument` of `suite`."""
     if type(count) is not int or not 2 <= count <= len(ascii_lowercase):
         raise ScenarioError(f"suites.{suite}: {argument}={count!r}; give a number from 2 to 26")
     return tuple(ascii_lowercase[:count])

@@ -38,7 +38,7 @@ from happysim.suites.protocols.eventual.common import (
     SIMULATED_FAULTS,
     exhaustive_faults,
     in_flight_at_most,
-    server_names,
+    letter_names,
     simulations,
 )
 from happysim.suites.protocols.eventual.crdt_invariants import Plan
@@ -81,7 +81,7 @@ def crdt_store(
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    names = server_names("crdt_store", "stores", stores)
+    names = letter_names("crdt_store", "stores", stores)
     role = Role("crdt_store", CRDTStore, kind, options)
     if "nodes" in options and "nodes" not in role.given:
         raise ScenarioError("suites.crdt_store(nodes=...): write stores= for the number of stores")

@@ -41,7 +41,7 @@ from happysim.suites.protocols.eventual.common import (
     SIMULATED_FAULTS,
     exhaustive_faults,
     in_flight_at_most,
-    server_names,
+    letter_names,
     simulations,
 )
 from happysim.suites.protocols.roles import Role, check_options
@@ -93,7 +93,7 @@ def multi_leader(
     Raises:
         ScenarioError: If an argument is invalid.
     """
-    names = server_names("multi_leader", "nodes", nodes)
+    names = letter_names("multi_leader", "nodes", nodes)
     role = Role("multi_leader", MultiLeaderNode, kind, options)
     check_options("multi_leader", options, ("name", "peers"), role)
     cluster = _Cluster(role, names, Environment("multi_leader", nodes, faults, effort))

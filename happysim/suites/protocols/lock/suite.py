@@ -21,10 +21,10 @@ from happysim.search.strategies.guided import guided
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs
 from happysim.spec.property import always, eventually, monitor, step_always
+from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.lock import clients as scripts
 from happysim.suites.protocols.lock import single_server, table
-from happysim.suites.protocols.raft.clusters import server_names
 from happysim.suites.protocols.raft.nemesis import ALL_FAULTS, DECLARED_FAULTS, DrawnRuns, Nemesis
 from happysim.suites.protocols.raft.subject import check_count
 from happysim.suites.suite import Case, Check, Effort, Suite, check_effort

@@ -8,7 +8,7 @@ from typing import Any
 from happysim.model.choice import Faults
 from happysim.protocols.flexible_paxos import FlexiblePaxosNode
 from happysim.protocols.multi_paxos import MultiPaxosNode
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.multi_paxos.clusters import Cluster, flexible_clusters, given_cluster
 from happysim.suites.protocols.multi_paxos.searches import search_cases

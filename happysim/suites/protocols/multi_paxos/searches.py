@@ -11,22 +11,24 @@ from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
 from happysim.spec.linearizable import linearizable
-from happysim.spec.property import step_always
+from happysim.spec.property import always, step_always
 from happysim.suites.clients import send_requests
+from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.clusters import Cluster
 from happysim.suites.protocols.multi_paxos.workloads import (
     Workload,
     retrying_client,
 )
-from happysim.suites.protocols.peer_plan import PeerPlan, invariants
+from happysim.suites.protocols.peer_plan import PeerPlan
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
 # The invariants that only long runs can violate. The other invariants would only slow those down.
 _CORE: dict[str, Check] = {
     "state_machine_safety": partial(logs_agree, of=MultiPaxosNode),
-    **invariants(
+    **stated(
+        always,
         rules.single_leader_per_ballot,
         rules.safe_proposals,
         rules.chosen_in_one_ballot,
@@ -39,7 +41,8 @@ _CORE: dict[str, Check] = {
 _SAFETY: dict[str, Check] = {
     **_CORE,
     "promises_are_kept": lambda scenario: step_always(scenario)(rules.promises_are_kept),
-    **invariants(
+    **stated(
+        always,
         rules.learned_is_chosen,
         rules.leader_completeness,
         rules.state_matches_log,

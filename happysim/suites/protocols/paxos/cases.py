@@ -12,19 +12,21 @@ from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.protocols.paxos import PaxosNode, Propose
 from happysim.search.strategies.bfs import bfs
 from happysim.spec.linearizable import linearizable
-from happysim.spec.property import eventually, step_always
+from happysim.spec.property import always, eventually, step_always
 from happysim.suites.clients import send_requests
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
+from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.paxos import invariants as rules
-from happysim.suites.protocols.peer_plan import PeerPlan, Timing, invariants
+from happysim.suites.protocols.peer_plan import PeerPlan, Timing
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
 _SAFETY: dict[str, Check] = {
     "agreement": partial(agreement, of=PaxosNode),
     "promises_are_kept": lambda scenario: step_always(scenario)(rules.promises_are_kept),
-    **invariants(
+    **stated(
+        always,
         rules.validity,
         rules.learned_is_chosen,
         rules.safe_proposals,
@@ -35,7 +37,7 @@ _SAFETY: dict[str, Check] = {
 }
 _WITH_CLIENTS: dict[str, Check] = {
     **_SAFETY,
-    **invariants(rules.learners_respond),
+    **stated(always, rules.learners_respond),
     "linearizable": lambda scenario: linearizable(scenario, rules.WriteOnceRegister()),
 }
 _CLIENTS = ("c1", "c2", "c3", "late")

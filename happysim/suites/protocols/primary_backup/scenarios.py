@@ -18,7 +18,7 @@ from happysim.protocols.primary_backup import (
 from happysim.suites import leader_churn
 from happysim.suites.clients import send_requests
 from happysim.suites.counters import Counters
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
 from happysim.suites.protocols.replication import KeyedText, Timing
 from happysim.suites.protocols.roles import Role
 from happysim.worlds.world import World

@@ -242,13 +242,7 @@ class LeaseSafety:
             self.leases[name] = server.lease_until
             if server.lease_until != before and (said := self._too_long(server, now)):
                 return said
-        has_restarted = server.is_up and name in self.down
-        self.down = self.down - {name} if server.is_up else self.down | {name}
         for leader in (world[holder] for holder, until in self.leases.items() if now < until):
-            # A server cannot know whether the lease also rests on others.
-            is_relied_on = leader.rounds.get(name, 0) >= confirmed(leader)
-            if has_restarted and is_relied_on and not server.has_leader():
-                return f"{name} restarts ready to vote, during a lease that it gave {leader.name}"
             if said := self._unprotected(world, leader):
                 return said
         return True

@@ -10,12 +10,8 @@ from happysim.model.network import Delivery
 from happysim.model.node import Node
 from happysim.model.script import Script
 from happysim.protocols.raft import RaftNode, Role
+from happysim.suites.names import server_names
 from happysim.worlds.world import World
-
-
-def server_names(size: int) -> tuple[str, ...]:
-    """Return the names `n1`, `n2`, ... of `size` servers."""
-    return tuple(f"n{number}" for number in range(1, size + 1))
 
 
 def cluster(

@@ -19,9 +19,10 @@ from happysim.search.strategies.guided import guided
 from happysim.smt.prove import smt
 from happysim.spec.property import always
 from happysim.suites.clients import is_linearizable, send_requests, try_servers
+from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.raft import elections, membership, replication
-from happysim.suites.protocols.raft.clusters import cluster, max_term, server_names
+from happysim.suites.protocols.raft.clusters import cluster, max_term
 from happysim.suites.protocols.raft.rules import Rule
 from happysim.suites.protocols.raft.subject import Subject
 from happysim.suites.protocols.raft.workload import Writes

@@ -23,6 +23,7 @@ from happysim.sim.nemesis import at, randomly
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs
 from happysim.spec.property import eventually, monitor
+from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.raft import (
     clients,
@@ -33,7 +34,7 @@ from happysim.suites.protocols.raft import (
     workload,
 )
 from happysim.suites.protocols.raft.churn import LastingPartition
-from happysim.suites.protocols.raft.clusters import cluster, server_names
+from happysim.suites.protocols.raft.clusters import cluster
 from happysim.suites.protocols.raft.nemesis import (
     ALL_FAULTS,
     DECLARED_FAULTS,
