@@ -14,6 +14,7 @@ from happysim import (
 )
 from happysim.protocols.chain import Query, Reads, first_chain
 from happysim.suites import leader_churn
+from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants, monitors
 
 
@@ -23,7 +24,7 @@ def many_chains(
     master: type[ChainMaster] = ChainMaster,
     reads: str = "tail",
 ) -> World:
-    names = leader_churn.server_names(3)
+    names = server_names(3)
     settings = {"machine": leader_churn.Text(), "resend_seconds": 0.1, "has_leases": True}
     servers = [kind(name, first_chain(*names), Reads(reads), **settings) for name in names]
     keeper = master("master", names, check_seconds=0.4)

@@ -38,6 +38,7 @@ from happysim.protocols.chain import (
     first_chain,
 )
 from happysim.suites.clients import is_linearizable, send_requests
+from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants
 from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
 
@@ -83,7 +84,7 @@ def chain_of(  # noqa: PLR0913
     network: str = "duplicating",
 ) -> World:
     """Return a chain n1 (the head), n2, ..., with `spares` outside it, and the master."""
-    names = tuple(f"n{number}" for number in range(1, size + 1))
+    names = server_names(size)
     servers = [
         kind(name, first_chain(*names), Reads(reads), machine=machine) for name in (*names, *spares)
     ]

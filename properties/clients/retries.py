@@ -40,6 +40,7 @@ from happysim.protocols.primary_backup import PrimaryBackupServer, ViewService, 
 from happysim.protocols.requests import Refusal
 from happysim.sim.swarm import usual_faults
 from happysim.suites.counters import Add, Counters
+from happysim.suites.names import server_names
 from properties.support.blackout import Blackout
 
 COMMANDS = 20
@@ -73,7 +74,7 @@ def counting_up(
     node: type[Node] = RaftNode, client: type[ClusterClient] = ClusterClient, size: int = 3
 ) -> World:
     """One client increments a counter repeatedly, so its results must be 1, 2, 3, ..."""
-    names = tuple(f"n{number}" for number in range(1, size + 1))
+    names = server_names(size)
 
     def count() -> Iterator[Any]:
         cluster = client(names)
@@ -110,7 +111,7 @@ def a_node_counts_up(
     node: type[Node] = RaftNode, client: type[Teller] = Teller, size: int = 3
 ) -> World:
     """The client is a node, so it crashes as well as the servers."""
-    names = tuple(f"n{number}" for number in range(1, size + 1))
+    names = server_names(size)
     return World.of(*service(node, names), client("c", names))
 
 

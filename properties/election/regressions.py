@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from happysim import LeaderElection, RandomizedStrategy, World, always, reachable
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
 from properties.support.scripted_runs import (
     ScriptedRun,
     every_step,

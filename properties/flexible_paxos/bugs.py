@@ -31,8 +31,6 @@ from properties.multi_paxos.bugs.safety import (
     TrustsWhatItHolds,
 )
 from properties.multi_paxos.safety import (
-    ask,
-    client,
     cluster,
     leader_completeness,
     learned_is_chosen,
@@ -41,6 +39,7 @@ from properties.multi_paxos.safety import (
     rounds,
     single_leader_per_ballot,
 )
+from properties.support.log_clients import ask, client
 
 # -- quorums --------------------------------------------------------------------------------------
 

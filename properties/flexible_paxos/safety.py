@@ -12,7 +12,8 @@ from happysim.protocols.flexible_paxos import FlexiblePaxosNode, grid, listed, w
 from happysim.protocols.multi_paxos import MultiPaxosNode, Role
 from happysim.suites.protocols.multi_paxos.invariants import leaders_of
 from properties.multi_paxos import safety as multi_paxos
-from properties.multi_paxos.safety import ask, client, cluster, elect, rounds
+from properties.multi_paxos.safety import cluster, elect, rounds
+from properties.support.log_clients import ask, client
 
 GRID = grid([["n1", "n2"], ["n3", "n4"]])
 # n1 has two votes, so it forms a quorum with any one other server.

@@ -58,12 +58,12 @@ from happysim.protocols.lock import (
     WriteRefused,
 )
 from happysim.protocols.raft import Answered, ClientRequest, RaftNode
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.suites.counters import faults_and_clocks
 from happysim.suites.protocols.lock import table as rules
 from happysim.suites.protocols.lock.clients import acquire, give_up, nest, visit
 from happysim.suites.protocols.lock.table import tables_of
 from happysim.suites.protocols.raft import elect, max_term
-from properties.raft.safety import PLAIN
 from properties.support.sizes import sized
 
 # -- clients -------------------------------------------------------------------------------------
@@ -154,7 +154,7 @@ def locked(
 
 def searched(size: int, clients: Clients, *voters: str, **options: Any) -> World:
     """Return a cluster with the basic options for a search, which n1 leads in term 1."""
-    plain = {"no_op": False, "heartbeat_seconds": None} | PLAIN
+    plain = {"no_op": False, "heartbeat_seconds": None} | BASIC_OPTIONS
     return elect(locked(size, clients, **(plain | options)), "n1", *voters)
 
 

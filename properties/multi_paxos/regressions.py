@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from happysim import MultiPaxosNode, World, Write, always, bfs, bounded, reachable
-from happysim.suites.leader_churn import Text, server_names
+from happysim.suites.leader_churn import Text
+from happysim.suites.names import server_names
 from happysim.suites.protocols.multi_paxos import invariants as rules
-from properties.multi_paxos.safety import choose, client, cluster, elect, leader_completeness
+from properties.multi_paxos.safety import choose, cluster, elect, leader_completeness
 from properties.raft.leases import a_leader_goes_deaf, it_leads_just_while_it_hears
+from properties.support.log_clients import client
 from properties.support.scripted_runs import (
     ScriptedRun,
     every_step,

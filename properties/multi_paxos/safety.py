@@ -30,7 +30,6 @@ from happysim import (
     together,
 )
 from happysim.invariants import logs_agree
-from happysim.model.script import Operation
 from happysim.protocols.multi_paxos import (
     Accept,
     Accepted,
@@ -40,9 +39,10 @@ from happysim.protocols.multi_paxos import (
     Overwritten,
     Role,
 )
-from happysim.suites.clients import is_linearizable, no_request_is_dropped, send_requests
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.invariants import leaders_of, servers_of
+from properties.support import log_clients
+from properties.support.log_clients import ask, client
 from properties.support.partial_sends import with_partial_sends
 
 
@@ -69,16 +69,6 @@ def cluster(
         for number in range(1, size + 1)
     ]
     return World.of(*servers, *clients, **options)
-
-
-def client(name: str, *plan: tuple[str, Any]) -> Script:
-    """Return a client that sends one command after another, each given as (server, command)."""
-    return Script(name, send_requests, *((to, ClientRequest(command)) for to, command in plan))
-
-
-def ask(world: World, name: str) -> World:
-    """Return the world after the next request of the client `name` has arrived."""
-    return world.follow(f"invoke {name}", f"deliver {name} -> ")
 
 
 def repeats(server: str, command: Any) -> Iterator[Any]:
@@ -305,14 +295,7 @@ def open_slots_are_replicated(world: World) -> bool | str:
     return True
 
 
-@always(two_slots)
-def linearizable(world: World) -> bool | str:
-    """Linearizability: each command takes effect once, between its request and its response.
-
-    `NotLeader` describes only one copy of a request. So this applies only if the network does not
-    duplicate, or if a server that has sent it never leads again.
-    """
-    return is_linearizable(world, servers_of(world)[0].machine)
+linearizable = always(two_slots)(log_clients.linearizable)
 
 
 @always(asked_again)
@@ -326,19 +309,15 @@ def a_repeated_command_has_one_result(world: World) -> bool | str:
 @always(in_order)
 def no_command_is_dropped_silently(world: World) -> bool | str:
     """An outstanding command is in flight, accepted but not chosen, or has a response in flight."""
-    return no_request_is_dropped(world, is_pending)
+    return log_clients.no_command_is_dropped(world, log_entries)
 
 
-def is_pending(world: World, operation: Operation) -> bool:
-    """Return whether some server has accepted `operation`, and none knows it to be chosen."""
-    found = False
+def log_entries(world: World) -> Iterator[tuple[Any, bool]]:
+    """Yield each entry of each server, and whether that server has committed it."""
     for server in servers_of(world):
         for slot, entry in enumerate(server.log, 1):
-            if entry is not None and entry.operation == operation:
-                if slot <= server.chosen:
-                    return False
-                found = True
-    return found
+            if entry is not None:
+                yield entry, slot <= server.chosen
 
 
 safety = together(

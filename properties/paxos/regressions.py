@@ -6,7 +6,7 @@ from typing import Any
 
 from happysim import PaxosNode, World, always, reachable
 from happysim.protocols.paxos import Accepted, Promise, Propose
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
 from properties.paxos import safety as paxos
 from properties.support.scripted_runs import (
     ScriptedRun,

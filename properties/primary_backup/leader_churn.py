@@ -14,6 +14,7 @@ from happysim import (
 )
 from happysim.protocols.primary_backup import Mode, first_view
 from happysim.suites import leader_churn
+from happysim.suites.names import server_names
 from happysim.suites.protocols.primary_backup import invariants, monitors
 
 
@@ -23,7 +24,7 @@ def many_views(
     service: type[ViewService] = ViewService,
     mode: str = "sync",
 ) -> World:
-    names = leader_churn.server_names(3)
+    names = server_names(3)
     settings = {"machine": leader_churn.Text(), "log_max": 2, "resend_seconds": 0.1}
     servers = [kind(name, first_view(*names), Mode(mode), **settings) for name in names]
     return leader_churn.with_clients(names, *servers, service("views", names, check_seconds=0.2))

@@ -34,6 +34,7 @@ from happysim.protocols.primary_backup import (
     first_view,
 )
 from happysim.suites.clients import is_linearizable, send_requests
+from happysim.suites.names import server_names
 from happysim.suites.protocols.primary_backup import invariants
 from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
 
@@ -61,7 +62,7 @@ def servers_and_service(  # noqa: PLR0913
     network: str = "duplicating",
 ) -> World:
     """Return servers n1 (the first primary), n2, ..., and a view service that may suspect any."""
-    names = tuple(f"n{number}" for number in range(1, size + 1))
+    names = server_names(size)
     first = first_view(*names)
     return World.of(
         *(kind(name, first, Mode(mode), machine=KeyValue(), log_max=log_max) for name in names),

@@ -18,6 +18,7 @@ from happysim.suites.counters import (
     Counters,
     counter_clients,
 )
+from happysim.suites.names import server_names
 from happysim.suites.protocols.replication import progress
 from properties.support.worlds import lan_without
 
@@ -29,7 +30,7 @@ def a_link_is_cut(
     cut: tuple[str, ...] = ("n1 n2",),
 ) -> World:
     """The links in `cut` are down permanently. All other links work."""
-    names = tuple(f"n{number}" for number in range(1, size + 1))
+    names = server_names(size)
     network = lan_without(*cut)
     servers = [kind(name, first_view(*names), machine=Counters()) for name in names]
     counting = counter_clients((ClientRequest, ClientRequest), names, 2, 1.0, 5.0)

@@ -33,13 +33,11 @@ from happysim.protocols.raft import (
     Role,
     TransferLeadership,
 )
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.suites.clients import responses_to, send_requests
 from happysim.suites.protocols.raft import elect, max_term, membership
 from happysim.suites.protocols.raft.membership import quorums_intersect
 from properties.raft.safety import (
-    PLAIN,
-    ask,
-    client,
     election_timer_is_set,
     entries_of,
     leader_append_only,
@@ -52,6 +50,7 @@ from properties.raft.safety import (
     state_machine_safety,
 )
 from properties.raft.snapshots import snapshots_of_one_index_are_equal
+from properties.support.log_clients import ask, client
 
 # A sequence of target configurations, each as (voters, learners).
 Targets = tuple[tuple[tuple[str, ...], tuple[str, ...]], ...]
@@ -63,7 +62,7 @@ def changing(
     """Return `size` servers and `joining` more that have yet to join. Learners are off."""
     faults, network = options.pop("faults", None), options.pop("network", None)
     off = {"learners_first": False, "joint_consensus": False, "heartbeat_seconds": None}
-    options = PLAIN | off | options
+    options = BASIC_OPTIONS | off | options
     names = [f"n{number}" for number in range(1, size + joining + 1)]
     members = names[:size]
     servers = [

@@ -14,7 +14,8 @@ from happysim.protocols.raft import (
     Configuration,
     TransferLeadership,
 )
-from happysim.suites.leader_churn import READ, Text, server_names
+from happysim.suites.leader_churn import READ, Text
+from happysim.suites.names import server_names
 from properties.raft import safety as raft
 from properties.support.scripted_runs import (
     ScriptedRun,

@@ -10,6 +10,7 @@ because a search can delay any message arbitrarily.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import combinations
 from typing import Any
 
@@ -37,7 +38,6 @@ from happysim import (
     together,
     uniform,
 )
-from happysim.model.script import Operation
 from happysim.protocols.raft import (
     ClientRequest,
     Entry,
@@ -49,21 +49,16 @@ from happysim.protocols.raft import (
 )
 from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.suites.clients import (
-    is_linearizable,
-    no_request_is_dropped,
     responses_to,
-    send_requests,
     try_servers,
 )
 from happysim.suites.protocols.raft import clusters, elect, max_term, replication
 from happysim.suites.protocols.raft.replication import differ
+from properties.support import log_clients
+from properties.support.log_clients import ask, client
 from properties.support.sizes import sized
 
 # -- helpers for scenarios ------------------------------------------------------------------------
-
-
-# Turns off the extensions of figure 2, each of which multiplies the number of states.
-PLAIN = BASIC_OPTIONS
 
 
 def cluster(
@@ -74,20 +69,8 @@ def cluster(
     **options: Any,
 ) -> World:
     """Return `size` servers as in figure 2, without a no-op. `options` go to `clusters.cluster`."""
-    basic = PLAIN | {"no_op": False, "heartbeat_seconds": 0.05 if heartbeats else None}
+    basic = BASIC_OPTIONS | {"no_op": False, "heartbeat_seconds": 0.05 if heartbeats else None}
     return clusters.cluster(size, *clients, machine=machine or CasRegister(), **(basic | options))
-
-
-def client(name: str, *plan: tuple[str, Any]) -> Script:
-    """Return a client that sends one command after another, each given as (server, command)."""
-    return Script(
-        name, send_requests, *((server, ClientRequest(command)) for server, command in plan)
-    )
-
-
-def ask(world: World, name: str) -> World:
-    """Return the state after the next request of the client `name` has arrived."""
-    return world.follow(f"invoke {name}", f"deliver {name} -> ")
 
 
 def servers_of(world: World) -> tuple[NodeView, ...]:
@@ -335,14 +318,7 @@ def heartbeat_timer_is_set(world: World) -> bool | str:
 # -- guarantees to clients ------------------------------------------------------------------------
 
 
-@always(rivals)
-def linearizable(world: World) -> bool | str:
-    """Section 8: linearizability. Each command takes effect once, between request and response.
-
-    `NotLeader` describes only one copy of a request. So this applies only if the network does not
-    duplicate, or if a server that has sent it never leads again.
-    """
-    return is_linearizable(world, servers_of(world)[0].machine)
+linearizable = always(rivals)(log_clients.linearizable)
 
 
 @always(copied_requests)
@@ -360,19 +336,14 @@ def one_result_a_command(world: World) -> bool | str:
 @always(in_order)
 def no_command_is_dropped_silently(world: World) -> bool | str:
     """An outstanding command is in flight, uncommitted in a log, or has a response in flight."""
-    return no_request_is_dropped(world, is_pending)
+    return log_clients.no_command_is_dropped(world, log_entries)
 
 
-def is_pending(world: World, operation: Operation) -> bool:
-    """Return whether some server has `operation` in its log, and none has committed it."""
-    found = False
+def log_entries(world: World) -> Iterator[tuple[Any, bool]]:
+    """Yield each entry of each server, and whether that server has committed it."""
     for server in servers_of(world):
         for index, entry in entries_of(server.log).items():
-            if entry.operation == operation:
-                if index <= server.commit_index:
-                    return False
-                found = True
-    return found
+            yield entry, index <= server.commit_index
 
 
 @always(cluster_of_one)

@@ -26,14 +26,13 @@ from happysim.suites.clients import send_requests
 from happysim.suites.protocols.raft import elect, max_term
 from properties.raft.safety import (
     THEOREMS,
-    ask,
-    client,
     cluster,
     commit_index_monotonic,
     leader_append_only,
     safety,
     servers_of,
 )
+from properties.support.log_clients import ask, client
 
 
 def snapshots(

@@ -12,8 +12,6 @@ from happysim import Script, World, Write, always, bfs, bounded, call, reachable
 from happysim.protocols.raft import NotLeader, RaftNode, Role, TransferLeadership, TransferRefused
 from happysim.suites.protocols.raft import elect, max_term
 from properties.raft.safety import (
-    ask,
-    client,
     cluster,
     leaders_of,
     linearizable,
@@ -22,6 +20,7 @@ from properties.raft.safety import (
     servers_of,
     single_leader_per_term,
 )
+from properties.support.log_clients import ask, client
 
 
 def hands_over(server: str, *successors: str) -> Iterator[Any]:

@@ -23,7 +23,9 @@ from happysim.protocols.raft import (
     RaftNode,
     Role,
 )
-from properties.raft.safety import PLAIN, election_timer_is_set, heartbeat_timer_is_set
+from happysim.protocols.raft.state import BASIC_OPTIONS
+from happysim.suites.names import server_names
+from properties.raft.safety import election_timer_is_set, heartbeat_timer_is_set
 from properties.support.sizes import sized
 
 # Faults are injected during this many seconds at the start of a run.
@@ -99,8 +101,8 @@ def cluster_under_load(
     grows long enough to be compacted. The state machine is a `Journal`, whose result is the
     command's position.
     """
-    names = tuple(f"n{number}" for number in range(1, size + 1))
-    options = PLAIN if plain else {}
+    names = server_names(size)
+    options = BASIC_OPTIONS if plain else {}
     servers = [kind(name, machine=Journal(), no_op=no_op, **options) for name in names]
     asking = [
         Script(f"c{number}", patience, f"c{number}", names, timeout, every)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from happysim import bounded, call, simulated, sleep
-from happysim.suites.leader_churn import server_names
+from happysim.suites.names import server_names
 
 NAMES = server_names(3)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim import bounded, must_break
+from happysim import must_break
 from properties.lock.bugs.single_server import (
     ForgetsOuterHolds,
     ForgetsTheNewestToken,
@@ -19,10 +19,6 @@ from properties.lock.simulation import (
     only_time_takes_a_lock_from_its_holder,
     the_store_is_written_in_order_of_tokens,
 )
-
-# A buggy variant gets the same runs as the correct one.
-like_the_right_one = bounded(by=lock_under_load.happysim_bounds.by)
-
 
 a_lease_has_no_end = must_break(
     a_held_lock_has_its_timer_under_load.over(lock_under_load, server=NeverExpires)

@@ -24,9 +24,7 @@ from happysim.protocols.multi_paxos import (
 )
 from properties.multi_paxos.safety import (
     a_repeated_command_has_one_result,
-    ask,
     asked_again,
-    client,
     cluster,
     cluster_of_one,
     elect,
@@ -54,6 +52,7 @@ from properties.multi_paxos.safety import (
     timers_match_role,
     two_slots,
 )
+from properties.support.log_clients import ask, client
 
 
 class CountsAnswers(MultiPaxosNode):

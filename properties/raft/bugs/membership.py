@@ -36,7 +36,8 @@ from properties.raft.membership import (
     two_changes,
     two_leaders_change_it,
 )
-from properties.raft.safety import ask, leader_completeness
+from properties.raft.safety import leader_completeness
+from properties.support.log_clients import ask
 
 
 class ChangesAtOnce(RaftNode):

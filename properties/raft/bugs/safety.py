@@ -22,7 +22,6 @@ from happysim.protocols.raft import (
 from happysim.suites.protocols.raft import max_term
 from properties.raft.safety import (
     a_cluster_of_one_commits_at_once,
-    client,
     cluster,
     committed_entries_are_on_a_majority,
     early_reply,
@@ -38,6 +37,7 @@ from properties.raft.safety import (
     single_leader_per_term,
     state_machine_safety,
 )
+from properties.support.log_clients import client
 
 
 class ForgetsItsVote(RaftNode):

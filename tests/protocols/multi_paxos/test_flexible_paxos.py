@@ -19,7 +19,7 @@ from happysim.protocols.flexible_paxos import (
 from happysim.protocols.multi_paxos import MultiPaxosNode, Role
 from properties.flexible_paxos.safety import GRID, PAIRS, WEIGHTS
 from properties.multi_paxos.safety import cluster, elect
-from properties.raft.safety import ask, client
+from properties.support.log_clients import ask, client
 
 NAMES = ("n1", "n2", "n3", "n4")
 

@@ -45,7 +45,7 @@ from happysim.protocols.multi_paxos import (
     learning,
 )
 from properties.multi_paxos.safety import cluster, elect, first_leader, gap
-from properties.raft.safety import ask, client
+from properties.support.log_clients import ask, client
 from properties.support.sizes import sized
 from tests.support.hosts import noting
 from tests.support.worlds import answers

@@ -7,9 +7,11 @@ from typing import Any
 from happysim import Host, Node, Script, World, action, on, post
 from happysim.model.script import Operation
 from happysim.protocols.raft import Answered, ClientRequest, Entry, Journal, RaftNode
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.protocols.requests import Forwarded, NodeOperation
-from properties.raft.safety import PLAIN, ask, client, cluster, elect
+from properties.raft.safety import cluster, elect
 from properties.raft.transfer import hands_over
+from properties.support.log_clients import ask, client
 from tests.support.worlds import answers
 
 
@@ -135,7 +137,9 @@ class Poster(Node):
 
 
 def test_a_nodes_request_without_a_serial_is_dropped_by_a_follower() -> None:
-    servers = [RaftNode(name, machine=Journal(), no_op=False, **PLAIN) for name in ("n1", "n2")]
+    servers = [
+        RaftNode(name, machine=Journal(), no_op=False, **BASIC_OPTIONS) for name in ("n1", "n2")
+    ]
     world = World.of(*servers, Poster("c1"))
     assert not any("deliver c1" in str(choice) for choice in world.choices())
     world = world.follow("fire n1", "deliver n1 -> n2", "deliver n2 -> n1", "deliver c1 -> n1")
@@ -157,7 +161,7 @@ class Asker(Node):
 
 
 def test_a_node_is_answered_by_its_number_and_its_command_is_applied_once() -> None:
-    servers = [RaftNode("n1", machine=Journal(), no_op=False, **PLAIN), Asker("c1")]
+    servers = [RaftNode("n1", machine=Journal(), no_op=False, **BASIC_OPTIONS), Asker("c1")]
     world = World.of(*servers).follow("fire n1", "act c1", "act c1", "deliver c1 -> n1")
     assert world["n1"].log.entries == [Entry(1, "x", NodeOperation("c1", 7), 7)]
     world = world.follow("deliver c1 -> n1", "deliver n1 -> c1", "deliver n1 -> c1")

@@ -18,10 +18,12 @@ from happysim.protocols.raft import (
     TransferRefused,
 )
 from happysim.protocols.raft.membership import may_campaign
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.suites.clients import send_requests
 from properties.raft.membership import admin, changing
-from properties.raft.safety import PLAIN, ask, client, elect
+from properties.raft.safety import elect
 from properties.raft.transfer import hands_over
+from properties.support.log_clients import ask, client
 from tests.support.hosts import noting
 from tests.support.worlds import answers
 
@@ -198,7 +200,11 @@ def test_a_follower_redirects_a_change_to_the_leader() -> None:
 
 def test_a_joint_change_stays_in_the_log_until_it_is_finished_and_answered() -> None:
     """A snapshot would not identify its client."""
-    options = PLAIN | {"heartbeat_seconds": None, "max_entries": 1, "machine": CasRegister()}
+    options = BASIC_OPTIONS | {
+        "heartbeat_seconds": None,
+        "max_entries": 1,
+        "machine": CasRegister(),
+    }
     # n1 takes no snapshots, so that n3 gets entries from it.
     every = {"n1": None, "n2": 1, "n3": 1}
     servers = [RaftNode(name, **options | {"snapshot_entries": n}) for name, n in every.items()]

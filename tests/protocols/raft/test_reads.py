@@ -11,8 +11,10 @@ from happysim.model.script import Operation
 from happysim.protocols.lock import AcquireLock, LockLost, Locks, LockTable, RenewLock
 from happysim.protocols.raft import Configuration, NotLeader, Probe, RaftNode, ReadRequest
 from happysim.protocols.raft.reads import extend_lease, has_lease, reject_pending, result_of
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from properties.raft.reads import reads
-from properties.raft.safety import PLAIN, ask, cluster, elect
+from properties.raft.safety import cluster, elect
+from properties.support.log_clients import ask
 from tests.support.hosts import Noting
 from tests.support.worlds import answers
 
@@ -98,13 +100,13 @@ class Counted:
 
 
 def test_a_read_may_return_an_equal_copy_of_the_state() -> None:
-    node = RaftNode("n1", machine=Counted(), **PLAIN)
+    node = RaftNode("n1", machine=Counted(), **BASIC_OPTIONS)
     node.state = Counted.initial
     assert result_of(node, Operation("c1", 1), "any") == 2
 
 
 def test_a_service_gets_the_readers_operation_and_responds() -> None:
-    node = RaftNode("n1", machine=LockTable(), **PLAIN)
+    node = RaftNode("n1", machine=LockTable(), **BASIC_OPTIONS)
     node.state = Locks()
     assert result_of(node, Operation("c1", 1), RenewLock("mutex", 1, 1)) == LockLost("mutex", 1)
     assert "changes the state" in result_of(node, Operation("c1", 1), AcquireLock("mutex")).message

@@ -35,7 +35,8 @@ from happysim.protocols.raft import (
     Role,
 )
 from happysim.protocols.raft.replication import common_index, rejection_for
-from properties.raft.safety import ask, client, cluster, elect, first_leader
+from properties.raft.safety import cluster, elect, first_leader
+from properties.support.log_clients import ask, client
 from tests.support.worlds import answers
 
 # The prefix of the fields of an AppendEntries with an entry for the start of the log.

@@ -20,7 +20,7 @@ from happysim import (
     sleep,
 )
 from happysim.protocols.raft import ClientRequest, RaftNode, ReadRequest, Role
-from properties.raft.safety import PLAIN
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from properties.raft.simulation import in_datacenter, makes_lead
 
 
@@ -102,7 +102,7 @@ def test_a_lease_is_shorter_than_any_clock_may_make_an_election_timeout() -> Non
 
 
 def test_a_restarted_server_waits_before_it_votes_for_another() -> None:
-    options = PLAIN | {"lease_reads": True, "check_quorum": True, "pre_vote": True}
+    options = BASIC_OPTIONS | {"lease_reads": True, "check_quorum": True, "pre_vote": True}
     world = World.of(*servers(current_term=1, **options)).follow("fire n1")
     assert not any("n1 -> n2 PreVote(term=2" in str(each) for each in world.choices())
     world = world.follow("fire n2")

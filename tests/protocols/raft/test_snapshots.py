@@ -15,9 +15,11 @@ from happysim.protocols.raft import (
     Snapshot,
 )
 from happysim.protocols.raft.snapshots import is_due
+from happysim.protocols.raft.state import BASIC_OPTIONS
 from properties.raft.membership import admin, changing
-from properties.raft.safety import PLAIN, ask, client, elect
+from properties.raft.safety import elect
 from properties.raft.snapshots import asking, snapshots
+from properties.support.log_clients import ask, client
 from tests.support.hosts import noting
 
 
@@ -129,8 +131,8 @@ def test_a_log_that_conflicts_with_a_snapshot_is_discarded_and_its_clients_notif
     # c2 also sent its command to another server, where it was applied.
     given_up = Log([Entry(1, "x", mine, 1), Entry(1, "b", theirs, 1)])
     servers = [
-        RaftNode("n1", current_term=2, snapshot=kept, log=Log([], 2, 2), **PLAIN),
-        RaftNode("n2", current_term=1, log=given_up, **PLAIN),
+        RaftNode("n1", current_term=2, snapshot=kept, log=Log([], 2, 2), **BASIC_OPTIONS),
+        RaftNode("n2", current_term=1, log=given_up, **BASIC_OPTIONS),
     ]
     world = elect(World.of(*servers, *waiting), "n1", "n2").follow("invoke c1", "invoke c2")
     world = world.follow(

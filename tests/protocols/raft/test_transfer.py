@@ -23,8 +23,9 @@ from happysim.protocols.raft import (
 )
 from happysim.protocols.raft.elections import set_quorum_timer
 from happysim.protocols.raft.transfer import maybe_send_timeout_now, start_transfer
-from properties.raft.safety import ask, client, cluster, elect
+from properties.raft.safety import cluster, elect
 from properties.raft.transfer import hands_over
+from properties.support.log_clients import ask, client
 from tests.support.hosts import Noting
 from tests.support.worlds import answers
 

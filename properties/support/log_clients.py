@@ -1,0 +1,45 @@
+"""The clients of a replicated log and their guarantees, which Raft and Multi-Paxos share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from happysim import ClientRequest, Script, World
+from happysim.model.script import Operation
+from happysim.suites.clients import is_linearizable, no_request_is_dropped, send_requests
+
+
+def client(name: str, *plan: tuple[str, Any]) -> Script:
+    """Return a client that sends one command after another, each given as (server, command)."""
+    return Script(name, send_requests, *((to, ClientRequest(command)) for to, command in plan))
+
+
+def ask(world: World, name: str) -> World:
+    """Return the state after the next request of the client `name` has arrived."""
+    return world.follow(f"invoke {name}", f"deliver {name} -> ")
+
+
+def linearizable(world: World) -> bool | str:
+    """Linearizability: each command takes effect once, between its request and its response.
+
+    `NotLeader` describes only one copy of a request. So this applies only if the network does not
+    duplicate, or if a server that has sent it never leads again.
+    """
+    machine = next(node.machine for node in world.nodes() if hasattr(node, "machine"))
+    return is_linearizable(world, machine)
+
+
+def no_command_is_dropped(
+    world: World, log_entries: Callable[[World], Iterable[tuple[Any, bool]]]
+) -> bool | str:
+    """Check that each open call is in flight, uncommitted in a log, or has a response in flight.
+
+    `log_entries` yields each entry of each server, and whether that server has committed it.
+    """
+
+    def is_pending(world: World, operation: Operation) -> bool:
+        committed = [done for entry, done in log_entries(world) if entry.operation == operation]
+        return bool(committed) and not any(committed)
+
+    return no_request_is_dropped(world, is_pending)
