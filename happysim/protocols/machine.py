@@ -24,7 +24,7 @@ from happysim.model.host import check_immutable
 from happysim.model.script import Operation
 from happysim.protocols.cluster import warn_of_two_clusters
 from happysim.protocols.requests import NodeOperation, OldSerial
-from happysim.protocols.session_table import is_expired, remember
+from happysim.protocols.session_expiry import is_expired, remember
 
 
 class Machine(Protocol):

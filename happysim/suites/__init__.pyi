@@ -1,15 +1,15 @@
 from happysim.suites.crdts.suite import op_crdt, state_crdt
-from happysim.suites.protocols.chain import chain
-from happysim.suites.protocols.election.cases import election
-from happysim.suites.protocols.eventual.crdt_store import crdt_store
-from happysim.suites.protocols.eventual.multi_leader import multi_leader
+from happysim.suites.protocols.chain.suite import chain
+from happysim.suites.protocols.crdt_store.suite import crdt_store
+from happysim.suites.protocols.election.suite import election
 from happysim.suites.protocols.lock.suite import lock
-from happysim.suites.protocols.multi_paxos.cases import flexible_paxos, multi_paxos
-from happysim.suites.protocols.paxos.cases import paxos
+from happysim.suites.protocols.multi_leader.suite import multi_leader
+from happysim.suites.protocols.multi_paxos.suite import flexible_paxos, multi_paxos
+from happysim.suites.protocols.paxos.suite import paxos
 from happysim.suites.protocols.phi_accrual import phi_accrual
-from happysim.suites.protocols.primary_backup import primary_backup
+from happysim.suites.protocols.primary_backup.suite import primary_backup
 from happysim.suites.protocols.raft.suite import raft
-from happysim.suites.protocols.swim import swim
+from happysim.suites.protocols.swim.suite import swim
 from happysim.suites.suite import Case, Suite
 
 __all__ = [

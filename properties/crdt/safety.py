@@ -22,8 +22,8 @@ from happysim import (
 from happysim.protocols.crdt import Add, Assign, CRDTStore, Get, Increment, Remove, Set
 from happysim.suites import Suite
 from happysim.suites.clients import send_requests
-from happysim.suites.protocols.eventual import crdt_invariants
-from happysim.suites.protocols.eventual.crdt_store import GOSSIP
+from happysim.suites.protocols.crdt_store import invariants as crdt_invariants
+from happysim.suites.protocols.crdt_store.suite import GOSSIP
 from properties.support.worlds import NETWORKS, no_copy_in_flight
 
 ONE = Increment("n")

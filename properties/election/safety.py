@@ -39,8 +39,8 @@ from happysim.protocols.election import (
     Victory,
 )
 from happysim.suites.protocols.election import invariants as rules
-from happysim.suites.protocols.election.cases import STRATEGIES, max_term
 from happysim.suites.protocols.election.invariants import leaders_of, live_members, members_of
+from happysim.suites.protocols.election.suite import STRATEGIES, max_term
 from properties.support.partial_sends import with_partial_sends
 from properties.support.sizes import sized
 from properties.support.worlds import after_first

@@ -60,9 +60,9 @@ from happysim.protocols.lock import (
 from happysim.protocols.raft import Answered, ClientRequest, RaftNode
 from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.suites.counters import faults_and_clocks
-from happysim.suites.protocols.lock import table as rules
+from happysim.suites.protocols.lock import table_invariants as rules
 from happysim.suites.protocols.lock.clients import acquire, give_up, nest, visit
-from happysim.suites.protocols.lock.table import tables_of
+from happysim.suites.protocols.lock.table_invariants import tables_of
 from happysim.suites.protocols.raft import elect, max_term
 from properties.support.sizes import sized
 

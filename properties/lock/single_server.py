@@ -36,7 +36,7 @@ from happysim.protocols.lock import (
     WriteAccepted,
     WriteRefused,
 )
-from happysim.suites.protocols.lock import single_server as rules
+from happysim.suites.protocols.lock import server_invariants as rules
 from properties.support.worlds import NETWORKS
 
 # -- clients -------------------------------------------------------------------------------------

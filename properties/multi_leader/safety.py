@@ -36,9 +36,9 @@ from happysim.protocols.multi_leader import (
 from happysim.protocols.multi_leader.records import NOTHING
 from happysim.suites import Suite
 from happysim.suites.clients import send_requests
-from happysim.suites.protocols.eventual import multi_leader_invariants
-from happysim.suites.protocols.eventual.common import in_flight_at_most
-from happysim.suites.protocols.eventual.multi_leader import REPLICATION
+from happysim.suites.protocols.gossip_stores import in_flight_at_most
+from happysim.suites.protocols.multi_leader import invariants as multi_leader_invariants
+from happysim.suites.protocols.multi_leader.suite import REPLICATION
 from properties.support.worlds import NETWORKS, ask
 
 # Keyed by the names that traces use.

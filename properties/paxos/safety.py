@@ -25,8 +25,8 @@ from happysim import linearizable as linearizable_as
 from happysim.protocols.paxos import PaxosNode, Propose
 from happysim.suites.clients import no_request_is_dropped, send_requests
 from happysim.suites.protocols.paxos import invariants as rules
-from happysim.suites.protocols.paxos.cases import max_round
 from happysim.suites.protocols.paxos.invariants import nodes_of
+from happysim.suites.protocols.paxos.suite import max_round
 from properties.support.partial_sends import with_partial_sends
 from properties.support.sizes import sized
 

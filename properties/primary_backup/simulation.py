@@ -19,7 +19,7 @@ from happysim.suites.counters import (
     counter_clients,
 )
 from happysim.suites.names import server_names
-from happysim.suites.protocols.replication import progress
+from happysim.suites.protocols.chain_and_primary_backup import progress
 from properties.support.worlds import lan_without
 
 

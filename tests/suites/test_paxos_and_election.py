@@ -31,7 +31,7 @@ from happysim import (
 from happysim.protocols.ballot import Ballot
 from happysim.protocols.flexible_paxos import grid, majority, sizes
 from happysim.suites import Suite
-from happysim.suites.protocols.voting import Phases, Vote, not_chosen, unsafe_proposal
+from happysim.suites.protocols.paxos_rules import Phases, Vote, not_chosen, unsafe_proposal
 from properties.election.bugs import regressions as election_regressions
 from properties.election.bugs import safety as election
 from properties.flexible_paxos import bugs as flexible

@@ -34,7 +34,7 @@ from happysim.protocols.chain.messages import (
     first_chain,
 )
 from happysim.protocols.cluster import no_answer_in
-from happysim.protocols.links import (
+from happysim.protocols.cut_links import (
     Reached,
     TryLink,
     Unreachable,

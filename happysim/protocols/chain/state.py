@@ -21,7 +21,7 @@ from happysim.protocols.chain.messages import (
 )
 from happysim.protocols.cluster import option
 from happysim.protocols.machine import Journal, KeyedMachine, apply_command
-from happysim.protocols.session_table import with_session
+from happysim.protocols.session_expiry import with_session
 from happysim.protocols.status import ServerStatus, TellsStatus
 
 UNKNOWN = -1

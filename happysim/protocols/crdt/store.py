@@ -68,7 +68,7 @@ from happysim.protocols.crdt.pncounter import PNCounter
 from happysim.protocols.crdt.replica import Replica, State
 from happysim.protocols.requests import ClientRequest, answer
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
-from happysim.protocols.session_table import is_expired, with_session
+from happysim.protocols.session_expiry import is_expired, with_session
 
 # The messages can also be imported from this module.
 __all__ = [

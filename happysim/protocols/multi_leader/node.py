@@ -59,7 +59,7 @@ from happysim.protocols.multi_leader.records import (
 )
 from happysim.protocols.multi_leader.resolvers import Resolver, Siblings
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
-from happysim.protocols.session_table import is_expired, with_session
+from happysim.protocols.session_expiry import is_expired, with_session
 
 
 class MultiLeaderNode(Node, CallsTheRoll):

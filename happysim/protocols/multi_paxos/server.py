@@ -25,7 +25,7 @@ outstanding at a time; the host's operations ensure both.
   open slots.
 
 This module has a handler for each message. Most of them delegate to `elections` (phase 1),
-`learning` or `clients`. `phases` defines the quorums.
+`learning` or `clients`. `quorums` defines the quorums of each phase.
 """
 
 from __future__ import annotations

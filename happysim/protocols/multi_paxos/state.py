@@ -17,12 +17,16 @@ from happysim.protocols.ballot import NO_BALLOT, Ballot
 from happysim.protocols.cluster import nearest_quorum, no_answer_in
 from happysim.protocols.log_server import LogServer
 from happysim.protocols.machine import Journal, Machine, check_same_cluster
-from happysim.protocols.multi_paxos import phases
 from happysim.protocols.multi_paxos.elections import Role
 from happysim.protocols.multi_paxos.messages import (
     Entry,
 )
-from happysim.protocols.multi_paxos.phases import Phase, quorums_of
+from happysim.protocols.multi_paxos.quorums import (
+    Phase,
+    check_intersection,
+    check_names,
+    quorums_of,
+)
 from happysim.protocols.requests import Forwarded
 from happysim.protocols.roll_call import RollCall
 
@@ -100,12 +104,12 @@ class MultiPaxosState(Node, LogServer):
     def check_quorums(self, servers: tuple[str, ...]) -> None:
         """Raise `ProtocolError` unless the quorums are valid for a cluster of `servers`."""
         systems = quorums_of(self.phase_1, servers), quorums_of(self.phase_2, servers)
-        phases.check_names(self.name, systems, servers)
+        check_names(self.name, systems, servers)
         self.check_meeting(*systems)
 
     def check_meeting(self, phase_1: Quorums, phase_2: Quorums) -> None:
         """Raise `ProtocolError` if a quorum of `phase_1` is disjoint from one of `phase_2`."""
-        phases.check_intersection(self.name, phase_1, phase_2)
+        check_intersection(self.name, phase_1, phase_2)
 
     def at(self, slot: int) -> Entry | None:
         """Return the entry accepted for `slot`, or None."""

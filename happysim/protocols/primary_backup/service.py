@@ -12,7 +12,13 @@ from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.protocols.cluster import no_answer_in
-from happysim.protocols.links import Reached, TryLink, Unreachable, is_link_cut, server_to_remove
+from happysim.protocols.cut_links import (
+    Reached,
+    TryLink,
+    Unreachable,
+    is_link_cut,
+    server_to_remove,
+)
 from happysim.protocols.primary_backup.messages import (
     CurrentView,
     Here,

@@ -19,7 +19,7 @@ from happysim.protocols.primary_backup.messages import (
     Session,
     View,
 )
-from happysim.protocols.session_table import with_session
+from happysim.protocols.session_expiry import with_session
 from happysim.protocols.status import ServerStatus, TellsStatus
 
 START: Place = (0, 0)

@@ -15,7 +15,7 @@ from happysim.model.host import Host
 from happysim.protocols import machine
 from happysim.protocols.raft import clients, membership, reads, snapshots
 from happysim.protocols.raft.configuration import Configuration, quorum_index
-from happysim.protocols.session_table import remember
+from happysim.protocols.session_expiry import remember
 
 if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode

@@ -5,7 +5,7 @@
 **Assumes**: see `server.py`.
 
 **Deviates**: clients do not register sessions. They are identified by name, and the last command of
-each is cached (see `session_table.py` for expiry). An operation that is already in the log is not
+each is cached (see `session_expiry.py` for expiry). An operation that is already in the log is not
 appended again. A server with `patient=True` holds a request that it cannot serve, and forwards it
 to each new leader until it has applied it; the dissertation leaves retries to the client. A request
 that expects no response has no serial, so its command may take effect more than once.

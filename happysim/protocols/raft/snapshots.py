@@ -17,7 +17,7 @@ from happysim.model.host import Host
 from happysim.protocols.raft import clients, membership
 from happysim.protocols.raft.log import Log
 from happysim.protocols.raft.messages import InstallSnapshot, Snapshot
-from happysim.protocols.session_table import in_order
+from happysim.protocols.session_expiry import in_order
 
 if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode

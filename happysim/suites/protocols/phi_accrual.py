@@ -23,8 +23,8 @@ from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import always, step_always
 from happysim.suites.counters import faults_and_clocks
 from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.class_under_test import Role, check_options
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.protocols.roles import Role, check_options
 from happysim.suites.suite import Case, Effort, Suite
 from happysim.worlds.world import World
 

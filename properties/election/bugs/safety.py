@@ -11,7 +11,7 @@ from happysim.protocols.election import (
     RingStrategy,
     Victory,
 )
-from happysim.suites.protocols.election.cases import max_term
+from happysim.suites.protocols.election.suite import max_term
 from properties.election import safety as right
 from properties.election.safety import first_days, group, simulated_run, votes_left_to_others
 

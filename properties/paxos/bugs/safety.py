@@ -19,7 +19,7 @@ from happysim.protocols.paxos import (
     Promise,
     Proposal,
 )
-from happysim.suites.protocols.paxos.cases import max_round
+from happysim.suites.protocols.paxos.suite import max_round
 from properties.paxos.safety import (
     acceptor_crashes,
     agreement,

@@ -26,8 +26,8 @@ from happysim.protocols.election import (
     seniority,
 )
 from happysim.protocols.election.randomized import SeekVote
-from happysim.suites.protocols.election.cases import STRATEGIES
 from happysim.suites.protocols.election.invariants import leaders_of, members_of
+from happysim.suites.protocols.election.suite import STRATEGIES
 from properties.election.safety import (
     agreed,
     group,

@@ -24,8 +24,8 @@ from happysim.suites import leader_churn
 from happysim.suites.clients import send_requests
 from happysim.suites.counters import Counters
 from happysim.suites.names import server_names
-from happysim.suites.protocols.replication import KeyedText, Timing
-from happysim.suites.protocols.roles import Role
+from happysim.suites.protocols.chain_and_primary_backup import KeyedText, Timing
+from happysim.suites.protocols.class_under_test import Role
 from happysim.worlds.world import World
 
 

@@ -24,7 +24,7 @@ from happysim.spec.property import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.lock import clients as scripts
-from happysim.suites.protocols.lock import single_server, table
+from happysim.suites.protocols.lock import server_invariants, table_invariants
 from happysim.suites.protocols.raft.nemesis import ALL_FAULTS, DECLARED_FAULTS, DrawnRuns, Nemesis
 from happysim.suites.protocols.raft.subject import check_count
 from happysim.suites.suite import Case, Check, Effort, Suite, check_effort
@@ -136,23 +136,23 @@ _STORE: dict[str, Check] = {
 }
 _TABLE = stated(
     always,
-    table.waiters_are_blocked,
-    table.leases_expire,
-    table.holds_expire_separately,
-    table.stale_expiry_is_ignored,
+    table_invariants.waiters_are_blocked,
+    table_invariants.leases_expire,
+    table_invariants.holds_expire_separately,
+    table_invariants.stale_expiry_is_ignored,
 ) | stated(
     step_always,
-    table.hold_ends_by_release_or_expiry,
-    table.grant_has_full_lease,
-    table.first_come_first_served,
+    table_invariants.hold_ends_by_release_or_expiry,
+    table_invariants.grant_has_full_lease,
+    table_invariants.first_come_first_served,
 )
 _SINGLE_SERVER = stated(
-    always, single_server.waiters_are_blocked, single_server.leases_expire
+    always, server_invariants.waiters_are_blocked, server_invariants.leases_expire
 ) | stated(
     step_always,
-    single_server.holds_expire_separately,
-    single_server.grant_has_full_lease,
-    single_server.first_come_first_served,
+    server_invariants.holds_expire_separately,
+    server_invariants.grant_has_full_lease,
+    server_invariants.first_come_first_served,
 )
 
 
@@ -237,7 +237,7 @@ class _Subject:
 
         checks = _FENCING | _STORE
         checks |= stated(monitor, mutual_exclusion=scripts.MutualExclusion)
-        checks |= stated(always, table.tables_agree) if self.is_raft else {}
+        checks |= stated(always, table_invariants.tables_agree) if self.is_raft else {}
         all_end = faults.restarts == faults.crashes and faults.heals == faults.partitions
         if all_end and self.options.get("heartbeat_seconds", pace) is not None:
             checks |= stated(eventually, scripts.progress)
@@ -269,7 +269,9 @@ class _Subject:
 
         basic: dict[str, Any] = {"heartbeat_seconds": None}
         basic |= BASIC_OPTIONS if self.is_raft else {"progress_seconds": None}
-        checks = _FENCING | (_TABLE | stated(always, table.tables_agree) if self.is_raft else {})
+        checks = _FENCING | (
+            _TABLE | stated(always, table_invariants.tables_agree) if self.is_raft else {}
+        )
         if not self.options.get("lease_reads"):  # A search has no clock.
             yield Case("guided", lambda: self.world(size, visiting, faults, **basic), checks, by)
 

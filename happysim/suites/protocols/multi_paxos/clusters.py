@@ -10,11 +10,11 @@ from typing import Any
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.quorums import Quorums, grid, weights
 from happysim.protocols.multi_paxos import MultiPaxosNode
-from happysim.protocols.multi_paxos.phases import Phase
+from happysim.protocols.multi_paxos.quorums import Phase
 from happysim.suites.names import server_names
 from happysim.suites.protocols.multi_paxos import invariants as rules
+from happysim.suites.protocols.paxos_rules import Phases
 from happysim.suites.protocols.peer_plan import PeerPlan
-from happysim.suites.protocols.voting import Phases
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,8 @@ from typing import Any
 from happysim.protocols.ballot import Ballot
 from happysim.protocols.machine import apply_command, is_service
 from happysim.protocols.multi_paxos import Entry, MultiPaxosNode, Role
-from happysim.protocols.multi_paxos.phases import Phase, quorums_of
-from happysim.suites.protocols.voting import Phases, Vote, not_chosen, shown, unsafe_proposal
+from happysim.protocols.multi_paxos.quorums import Phase, quorums_of
+from happysim.suites.protocols.paxos_rules import Phases, Vote, not_chosen, shown, unsafe_proposal
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 

@@ -9,7 +9,7 @@ from typing import Any
 from happysim.model.quorums import majority
 from happysim.protocols.paxos import PaxosNode
 from happysim.spec.objects import SequentialObject
-from happysim.suites.protocols.voting import Phases, Vote, not_chosen, shown, unsafe_proposal
+from happysim.suites.protocols.paxos_rules import Phases, Vote, not_chosen, shown, unsafe_proposal
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 

@@ -17,7 +17,7 @@ from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.single_run import Knobs
 from happysim.sim.swarm import SEEDS, Swarm
 from happysim.spec.scenario import Scenario
-from happysim.suites.protocols.raft.churn import (
+from happysim.suites.protocols.raft.leader_faults import (
     CRASH,
     CUT,
     DELAY,

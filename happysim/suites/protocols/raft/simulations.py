@@ -26,15 +26,15 @@ from happysim.spec.property import eventually, monitor
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import stated
 from happysim.suites.protocols.raft import (
-    clients,
+    client_monitors,
     elections,
     liveness,
     membership,
     replication,
     workload,
 )
-from happysim.suites.protocols.raft.churn import LastingPartition
 from happysim.suites.protocols.raft.clusters import cluster
+from happysim.suites.protocols.raft.leader_faults import LastingPartition
 from happysim.suites.protocols.raft.nemesis import (
     ALL_FAULTS,
     DECLARED_FAULTS,
@@ -77,16 +77,16 @@ _SAFETY: dict[str, Check] = {
         monitor,
         leader_completeness=replication.LeaderCompleteness,
         state_machine_safety=replication.StateMachineSafety,
-        linearizable=clients.Linearizable,
-        confirmed_by_quorum=clients.ConfirmedByQuorum,
-        lease_safety=clients.LeaseSafety,
+        linearizable=client_monitors.Linearizable,
+        confirmed_by_quorum=client_monitors.ConfirmedByQuorum,
+        lease_safety=client_monitors.LeaseSafety,
     ),
     **{rule.name: rule.monitor for rule in _RULES},
     **_NO_STORM,
 }
 _STABILITY = _NO_STORM | stated(
     monitor,
-    lease_safety=clients.LeaseSafety,
+    lease_safety=client_monitors.LeaseSafety,
     stable_leader=liveness.StableLeader,
     leader_steps_down_without_quorum=liveness.LeaderStepsDownWithoutQuorum,
 )
@@ -111,7 +111,7 @@ def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]
     yield case("random_faults", 70, _Churn(subject), _SAFETY | recovery)
     if subject.nodes != 1:
         yield case("divergent_logs", 45, _Churn(subject, piles_up=True), _SAFETY)
-    rejections = stated(monitor, rejection_has_no_effect=clients.RejectionHasNoEffect)
+    rejections = stated(monitor, rejection_has_no_effect=client_monitors.RejectionHasNoEffect)
     if faults.crashes:
         yield case("crashes", 40, _Churn(subject, crashes=True), _SAFETY | rejections | recovery)
     if not has_heartbeats:

@@ -22,8 +22,8 @@ from happysim.protocols.swim import (
     Status,
     Update,
 )
+from happysim.suites.protocols.class_under_test import Role
 from happysim.suites.protocols.environment import lan
-from happysim.suites.protocols.roles import Role
 from happysim.suites.protocols.swim.monitors import detection_periods
 from happysim.worlds.world import World
 

@@ -23,9 +23,9 @@ from happysim.content.prng import Random
 from happysim.model.client_names import GeneratedName
 from happysim.model.commands import SessionExpired
 from happysim.model.script import Operation
-from happysim.protocols import session_table
+from happysim.protocols import session_expiry
 from happysim.protocols.machine import Journal, execute, recall
-from happysim.protocols.session_table import in_order, is_expired, remember
+from happysim.protocols.session_expiry import in_order, is_expired, remember
 from tests.protocols.clients.test_rejected_commands import KINDS, servers
 
 
@@ -35,7 +35,7 @@ def name(slot: int, started: int) -> str:
 
 @pytest.fixture(autouse=True)
 def few_sessions(monkeypatch: Any) -> None:
-    monkeypatch.setattr(session_table, "SESSIONS_MAX", 6)
+    monkeypatch.setattr(session_expiry, "SESSIONS_MAX", 6)
 
 
 @pytest.mark.parametrize("seed", range(5))

@@ -32,9 +32,9 @@ from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import at
 from happysim.spec.property import always, eventually, step_always
 from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.class_under_test import Role, check_options
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.protocols.eventual import multi_leader_invariants as invariants
-from happysim.suites.protocols.eventual.common import (
+from happysim.suites.protocols.gossip_stores import (
     EXHAUSTIVE_MAX,
     FAULTY_INTERVALS,
     GUIDED_FAULTS,
@@ -44,7 +44,7 @@ from happysim.suites.protocols.eventual.common import (
     letter_names,
     simulations,
 )
-from happysim.suites.protocols.roles import Role, check_options
+from happysim.suites.protocols.multi_leader import invariants
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 

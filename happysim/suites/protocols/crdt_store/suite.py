@@ -29,9 +29,11 @@ from happysim.search.strategies.guided import guided
 from happysim.spec.property import always, eventually, step_always
 from happysim.suites.crdts.suite import state_crdt
 from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.class_under_test import Role, check_options
+from happysim.suites.protocols.crdt_store import invariants
+from happysim.suites.protocols.crdt_store.invariants import Plan
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.protocols.eventual import crdt_invariants as invariants
-from happysim.suites.protocols.eventual.common import (
+from happysim.suites.protocols.gossip_stores import (
     EXHAUSTIVE_MAX,
     FAULTY_INTERVALS,
     GUIDED_FAULTS,
@@ -41,8 +43,6 @@ from happysim.suites.protocols.eventual.common import (
     letter_names,
     simulations,
 )
-from happysim.suites.protocols.eventual.crdt_invariants import Plan
-from happysim.suites.protocols.roles import Role, check_options
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 

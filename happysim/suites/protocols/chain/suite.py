@@ -1,0 +1,231 @@
+"""`suites.chain`: the cases that check chain replication and CRAQ."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any
+
+from happysim.errors import ScenarioError
+from happysim.invariants import logs_agree
+from happysim.model.choice import Faults
+from happysim.model.network import duplicating, unordered
+from happysim.protocols.chain import ChainMaster, ChainServer, Reads, first_chain
+from happysim.search.strategies.bfs import bfs
+from happysim.search.strategies.guided import guided
+from happysim.sim.faults.node import Drift, Jump
+from happysim.sim.nemesis import at
+from happysim.spec.property import always, eventually, monitor, step_always
+from happysim.suites.names import server_names
+from happysim.suites.protocols.chain import invariants, monitors
+from happysim.suites.protocols.chain.scenarios import Chains, FailureReporter, client
+from happysim.suites.protocols.chain_and_primary_backup import (
+    Timing,
+    churn,
+    cut_link_cases,
+    exhaustive,
+    faults_and_bridges,
+    linearizable,
+    progress,
+)
+from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.class_under_test import check_options, two_roles
+from happysim.suites.protocols.environment import Environment
+from happysim.suites.suite import Case, Check, Effort, Suite
+from happysim.worlds.world import World
+
+_RESERVED = ("name", "chain", "machine", "servers", "spares")
+# Leases are safe if the rates of two clocks differ by at most 10%.
+_DRIFT = (-0.045, 0.045)
+
+
+def chain(
+    kind: type[ChainServer] | type[ChainMaster] = ChainServer,
+    master: type[ChainMaster] = ChainMaster,
+    *,
+    nodes: int | None = None,
+    faults: Faults | None = None,
+    effort: Effort = "quick",
+    **options: Any,
+) -> Suite:
+    """Return the suite of chain replication and CRAQ.
+
+    Args:
+        kind: `ChainServer`, `ChainMaster`, or a subclass of either.
+        master: The class of the master, if `kind` is that of the servers.
+        nodes: The number of servers. By default the suite tries one to four.
+        faults: The faults to inject. By default: crashes that lose unsynced writes, partitions,
+            and lost, duplicated and reordered messages.
+        effort: `"quick"` or `"thorough"`.
+        options: Options of either class, such as `reads="any"` or `check_seconds=2.0`. The suite
+            varies those that are not given. It uses state machines of its own.
+
+    Raises:
+        ScenarioError: If a class, an option or another argument is not valid here.
+    """
+    environment = Environment("chain", nodes, faults, effort)
+    chains = Chains(*two_roles("chain", kind, master, (ChainServer, ChainMaster), options))
+    check_options("chain", options, _RESERVED, chains.server, chains.master)
+    # Creating a server validates its options.
+    chains.server.make("n1", first_chain("n1"))
+    if chains.server.option("has_leases") and chains.master.option("check_seconds", 1.0) is None:
+        raise ScenarioError(
+            "suites.chain: with has_leases=True and check_seconds=None no server ever gets a "
+            "lease; give the master a check_seconds"
+        )
+    cases = [*_exhaustive(chains, environment), *_simulated(chains, environment)]
+    return Suite("chain", [*cases, *_guided(chains, environment)])
+
+
+def _clean_keys(world: World) -> bool | str:
+    """CRAQ: a key that a server finds clean has the committed value."""
+    return invariants.clean_keys_are_committed(world, "x?", "y?")
+
+
+def _safety() -> dict[str, Check]:
+    """Return the checks that suit every search and every simulation."""
+    return {
+        **stated(
+            always,
+            invariants.update_propagation,
+            invariants.inprocess_requests,
+            invariants.stability,
+            invariants.retransmission,
+            invariants.removed_servers_redirect,
+        ),
+        **stated(
+            step_always,
+            invariants.monotonic_history,
+            invariants.single_chain_per_epoch,
+            invariants.state_transfer,
+        ),
+    }
+
+
+def _search_checks(chains: Chains) -> dict[str, Check]:
+    """Return the checks of an untimed search, with those of CRAQ if reads may go to any server."""
+    checks = _safety() | stated(always, invariants.durability, linearizable)
+    if chains.server.option("reads", Reads.ANY) == Reads.ANY:
+        checks |= stated(always, clean_keys_are_committed=_clean_keys)
+    return checks
+
+
+def _exhaustive(chains: Chains, environment: Environment) -> Iterator[Case]:
+    checks, sizes = _search_checks(chains), environment.sizes(2, 3)
+    if environment.faults is not None or not {2, 3} & set(sizes):
+        size, faults = environment.size, environment.budget(Faults(crashes=1, unsynced_loss=True))
+        clients = client("w", ("n1", "x1")), client("r", (f"n{size}", "x?"))
+        make = partial(chains.searched, size, *clients, network=unordered(), faults=faults)
+        depth = environment.depth(8 if size <= 3 else 5)
+        yield Case(f"{size}_nodes_first_steps", make, checks, bfs(), max_depth=depth)
+        return
+    searched = partial(chains.searched, network=duplicating())
+    writer = client("w", ("n1", "x1"))
+    if 2 in sizes:
+        others = writer, client("v", ("n1", "x2"), ("n1", "*3"))
+        yield exhaustive("2_nodes", partial(searched, 2, *others), checks)
+        crash = Faults(crashes=1, crashable=("n1", "n2"), unsynced_loss=True)
+        reader = client("r", ("n2", "x?"))
+        yield exhaustive(
+            "2_nodes_crash", partial(searched, 2, writer, reader, faults=crash), checks
+        )
+        crashes = Faults(crashes=2, crashable=("n1", "n2"), unsynced_loss=True)
+        make = partial(searched, 2, FailureReporter("reporter", ("n1", "n2")), faults=crashes)
+        silent = _safety() | stated(always, invariants.removed_servers_are_silent)
+        yield exhaustive("2_nodes_removal", make, silent, invariants.is_fail_stop)
+    if 3 in sizes:
+        reader = client("r", ("n1", "x?"), ("n3", "x?"))
+        yield exhaustive("3_nodes", partial(searched, 3, writer, reader), checks)
+
+
+def _guided(chains: Chains, environment: Environment) -> Iterator[Case]:
+    checks = _search_checks(chains)
+    checks["logs_agree"] = partial(
+        logs_agree, committed=lambda server: server.stable_state.split(), of=ChainServer
+    )
+    network = environment.delivery()
+
+    def case(
+        name: str, make: Callable[[], World], own: dict[str, Check], runs: int, within: Any = None
+    ) -> Case:
+        return Case(name, make, own, guided(1, environment.runs(runs), workers=1), within=within)
+
+    silent = checks | stated(always, invariants.removed_servers_are_silent)
+    crashes = environment.budget(Faults(crashes=4, unsynced_loss=True))
+    for size in environment.sizes(2, 3):
+        make = partial(chains.with_failures, size, crashes, network, reads=True)
+        yield case(f"{size}_nodes_fail_stop", make, silent, 700, invariants.is_fail_stop)
+        # With one update, runs go through many more epochs.
+        faults = environment.budget(Faults(crashes=int(size > 2), unsynced_loss=size > 2))
+        make = partial(chains.reconfigured, size, faults, network, client("w", ("n1", "x1")))
+        yield case(f"{size}_nodes_many_epochs", make, checks, 1200)
+    # Without leases a removed server may serve stale reads, so these clients only update.
+    size = environment.size
+    make = partial(chains.with_failures, size, crashes, network, reads=False)
+    yield case(f"{size}_nodes_false_suspicion", make, checks, 600)
+    size = environment.sizes(2)[0]
+    make = partial(chains.reconfigured, size, Faults(), network)
+    yield case(f"{size}_nodes_no_clients", make, _safety(), 5000)
+    make = partial(chains.with_failures, size, Faults(), unordered(), reads=False)
+    yield case(f"{size}_nodes_lossless", make, stated(always, invariants.no_update_is_dropped), 400)
+
+
+def _simulated(chains: Chains, environment: Environment) -> Iterator[Case]:
+    server, master = chains.server, chains.master
+    # As text, because a trace stores the arguments of its scenario.
+    reads = [Reads(each).value for each in server.values("reads", "any", "tail")]
+    timing = Timing(master.option("check_seconds", 1.0), server.option("resend_seconds"))
+    leases = server.values("has_leases", True, False) if timing.check_seconds else (False,)
+
+    fast = Timing(master.option("check_seconds", 0.4), server.option("resend_seconds", 0.1))
+
+    def writing(reads: str = reads[0], has_leases: bool = leases[0]) -> World:
+        return chains.with_text(fast, environment.size, reads=reads, has_leases=has_leases)
+
+    if fast.suits_churn:
+        checks: dict[str, Check] = {
+            **_safety(),
+            **stated(monitor, sound_beliefs=monitors.SoundBeliefs),
+            **stated(monitor, linearizable=monitors.TextWithLeases),
+            **stated(eventually, converges=monitors.text_converges),
+        }
+        # Leases must not depend on the master's clock showing the same time as a server's.
+        ahead = at(0.0, Jump("master", 100.0))
+        by = churn(environment, fast, 12, ahead, reads=reads, has_leases=leases)
+        yield Case(f"{environment.size}_nodes_churn", writing, checks, by)
+
+    def counting(
+        size: int = environment.size,
+        spares: int = 0,
+        reads: str = reads[0],
+        has_leases: bool = leases[0],
+        pings: bool = True,
+    ) -> World:
+        own = timing if pings else Timing(None, timing.resend_seconds)
+        return chains.with_counters(own, size, spares, reads=reads, has_leases=has_leases and pings)
+
+    is_free = "check_seconds" not in master.fixed and not server.option("has_leases")
+    sizes = environment.sizes(1, 2, 3, 3, 4)
+    arguments = {
+        "size": sizes,
+        "spares": (0, 0, 1),
+        "reads": reads,
+        "has_leases": leases,
+        "pings": (True, True, True, False) if is_free else (True,),
+    }
+    drifts = [at(0.0, Drift(name, _DRIFT)) for name in ("master", *server_names(min(sizes)))]
+    checks = {
+        **_safety(),
+        **stated(always, invariants.durability),
+        **stated(monitor, linearizable=monitors.CountsWithLeases),
+        **stated(eventually, progress, converges=_counters_converge),
+    }
+    by = environment.swarm(20, timing.until, timing.calm, faults_and_bridges(), arguments, drifts)
+    yield Case("random_faults", counting, checks, by)
+    yield from cut_link_cases(environment, timing, counting)
+
+
+def _counters_converge(world: World) -> bool | str:
+    """Once the clients have finished, the servers of the chain agree."""
+    finished = progress(world)
+    return invariants.converges(world) if finished is True else finished

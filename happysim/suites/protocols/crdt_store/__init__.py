@@ -1,0 +1,1 @@
+"""The suite of `CRDTStore`: its invariants, and the cases that check them."""

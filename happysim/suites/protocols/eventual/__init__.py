@@ -1,1 +1,0 @@
-"""The suites of the eventually consistent stores: `CRDTStore` and `MultiLeaderNode`."""
