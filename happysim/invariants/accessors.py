@@ -70,7 +70,7 @@ class Accessors:
                 f"{self.invariant}: {role}= raised {type(error).__name__} on {node.name}: "
                 f"{problem}; {_fields_text([kind])}{advice}"
             ) from error
-        if advice := _slip(role, value):
+        if advice := _type_advice(role, value):
             kind_of_value = "a method" if ismethod(value) else shown(value)
             raise ScenarioError(
                 f"{self.invariant}: {role}= gave {kind_of_value} for {node.name}; {advice}"
@@ -107,7 +107,7 @@ class Accessors:
         return ScenarioError(f"{self.invariant}{problem}; {_fields_text(classes)}")
 
 
-def _slip(role: str, value: Any) -> str:
+def _type_advice(role: str, value: Any) -> str:
     """Return advice if `value` has the wrong type for `role`, or else "".
 
     An uncalled method, for example, is always truthy and would give a wrong verdict.
@@ -166,7 +166,7 @@ def _has_content(value: Any) -> bool:
     return True
 
 
-def stated(
+def make_property(
     function: Callable[[World], bool | str],
     scenario: ScenarioLike,
     arguments: Mapping[str, Any],

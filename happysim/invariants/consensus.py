@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, Accessors, same, shown, stated
+from happysim.invariants.accessors import Accessor, Accessors, make_property, same, shown
 from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -59,7 +59,7 @@ def agreement(
         return True
 
     witness = Witness(lambda world: bool(decisions(world)), "no node ever decided")
-    return stated(agreement, scenario, arguments, witness, past)
+    return make_property(agreement, scenario, arguments, witness, past)
 
 
 def logs_agree(
@@ -114,7 +114,7 @@ def logs_agree(
         return any(past.of(world, node) for node in read.nodes(world))
 
     witness = Witness(has_entry, "nothing was ever committed")
-    return stated(logs_agree, scenario, arguments, witness, past)
+    return make_property(logs_agree, scenario, arguments, witness, past)
 
 
 def _index_key(pair: tuple[Any, Any]) -> tuple[int, str]:

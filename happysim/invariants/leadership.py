@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.invariants.accessors import Accessor, Accessors, shown, stated
+from happysim.invariants.accessors import Accessor, Accessors, make_property, shown
 from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -58,7 +58,7 @@ def single_leader_per_term(
         return any(led.of(world, node) for node in read.nodes(world))
 
     witness = Witness(has_leader, "no leader was ever elected")
-    return stated(single_leader_per_term, scenario, arguments, witness, led)
+    return make_property(single_leader_per_term, scenario, arguments, witness, led)
 
 
 def mutual_exclusion(
@@ -97,4 +97,4 @@ def mutual_exclusion(
         return True
 
     witness = Witness(lambda world: bool(held(world)), "no node ever held the lock")
-    return stated(mutual_exclusion, scenario, arguments, witness)
+    return make_property(mutual_exclusion, scenario, arguments, witness)

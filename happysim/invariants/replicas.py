@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, Accessors, same, shown, stated
+from happysim.invariants.accessors import Accessor, Accessors, make_property, same, shown
 from happysim.model.node import Node
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike
@@ -16,7 +16,7 @@ from happysim.worlds.world import World
 
 # The history of one value: (has ever changed, highest so far, first lower value after that). The
 # last two items are absent until there is such a value.
-_Course = tuple[Any, ...]
+_ValueHistory = tuple[Any, ...]
 
 
 def converges(
@@ -52,7 +52,7 @@ def converges(
         return difference(world) or True
 
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
-    return stated(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
+    return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
 
 
 def _difference(one: tuple[str, Any], other: tuple[str, Any]) -> str:
@@ -93,19 +93,19 @@ def monotonic(
     read = Accessors("monotonic", of, field=field)
     what = field if isinstance(field, str) else "value"
 
-    def with_value(course: _Course, node: Any) -> _Course:
-        if len(course) > 2:
-            return course
+    def with_value(history: _ValueHistory, node: Any) -> _ValueHistory:
+        if len(history) > 2:
+            return history
         if not node.is_up:
-            return course if across_crashes else course[:1]
+            return history if across_crashes else history[:1]
         now = read.read("field", node)
-        if len(course) == 1:
-            return course[0], now
-        if same(now, course[1]):
-            return course
-        return (True, now) if _is_at_least(now, course[1], what) else (True, course[1], now)
+        if len(history) == 1:
+            return history[0], now
+        if same(now, history[1]):
+            return history
+        return (True, now) if _is_at_least(now, history[1], what) else (True, history[1], now)
 
-    past: Past[_Course] = Past((False,), with_value, of=read.covers, name=read.invariant)
+    past: Past[_ValueHistory] = Past((False,), with_value, of=read.covers, name=read.invariant)
 
     def monotonic(world: World) -> bool | str:
         """The value of a node never decreases."""
@@ -121,7 +121,7 @@ def monotonic(
         return any(past.of(world, node)[0] for node in read.nodes(world))
 
     witness = Witness(has_changed, f"the {what} never changed")
-    return stated(monotonic, scenario, arguments, witness, past)
+    return make_property(monotonic, scenario, arguments, witness, past)
 
 
 def _is_at_least(new: Any, old: Any, what: str) -> bool:

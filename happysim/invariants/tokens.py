@@ -8,7 +8,7 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError, ScenarioError
-from happysim.invariants.accessors import Accessor, check_accessor, follow, shown, stated
+from happysim.invariants.accessors import Accessor, check_accessor, follow, make_property, shown
 from happysim.invariants.shipped import is_shipped_grant
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -73,7 +73,7 @@ def fencing_monotonic(
 
     lack = "no lock was granted twice" + "; pass token= for a lock of your own" * (token is None)
     witness = Witness(lambda world: any(pairs(world)), lack)
-    return stated(fencing_monotonic, scenario, arguments, witness)
+    return make_property(fencing_monotonic, scenario, arguments, witness)
 
 
 def _violation(first: _Grant, second: _Grant) -> str:

@@ -52,7 +52,7 @@ class ClusterClient:
     def __init__(
         self, servers: Iterable[str], *, timeout: float = 0.5, pause: float = 0.05
     ) -> None:
-        self.servers = names_of("ClusterClient", servers)
+        self.servers = checked_names("ClusterClient", servers)
         self.timeout, self.pause = timeout, pause
         self.leader = self.servers[0]
         self.serial = 0
@@ -75,7 +75,7 @@ class ClusterClient:
             answer = yield call(self.leader, request, timeout=self.timeout)
             self._fit_timeout(answer)
             if not isinstance(answer, TimedOut | Refusal):
-                return result_in(answer, command)
+                return result_or_raise(answer, command)
             self.leader = self.next_after(answer)
             if not isinstance(answer, TimedOut):
                 yield sleep(self.pause)
@@ -87,7 +87,7 @@ class ClusterClient:
 
     def next_after(self, answer: Any) -> str:
         """Record a failed attempt with this `answer`, and return the server to try next."""
-        self.servers = with_named(self.servers, answer)
+        self.servers = with_redirect_target(self.servers, answer)
         self._failed_attempts += 1
         return next_server(self.servers, self.leader, answer, self._failed_attempts)
 
@@ -141,7 +141,7 @@ class ClientNode(Node):
     asked_in_vain: int | None = optional()  # failed attempts; None without `answer_seconds`
 
     def __post_init__(self) -> None:
-        self.servers = names_of(self.name, self.servers)
+        self.servers = checked_names(self.name, self.servers)
         self.leader = self.leader or self.servers[0]
         if self.answer_seconds is not None:
             self.asked_in_vain = 0
@@ -206,13 +206,13 @@ class ClientNode(Node):
         host.set_timer("ask again", self.pause_seconds)
 
     def _switch_server(self, refusal: Refusal | None) -> None:
-        self.servers = with_named(self.servers, refusal)
-        if self.asked_in_vain is not None and is_trusting(self.servers, self.asked_in_vain):
+        self.servers = with_redirect_target(self.servers, refusal)
+        if self.asked_in_vain is not None and follows_redirects(self.servers, self.asked_in_vain):
             self.asked_in_vain += 1
         self.leader = next_server(self.servers, self.leader, refusal, self.asked_in_vain or 0)
 
 
-def result_in(answer: Any, command: Any) -> Any:
+def result_or_raise(answer: Any, command: Any) -> Any:
     """Return a server's final `answer` to `command`, or raise the error that it stands for."""
     if isinstance(answer, Rejected):
         raise CommandRejected(command, answer.error, answer.message)
@@ -224,31 +224,31 @@ def result_in(answer: Any, command: Any) -> Any:
     return answer
 
 
-def names_of(asking: str, servers: Iterable[str]) -> tuple[str, ...]:
-    """Return `servers` as a tuple. Raise `ProtocolError`, naming `asking`, if there are none."""
+def checked_names(caller: str, servers: Iterable[str]) -> tuple[str, ...]:
+    """Return `servers` as a tuple. Raise `ProtocolError`, naming `caller`, if there are none."""
     names = () if isinstance(servers, str) else tuple(servers)
     if not names:
-        raise ProtocolError(f"{asking}({servers!r}): give a list of names of the servers")
+        raise ProtocolError(f"{caller}({servers!r}): give a list of names of the servers")
     return names
 
 
-def with_named(servers: tuple[str, ...], answer: Any) -> tuple[str, ...]:
+def with_redirect_target(servers: tuple[str, ...], answer: Any) -> tuple[str, ...]:
     """Return `servers` plus the server that `answer` redirects to, which may be a new member."""
     named = answer.better if isinstance(answer, Refusal) else None
     return servers if named is None or named in servers else (*servers, named)
 
 
-def is_trusting(servers: tuple[str, ...], in_vain: int) -> bool:
+def follows_redirects(servers: tuple[str, ...], failed_attempts: int) -> bool:
     """Return whether a client still follows redirects after this many `failed_attempts`."""
-    return in_vain <= _REDIRECT_ROUNDS * len(servers)
+    return failed_attempts <= _REDIRECT_ROUNDS * len(servers)
 
 
-def next_server(servers: tuple[str, ...], asked: str, answer: Any, in_vain: int = 0) -> str:
+def next_server(servers: tuple[str, ...], asked: str, answer: Any, failed_attempts: int = 0) -> str:
     """Return the server that `answer` redirects to, or else the one after `asked` in `servers`.
 
     Redirects are ignored once there have been too many `failed_attempts`.
     """
     named = answer.better if isinstance(answer, Refusal) else None
-    if named in servers and named != asked and is_trusting(servers, in_vain):
+    if named in servers and named != asked and follows_redirects(servers, failed_attempts):
         return str(named)
     return servers[(servers.index(asked) + 1) % len(servers)]

@@ -162,7 +162,7 @@ def check_timeouts(name: str, beat: float | None, patience: object, setting: str
         )
 
 
-def no_answer_in(name: str, setting: str, seconds: float, round_trips: Iterable[float]) -> str:
+def timeout_problem(name: str, setting: str, seconds: float, round_trips: Iterable[float]) -> str:
     """Return a message if a timeout is shorter than all of `round_trips`, or else "".
 
     The timeout is the option `setting` of the node `name`, and lasts at most `seconds`.

@@ -24,7 +24,7 @@ from happysim.model.host import check_immutable
 from happysim.model.script import Operation
 from happysim.protocols.cluster import warn_of_two_clusters
 from happysim.protocols.requests import NodeOperation, OldSerial
-from happysim.protocols.session_expiry import is_expired, remember
+from happysim.protocols.session_expiry import is_expired, store_session
 
 
 class Machine(Protocol):
@@ -214,7 +214,7 @@ def is_service(machine: Machine) -> TypeGuard[Service]:
     return hasattr(machine, "round_over")
 
 
-def recall(
+def deduplicate(
     sessions: Mapping[str, tuple[int, Any]], operation: Operation, serial: int
 ) -> tuple[bool, Answers]:
     """Deduplicate a command: return whether to apply it, and any responses from the cache.
@@ -260,14 +260,14 @@ def execute(
         _observe(position, command, result)
         if operation is None:
             return state, ()
-        remember(sessions, operation.client, (serial, result))
+        store_session(sessions, operation.client, (serial, result))
         return state, ((operation, result),)
     if operation is not None:
         last, kept = sessions.get(operation.client, (0, None))
         if serial == last and isinstance(kept, Unanswered):
             sessions[operation.client] = (last, replace(kept, repeated=operation))
             return state, ()
-        remember(sessions, operation.client, (serial, Unanswered(operation)))
+        store_session(sessions, operation.client, (serial, Unanswered(operation)))
         command = Addressed(command, operation)
     state, due = apply_command(machine, state, command)
     _observe(position, command, due)

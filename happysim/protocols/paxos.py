@@ -37,7 +37,7 @@ from happysim.protocols.cluster import (
     check_peers,
     check_range,
     nearest_quorum,
-    no_answer_in,
+    timeout_problem,
     warn_of_two_clusters,
 )
 from happysim.protocols.requests import operation_of_script
@@ -188,7 +188,7 @@ class PaxosNode(Node, CallsTheRoll):
         """Return a message if no majority can respond within the longest backoff, or else ""."""
         needed = nearest_quorum(self.name, peers if self.peers is None else self.peers, round_trip)
         longest = self.retry_seconds[1] * 2**_DOUBLINGS_MAX
-        return no_answer_in(self.name, "retry_seconds", longest, needed)
+        return timeout_problem(self.name, "retry_seconds", longest, needed)
 
     def is_quorum(self, host: Host, acceptors: Collection[str]) -> bool:
         """Return whether `acceptors` are a majority (section 2.2)."""

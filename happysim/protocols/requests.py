@@ -163,21 +163,21 @@ def answer(host: Host, result: Any, operation: Operation) -> None:
 # -- patient servers, which hold requests until they have applied them -----------------------------
 
 
-def keep(kept: list[Forwarded], asked: Forwarded, leader: str | None) -> None:
-    """Add `asked` to `kept`, the requests that are forwarded to each new leader.
+def add_held(held: list[Forwarded], asked: Forwarded, leader: str | None) -> None:
+    """Add `asked` to `held`, the requests that are forwarded to each new leader.
 
     A request that expects no response cannot be deduplicated, so it is held only while there is no
     `leader`, and forwarded once.
     """
-    if (asked.operation is not None or leader is None) and asked not in kept:
-        kept.append(asked)
+    if (asked.operation is not None or leader is None) and asked not in held:
+        held.append(asked)
 
 
-def still_open(kept: list[Forwarded], applied: Operation) -> list[Forwarded]:
-    """Return `kept` without the operation `applied` and its client's earlier operations."""
-    return [each for each in kept if not is_settled(each.operation, applied)]
+def without_applied(held: list[Forwarded], applied: Operation) -> list[Forwarded]:
+    """Return `held` without the operation `applied` and its client's earlier operations."""
+    return [each for each in held if not is_covered(each.operation, applied)]
 
 
-def is_settled(kept: Operation | None, applied: Operation) -> bool:
-    """Return whether `kept` is the operation `applied` or an earlier one of the same client."""
-    return kept is not None and kept.client == applied.client and kept.number <= applied.number
+def is_covered(held: Operation | None, applied: Operation) -> bool:
+    """Return whether `held` is the operation `applied` or an earlier one of the same client."""
+    return held is not None and held.client == applied.client and held.number <= applied.number

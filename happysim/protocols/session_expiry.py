@@ -38,7 +38,7 @@ def is_expired(table: Mapping[str, Any], client: str) -> bool:
     )
 
 
-def remember(table: dict[str, _V], client: str, session: _V) -> None:
+def store_session(table: dict[str, _V], client: str, session: _V) -> None:
     """Store the `session` of the unexpired `client` in `table`, evicting another if necessary."""
     name = generated_name(client)
     if name is not None:
@@ -59,9 +59,9 @@ def in_order(table: Mapping[str, _V]) -> dict[str, _V]:
 
 
 def with_session(table: Mapping[str, _V], client: str, session: _V) -> dict[str, _V]:
-    """Return a sorted copy of `table` that has `session` for `client`, as `remember` stores it."""
+    """Return a sorted copy of `table` with the `session` of `client`; see `store_session`."""
     made = dict(table)
-    remember(made, client, session)
+    store_session(made, client, session)
     return in_order(made)
 
 

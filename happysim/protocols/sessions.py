@@ -88,7 +88,7 @@ def reject_old_serial(host: Host, operation: Operation, last: int) -> None:
         answer(host, OldSerial(last), operation)
 
 
-def awaited_by(client: str, session: Session) -> Operation:
+def awaited_operation(client: str, session: Session) -> Operation:
     """Return the operation through which `client` waits for the result in `session`."""
     if isinstance(session, NumberedSession):
         return session.asked

@@ -35,7 +35,7 @@ LEASE_SECONDS = 0.5
 # -- the workers and the scenario -----------------------------------------------------------------
 
 
-def insist(to: str, request: Any, timeout: float) -> Iterator[Any]:
+def retry(to: str, request: Any, timeout: float) -> Iterator[Any]:
     """Send `request` to the node `to` until it responds, and return the response."""
     answer = None
     while not answer:
@@ -50,14 +50,14 @@ def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
     """
     for number in range(rounds):
         outer, inner = 2 * number, 2 * number + 1
-        grant = yield from insist("lock", Acquire("L", outer), timeout)
+        grant = yield from retry("lock", Acquire("L", outer), timeout)
         if number % 2:
-            yield from insist("lock", Acquire("L", inner), timeout)
-            yield from insist("lock", Release("L", grant.token, inner), timeout)
+            yield from retry("lock", Acquire("L", inner), timeout)
+            yield from retry("lock", Release("L", grant.token, inner), timeout)
         # This is sometimes longer than the lease.
         yield sleep((0.0, 1.5 * LEASE_SECONDS))
-        yield from insist("store", FencedWrite(grant.token, (name, number)), timeout)
-        yield from insist("lock", Release("L", grant.token, outer), timeout)
+        yield from retry("store", FencedWrite(grant.token, (name, number)), timeout)
+        yield from retry("lock", Release("L", grant.token, outer), timeout)
         yield sleep((0.0, LEASE_SECONDS))
 
 

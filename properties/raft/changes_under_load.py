@@ -138,7 +138,7 @@ LOGS: dict[str, dict[str, Any]] = {
     "none": {"snapshot_entries": 1, "trailing_entries": 0},
 }
 # Options for a request that a server cannot serve.
-WHO_IS_ASKED: dict[str, dict[str, Any]] = {
+FORWARDING: dict[str, dict[str, Any]] = {
     "the leader": {},
     "anyone, who passes it on": {"forward": True},
     "anyone, who keeps it": {"patient": True},
@@ -157,7 +157,7 @@ UNDER_LOAD: dict[str, Any] = {
         "timeout": (0.3, 1.0),
         "many": (True, False),
         "log": tuple(LOGS),
-        "asked": tuple(WHO_IS_ASKED),
+        "asked": tuple(FORWARDING),
     },
 }
 
@@ -179,7 +179,7 @@ def changes_under_load(
     """
     names = tuple(f"n{number}" for number in range(1, sum(members) + 1))
     first, spare = names[: members[0]], names[members[0] :]
-    options |= {"machine": Ledger(), "joint_consensus": many, **LOGS[log], **WHO_IS_ASKED[asked]}
+    options |= {"machine": Ledger(), "joint_consensus": many, **LOGS[log], **FORWARDING[asked]}
     servers = [
         kind(name, peers=tuple(each for each in first if each != name), **options) for name in first
     ]
@@ -193,7 +193,7 @@ def changes_under_load(
     return World.of(*servers, *asking, faults=Faults(crashes=1, unsynced_loss=True))
 
 
-def is_clerk(name: str) -> bool:
+def is_counter_client(name: str) -> bool:
     return name.startswith(("c", "r", "late"))
 
 
@@ -221,7 +221,7 @@ class counts_are_linearizable(CountsAreLinearizable):
     """The history is linearizable, including reads that bypass the log."""
 
     def __call__(self, world: World, name: str) -> bool | str:
-        return not is_clerk(name) or super().__call__(world, name)
+        return not is_counter_client(name) or super().__call__(world, name)
 
 
 # -- liveness, once the faults have stopped -------------------------------------------------------
@@ -229,7 +229,7 @@ class counts_are_linearizable(CountsAreLinearizable):
 
 @eventually(changes_under_load)
 def every_client_is_done(world: World) -> bool | str:
-    return all_clients_finished(world, is_clerk)
+    return all_clients_finished(world, is_counter_client)
 
 
 configurations_in_force_intersect_under_load = configurations_in_force_intersect.over(

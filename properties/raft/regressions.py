@@ -98,7 +98,7 @@ def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Script
     return play(scripted_world(*servers, **writers(a="n1", b="n1", c="n1")), plot)
 
 
-def keeps_its_books(choice: Choice, before: World, after: World) -> Iterator[str]:
+def bookkeeping_is_correct(choice: Choice, before: World, after: World) -> Iterator[str]:
     """Yield violations in a step's bookkeeping: commits, reads, match indices and members."""
     old, new = before[choice.node], after[choice.node]
     if not (old.is_up and new.is_up):
@@ -144,7 +144,7 @@ def no_step_misleads_raft(world: World) -> bool | str:
         ignores(is_of_an_older_term),
         has_synced("current_term voted_for log snapshot"),
         votes_once,
-        keeps_its_books,
+        bookkeeping_is_correct,
         keeps(raft.leader_completeness, raft.state_machine_safety),
     )
 

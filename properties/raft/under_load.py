@@ -34,7 +34,9 @@ FAULT_SECONDS = 10.0
 # -- clients, and the cluster that serves them ----------------------------------------------------
 
 
-def patience(name: str, servers: tuple[str, ...], timeout: float, every: float) -> Iterator[Any]:
+def send_commands(
+    name: str, servers: tuple[str, ...], timeout: float, every: float
+) -> Iterator[Any]:
     """Send commands forever, following redirects and doubling the timeout after a failure.
 
     Each call has a distinct command. The outcome of a call that timed out is indeterminate, and the
@@ -55,7 +57,7 @@ def patience(name: str, servers: tuple[str, ...], timeout: float, every: float) 
             at, tries = at + 1, tries + 1
 
 
-def census(servers: tuple[str, ...]) -> Iterator[Any]:
+def poll_servers(servers: tuple[str, ...]) -> Iterator[Any]:
     """Once the faults have stopped, send a request to each of `servers` in turn, forever."""
     yield sleep(FAULT_SECONDS)
     number = 0
@@ -105,11 +107,11 @@ def cluster_under_load(
     options = BASIC_OPTIONS if plain else {}
     servers = [kind(name, machine=Journal(), no_op=no_op, **options) for name in names]
     asking = [
-        Script(f"c{number}", patience, f"c{number}", names, timeout, every)
+        Script(f"c{number}", send_commands, f"c{number}", names, timeout, every)
         for number in range(1, clients + 1)
     ]
     faults = Faults(crashes=1, unsynced_loss=True)
-    return World.of(*servers, *asking, Script("census", census, names), faults=faults)
+    return World.of(*servers, *asking, Script("census", poll_servers, names), faults=faults)
 
 
 def is_server(name: str) -> bool:
@@ -123,14 +125,14 @@ def is_client(name: str) -> bool:
 # -- the history that monitors keep ---------------------------------------------------------------
 
 
-class Growth:
+class LogTracker:
     """Tracks the changes in one server's log between steps."""
 
     def __init__(self) -> None:
         self.seen: list[Entry] = []
         self.is_cut = False  # whether the last change removed entries
 
-    def news(self, log: Any) -> range:
+    def changed_indices(self, log: Any) -> range:
         """Return the indices, from 1, of the first changed entry of `log` and all after it."""
         seen, end = self.seen, len(log)
         same = min(len(seen), end)
@@ -142,7 +144,7 @@ class Growth:
         return range(same + 1, end + 1)
 
 
-class Chosen:
+class CommitTracker:
     """The committed entries in order, each with the term in which its commit was first seen."""
 
     def __init__(self) -> None:
@@ -150,7 +152,7 @@ class Chosen:
         self.terms: list[int] = []
         self.known: dict[str, int] = {}
 
-    def look(self, server: Any) -> Iterator[tuple[int, Entry, bool]]:
+    def new_commits(self, server: Any) -> Iterator[tuple[int, Entry, bool]]:
         """Yield (index, entry, is first commit) for each new commit of `server`.
 
         A server that restarts commits its entries again.
@@ -189,7 +191,7 @@ class log_matching:
     """Logs that agree on the term at an index are the same up to that index."""
 
     def __init__(self) -> None:
-        self.growth: dict[str, Growth] = {}
+        self.growth: dict[str, LogTracker] = {}
         # By (index, term): the entry, and the term of the previous one.
         self.known: dict[tuple[int, int], tuple[Entry, int]] = {}
 
@@ -197,7 +199,7 @@ class log_matching:
         if not is_server(name):
             return True
         log = world[name].log.entries
-        for index in self.growth.setdefault(name, Growth()).news(log):
+        for index in self.growth.setdefault(name, LogTracker()).changed_indices(log):
             entry = log[index - 1]
             before = log[index - 2].term if index > 1 else 0
             known = self.known.setdefault((index, entry.term), (entry, before))
@@ -211,10 +213,10 @@ class state_machine_safety:
     """No two servers ever apply different commands at one index."""
 
     def __init__(self) -> None:
-        self.chosen = Chosen()
+        self.chosen = CommitTracker()
 
     def __call__(self, world: World, name: str) -> bool | str:
-        for index, entry, _ in self.chosen.look(world[name]) if is_server(name) else ():
+        for index, entry, _ in self.chosen.new_commits(world[name]) if is_server(name) else ():
             if self.chosen.entries[index - 1] != entry:
                 return f"{name} applied {entry} at {index}, not {self.chosen.entries[index - 1]}"
         return True
@@ -225,7 +227,7 @@ class leader_completeness:
     """An entry committed in one term is in the log of every leader of a later term."""
 
     def __init__(self) -> None:
-        self.chosen = Chosen()
+        self.chosen = CommitTracker()
         self.led: dict[str, int] = {}
 
     def __call__(self, world: World, name: str) -> bool | str:
@@ -233,7 +235,7 @@ class leader_completeness:
             return True
         server = world[name]
         term = server.current_term
-        fresh = [index for index, _, first in self.chosen.look(server) if first]
+        fresh = [index for index, _, first in self.chosen.new_commits(server) if first]
         if server.role is Role.LEADER and self.led.get(name) != term:
             self.led[name] = term
             terms = self.chosen.terms
@@ -263,15 +265,15 @@ class committed_entries_are_on_a_majority:
     """Section 5.3: a committed entry is always on the disks of a majority."""
 
     def __init__(self) -> None:
-        self.chosen = Chosen()
-        self.growth: dict[str, Growth] = {}
+        self.chosen = CommitTracker()
+        self.growth: dict[str, LogTracker] = {}
 
     def __call__(self, world: World, name: str) -> bool | str:
         if not is_server(name):
             return True
-        growth = self.growth.setdefault(name, Growth())
-        growth.news(world[name].log.entries)
-        fresh = [index for index, _, first in self.chosen.look(world[name]) if first]
+        growth = self.growth.setdefault(name, LogTracker())
+        growth.changed_indices(world[name].log.entries)
+        fresh = [index for index, _, first in self.chosen.new_commits(world[name]) if first]
         if growth.is_cut:
             fresh = list(range(1, len(self.chosen.entries) + 1))
         logs = [server.log.entries for server in world.nodes(RaftNode)] if fresh else []
@@ -296,7 +298,7 @@ class answers_come_from_the_log:
     """
 
     def __init__(self) -> None:
-        self.chosen = Chosen()
+        self.chosen = CommitTracker()
         # The number of each client's last applied command.
         self.applied: dict[str, int] = {}
         # By command: its position, and the highest position returned before it was requested.
@@ -306,16 +308,18 @@ class answers_come_from_the_log:
 
     def __call__(self, world: World, name: str) -> bool | str:
         if is_server(name):
-            return self.listen(world[name])
+            return self.record_commits(world[name])
         calls = world.history.of(name) if is_client(name) else ()
         if not calls:
             return True
         last = calls[-1]
         floor = self.floors.setdefault(last.operation.command, self.newest)
-        return self.judge(last.operation.command, floor, last.result) if last.done else True
+        return (
+            self.check_response(last.operation.command, floor, last.result) if last.done else True
+        )
 
-    def listen(self, server: Any) -> bool | str:
-        for _, entry, first in self.chosen.look(server):
+    def record_commits(self, server: Any) -> bool | str:
+        for _, entry, first in self.chosen.new_commits(server):
             if first and entry.operation is not None:
                 if entry.command in self.places:
                     return f"{entry.command} is committed twice"
@@ -326,7 +330,7 @@ class answers_come_from_the_log:
                 self.places[entry.command] = len(self.places) + 1
         return True
 
-    def judge(self, command: Any, floor: int, answer: Any) -> bool | str:
+    def check_response(self, command: Any, floor: int, answer: Any) -> bool | str:
         if isinstance(answer, NotLeader | Overwritten):
             return True
         place = self.places.get(command)
@@ -358,7 +362,7 @@ def every_client_is_served(world: World) -> bool | str:
         return True
     waiting = []
     for name, calls in world.history.lanes:
-        # Timed-out calls are listed under names with "~". The census starts when faults stop.
+        # Timed-out calls are listed under names with "~". "census" starts when faults stop.
         if is_client(name) and "~" not in name:
             served = (each for each in reversed(calls) if isinstance(each.result, int))
             last = next(served, None)

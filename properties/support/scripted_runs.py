@@ -64,9 +64,9 @@ def play(world: World, plot: str) -> ScriptedRun:
             case ["fire" | "act" | "crash" | "restart" | "deliver", *_]:
                 _take(worlds, act)
             case [source, ">", target]:
-                _talk(worlds, [source], [target], set(lost))
+                _deliver_between(worlds, [source], [target], set(lost))
             case names:
-                _talk(worlds, names, names, set(lost))
+                _deliver_between(worlds, names, names, set(lost))
     return {f"moment {number}": each for number, each in enumerate(worlds)}
 
 
@@ -77,7 +77,9 @@ def _take(worlds: list[World], beginning: str) -> None:
     worlds.append(worlds[-1].step(fitting[0]))
 
 
-def _talk(worlds: list[World], sources: list[str], targets: list[str], done: set[Choice]) -> None:
+def _deliver_between(
+    worlds: list[World], sources: list[str], targets: list[str], done: set[Choice]
+) -> None:
     while True:
         for choice in worlds[-1].choices():
             is_theirs = choice.source in sources and choice.node in targets and not choice.crashing

@@ -48,7 +48,7 @@ def members_join_and_restart(kind: type[MembershipProtocol] = MembershipProtocol
     return play(scripted_world(*members), plot)
 
 
-def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator[str]:
+def ignores_stale_messages(choice: Choice, before: World, after: World) -> Iterator[str]:
     """Yield violations if a step acts on a stale message, or mishandles suspicions or gossip."""
     old, new = before[choice.node], after[choice.node]
     if not hasattr(new, "claims") or not (old.is_up and new.is_up):
@@ -83,7 +83,7 @@ def goes_by_what_is_new(choice: Choice, before: World, after: World) -> Iterator
 
 @always(a_member_is_suspected_twice)
 def no_step_misleads_a_member(world: World) -> bool | str:
-    return every_step(world, has_synced("incarnation served met"), goes_by_what_is_new)
+    return every_step(world, has_synced("incarnation served met"), ignores_stale_messages)
 
 
 steps_are_safe_while_joining = no_step_misleads_a_member.over(members_join_and_restart)

@@ -1,4 +1,4 @@
-"""`execute` and `recall`: the next state, the sessions, and the responses that are due."""
+"""`execute` and `deduplicate`: the next state, the sessions, and the responses that are due."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from happysim.protocols.machine import (
     Journal,
     Unanswered,
     check_machine,
+    deduplicate,
     execute,
     is_service,
-    recall,
 )
 
 ONE, TWO, NEXT = Operation("c1", 1), Operation("c2", 1), Operation("c1", 2)
@@ -81,19 +81,19 @@ def test_a_deferred_response_goes_to_the_latest_retry() -> None:
     """The machine sees the command once. A late duplicate of the first request changes nothing."""
     sessions: dict[str, tuple[int, Any]] = {}
     state, _ = execute(Bell(), (), sessions, "wait", ONE, 1)
-    assert recall(sessions, NEXT, 1) == (True, ())
+    assert deduplicate(sessions, NEXT, 1) == (True, ())
     assert execute(Bell(), state, sessions, "wait", NEXT, 1) == ((ONE,), ())
-    assert recall(sessions, ONE, 1) == recall(sessions, NEXT, 1) == (False, ())
+    assert deduplicate(sessions, ONE, 1) == deduplicate(sessions, NEXT, 1) == (False, ())
     assert execute(Bell(), state, sessions, "ring")[1] == ((NEXT, "rang"),)
     assert sessions == {"c1": (1, "rang")}
 
 
 def test_only_a_clients_last_command_is_answered_again_and_only_once_it_has_an_answer() -> None:
-    assert recall({}, ONE, 1) == (True, ())
-    assert recall({"c1": (1, "done")}, NEXT, 2) == (True, ())
-    assert recall({"c1": (2, "done")}, NEXT, 2) == (False, ((NEXT, "done"),))
-    assert recall({"c1": (2, Unanswered(NEXT))}, NEXT, 2) == (False, ())
-    assert recall({"c1": (2, "done")}, ONE, 1) == (False, ())
+    assert deduplicate({}, ONE, 1) == (True, ())
+    assert deduplicate({"c1": (1, "done")}, NEXT, 2) == (True, ())
+    assert deduplicate({"c1": (2, "done")}, NEXT, 2) == (False, ((NEXT, "done"),))
+    assert deduplicate({"c1": (2, Unanswered(NEXT))}, NEXT, 2) == (False, ())
+    assert deduplicate({"c1": (2, "done")}, ONE, 1) == (False, ())
 
 
 @pytest.mark.parametrize("value", [Journal(), Addressed("x", ONE), Unanswered(ONE)])

@@ -61,7 +61,7 @@ BUGS: dict[str, tuple[Any, str, Property, set[str]]] = {
 INVARIANTS = [each for each in vars(bad_links).values() if isinstance(each, Property)]
 
 
-def said(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
+def violated_property(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
     """Return the name of the property that a run under `fault` violates, or ""."""
     return broken_by(INVARIANTS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
@@ -70,7 +70,7 @@ def seeds_of(bug: str, fault: str) -> list[int]:
     """Return the seeds with which `fault` exposes `bug`."""
     scenario, argument, theorem, _ = BUGS[bug]
     wrong = {argument: getattr(broken, bug)}
-    names = {seed: said(scenario, fault, seed, **wrong) for seed in SEEDS}
+    names = {seed: violated_property(scenario, fault, seed, **wrong) for seed in SEEDS}
     assert {*names.values()} <= {"", theorem.name}
     return [seed for seed, name in names.items() if name]
 
@@ -85,7 +85,7 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
     "scenario", sized([lending], [group, copying, lending]), ids=lambda each: each.__name__
 )
 def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
-    assert [fault for fault in ("", *MENU) if said(scenario, fault, seed=1)] == []
+    assert [fault for fault in ("", *MENU) if violated_property(scenario, fault, seed=1)] == []
 
 
 @pytest.mark.thinned
@@ -93,7 +93,10 @@ def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
 def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
     scenario, argument, theorem, faults = BUGS[bug]
     for fault in faults:
-        runs = (said(scenario, fault, seed, **{argument: getattr(broken, bug)}) for seed in SEEDS)
+        runs = (
+            violated_property(scenario, fault, seed, **{argument: getattr(broken, bug)})
+            for seed in SEEDS
+        )
         assert next(filter(None, runs), "") == theorem.name, fault
 
 
@@ -108,4 +111,4 @@ def test_no_other_fault_exposes_a_bug_with_any_seed(bug: str) -> None:
 @pytest.mark.parametrize("scenario", [group, copying, lending], ids=lambda each: each.__name__)
 def test_correct_protocols_survive_every_fault_with_any_seed(scenario: Any) -> None:
     runs = [(fault, seed) for fault in ("", *MENU) for seed in SEEDS]
-    assert [run for run in runs if said(scenario, *run)] == []
+    assert [run for run in runs if violated_property(scenario, *run)] == []

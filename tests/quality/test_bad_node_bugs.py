@@ -50,7 +50,7 @@ INVARIANTS = [
 ]
 
 
-def said(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
+def violated_property(scenario: Any, fault: str, seed: int, **wrong: Any) -> str:
     """Return the name of the property that a run under `fault` violates, or ""."""
     return broken_by(INVARIANTS, scenario, MENU[fault] if fault else (), seed, UNTIL, **wrong)
 
@@ -62,7 +62,9 @@ def test_every_bug_and_every_fault_is_in_the_table() -> None:
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.__name__)
 def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: Any) -> None:
-    shown = {fault for fault in ("", *MENU) for seed in SEEDS if said(scenario, fault, seed)}
+    shown = {
+        fault for fault in ("", *MENU) for seed in SEEDS if violated_property(scenario, fault, seed)
+    }
     assert shown == {*OUTSIDE.get(scenario, [])}
 
 
@@ -74,5 +76,5 @@ def test_one_fault_exposes_a_bug_with_every_seed_and_no_other_with_any(
     wrong = {argument: getattr(broken, bug)}
     for fault in ("", *MENU):
         if fault not in OUTSIDE.get(scenario, []):
-            names = [said(scenario, fault, seed, **wrong) for seed in SEEDS]
+            names = [violated_property(scenario, fault, seed, **wrong) for seed in SEEDS]
             assert names == [theorem.name if fault == shows else ""] * len(SEEDS), fault

@@ -33,7 +33,7 @@ from happysim.protocols.chain.messages import (
     Ping,
     first_chain,
 )
-from happysim.protocols.cluster import no_answer_in
+from happysim.protocols.cluster import timeout_problem
 from happysim.protocols.cut_links import (
     Reached,
     TryLink,
@@ -165,7 +165,7 @@ class ChainMaster(Node, TellsStatus):
         if self.check_seconds is None:
             return ""
         seconds = self.check_seconds * LEASE
-        return no_answer_in(self.name, "check_seconds", seconds, map(round_trip, self.servers))
+        return timeout_problem(self.name, "check_seconds", seconds, map(round_trip, self.servers))
 
     # -- links between servers -------------------------------------------------------------------
 

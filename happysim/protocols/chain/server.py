@@ -231,7 +231,7 @@ class ChainServer(ChainState):
     def settle(self, host: Host, number: int) -> None:
         """Commit the updates up to `number`. The tail also responds to their clients."""
         answers = [
-            (sessions.awaited_by(client, session), session.result)
+            (sessions.awaited_operation(client, session), session.result)
             for client, session in self.sessions.items()
             if self.stable < session.number <= number
         ]
@@ -356,7 +356,7 @@ class ChainServer(ChainState):
         """
         for client, session in self.sessions.items():
             if client not in kept or kept[client].operation < session.operation:
-                answer(host, Redirect(self.chain.head), sessions.awaited_by(client, session))
+                answer(host, Redirect(self.chain.head), sessions.awaited_operation(client, session))
 
     # -- queries (CRAQ: section 2.3) -------------------------------------------------------------
 

@@ -31,7 +31,7 @@ from happysim.model.topology import Network
 from happysim.protocols.cluster import (
     check_peers,
     check_timeouts,
-    no_answer_in,
+    timeout_problem,
     warn_of_two_clusters,
 )
 from happysim.protocols.election.bully import BullyStrategy
@@ -181,7 +181,7 @@ class LeaderElection(Node, CallsTheRoll):
         if seconds is None:
             return ""
         setting = f"the timeout of {self.strategy}"
-        return no_answer_in(self.name, setting, seconds, map(round_trip, others))
+        return timeout_problem(self.name, setting, seconds, map(round_trip, others))
 
     # -- terms -----------------------------------------------------------------------------------
 

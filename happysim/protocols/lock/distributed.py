@@ -13,7 +13,7 @@ from typing import Any
 from happysim.errors import ProtocolError
 from happysim.model.script import Request, TimedOut, call
 from happysim.model.topology import Network
-from happysim.protocols.client import result_in
+from happysim.protocols.client import result_or_raise
 from happysim.protocols.lock.commands import AcquireLock, TryLock, WithdrawLock
 from happysim.protocols.lock.messages import LockGrant
 from happysim.protocols.lock.table import LockTable
@@ -134,7 +134,7 @@ class DistributedLock:
             wait = attempt_seconds
             if timeout is not None:
                 wait = max(0.0, min(wait, timeout - again * attempt_seconds))
-            grant = result_in((yield self.ask(command, wait, to)), command)
+            grant = result_or_raise((yield self.ask(command, wait, to)), command)
             if isinstance(grant, LockGrant):
                 return grant
             again += 1

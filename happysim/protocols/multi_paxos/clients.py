@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from happysim.model.host import Host
 from happysim.model.script import Operation
 from happysim.protocols import requests
-from happysim.protocols.machine import recall
+from happysim.protocols.machine import deduplicate
 from happysim.protocols.multi_paxos.messages import Entry
 from happysim.protocols.requests import ClientRequest, Forwarded, Overwritten, answer
 
@@ -36,8 +36,8 @@ def route_request(
             return
     if node.is_leader:
         # Look for a duplicate among the open slots. Chosen ones are covered by the sessions.
-        still_open = node.log[node.chosen :]
-        if operation is None or not any(e and e.operation == operation for e in still_open):
+        open_slots = node.log[node.chosen :]
+        if operation is None or not any(e and e.operation == operation for e in open_slots):
             entry = Entry(node.ballot, request.command, operation, serial)
             node.propose(host, len(node.log) + 1, entry)
     elif node.patient:
@@ -48,7 +48,7 @@ def route_request(
 
 def is_new_command(node: MultiPaxosNode, host: Host, operation: Operation, serial: int) -> bool:
     """Return whether the command numbered `serial` is new. Resend the response to a retry."""
-    is_new, answers = recall(node.sessions, operation, serial)
+    is_new, answers = deduplicate(node.sessions, operation, serial)
     for asked, result in answers:
         answer(host, result, asked)
     return is_new
@@ -57,7 +57,7 @@ def is_new_command(node: MultiPaxosNode, host: Host, operation: Operation, seria
 def hold_request(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
     """Hold `asked` until it is applied, and forward it to the leader if there is one."""
     leader = None if node.leader == node.name else node.leader
-    requests.keep(node.held, asked, leader)
+    requests.add_held(node.held, asked, leader)
     if leader is not None:
         node.send(host, leader, asked)
 
@@ -72,7 +72,7 @@ def resubmit_held(node: MultiPaxosNode, host: Host) -> None:
 def drop_held(node: MultiPaxosNode, applied: Operation) -> None:
     """Drop the held requests that the operation `applied` completes or supersedes."""
     if node.held:
-        node.held = requests.still_open(node.held, applied)
+        node.held = requests.without_applied(node.held, applied)
 
 
 def notify_overwritten(node: MultiPaxosNode, host: Host, entry: Entry) -> None:

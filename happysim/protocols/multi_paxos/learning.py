@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from happysim.model.host import Host
 from happysim.protocols.ballot import Ballot
-from happysim.protocols.machine import Answers, execute, recall
+from happysim.protocols.machine import Answers, deduplicate, execute
 from happysim.protocols.multi_paxos import clients
 from happysim.protocols.multi_paxos.messages import Chosen, Entry, Missing
 
@@ -96,7 +96,7 @@ def apply(node: MultiPaxosNode, slot: int) -> Answers:
     operation = entry.operation
     if operation is not None:
         clients.drop_held(node, operation)
-        is_new, answers = recall(node.sessions, operation, entry.serial)
+        is_new, answers = deduplicate(node.sessions, operation, entry.serial)
         if not is_new:
             return answers
     node.state, answers = execute(

@@ -14,7 +14,7 @@ from happysim.model.node import Node, durable, optional
 from happysim.model.quorums import Quorums
 from happysim.model.topology import Network
 from happysim.protocols.ballot import NO_BALLOT, Ballot
-from happysim.protocols.cluster import nearest_quorum, no_answer_in
+from happysim.protocols.cluster import nearest_quorum, timeout_problem
 from happysim.protocols.log_server import LogServer
 from happysim.protocols.machine import Journal, Machine, check_same_cluster
 from happysim.protocols.multi_paxos.elections import Role
@@ -146,6 +146,8 @@ class MultiPaxosState(Node, LogServer):
         ):
             quorums = quorums_of(phase, (self.name, *others))
             needed = nearest_quorum(self.name, others, round_trip, quorums.holds)
-            if seconds is not None and (why := no_answer_in(self.name, setting, seconds, needed)):
+            if seconds is not None and (
+                why := timeout_problem(self.name, setting, seconds, needed)
+            ):
                 return why
         return ""

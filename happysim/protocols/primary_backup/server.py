@@ -138,7 +138,7 @@ class PrimaryBackupServer(PrimaryBackupState):
             self.answered += 1
         for client, session in self.sessions.items():
             if before < session.number <= self.answered:
-                requests.answer(host, session.result, sessions.awaited_by(client, session))
+                requests.answer(host, session.result, sessions.awaited_operation(client, session))
 
     def may_serve(self) -> bool:
         """Return whether this primary may acknowledge commands: its view is settled (rule 2)."""
@@ -293,7 +293,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         """
         for client, session in self.sessions.items():
             if client not in kept or kept[client].operation < session.operation:
-                awaited = sessions.awaited_by(client, session)
+                awaited = sessions.awaited_operation(client, session)
                 requests.answer(host, NotPrimary(primary), awaited)
 
     def is_late(self, snapshot: Snapshot) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
-from happysim.protocols.cluster import no_answer_in
+from happysim.protocols.cluster import timeout_problem
 from happysim.protocols.cut_links import (
     Reached,
     TryLink,
@@ -122,7 +122,7 @@ class ViewService(Node, TellsStatus):
         if self.check_seconds is None:
             return ""
         times = map(round_trip, self.servers)
-        return no_answer_in(self.name, "check_seconds", self.check_seconds, times)
+        return timeout_problem(self.name, "check_seconds", self.check_seconds, times)
 
     # -- view changes ----------------------------------------------------------------------------
 

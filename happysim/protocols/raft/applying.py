@@ -15,7 +15,7 @@ from happysim.model.host import Host
 from happysim.protocols import machine
 from happysim.protocols.raft import clients, membership, reads, snapshots
 from happysim.protocols.raft.configuration import Configuration, quorum_index
-from happysim.protocols.session_expiry import remember
+from happysim.protocols.session_expiry import store_session
 
 if TYPE_CHECKING:
     from happysim.protocols.raft.server import RaftNode
@@ -58,7 +58,7 @@ def apply(node: RaftNode, host: Host, index: int) -> None:
     clients.drop_held(node, operation)
     if isinstance(entry.command, Configuration) and entry.command.is_joint:
         return  # The client gets its response when the final configuration commits.
-    is_new, answers = machine.recall(node.sessions, operation, entry.serial)
+    is_new, answers = machine.deduplicate(node.sessions, operation, entry.serial)
     if is_new:
         execute(node, host, index)
     for asked, result in answers:
@@ -70,7 +70,7 @@ def execute(node: RaftNode, host: Host, index: int) -> None:
     entry = node.log.entry(index)
     if isinstance(entry.command, Configuration):
         if entry.operation is not None:
-            remember(node.sessions, entry.operation.client, (entry.serial, entry.command))
+            store_session(node.sessions, entry.operation.client, (entry.serial, entry.command))
             node.answer(host, index, entry.operation, entry.command)
         return
     node.state, answers = machine.execute(

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from happysim.model.host import Host
 from happysim.model.script import Operation
 from happysim.protocols import requests
-from happysim.protocols.machine import recall
+from happysim.protocols.machine import deduplicate
 from happysim.protocols.raft import membership, reads, transfer
 from happysim.protocols.raft.configuration import Configuration
 from happysim.protocols.raft.messages import (
@@ -112,7 +112,7 @@ def is_new_command(node: RaftNode, host: Host, entry: Entry) -> bool:
         return True
     if operation in node.pending:
         return False  # A duplicate. The leader that commits the entry will respond.
-    is_new, answers = recall(node.sessions, operation, entry.serial)
+    is_new, answers = deduplicate(node.sessions, operation, entry.serial)
     for asked, result in answers:
         answer(host, result, asked)
     return is_new
@@ -124,7 +124,7 @@ def is_new_command(node: RaftNode, host: Host, entry: Entry) -> bool:
 def hold_request(node: RaftNode, host: Host, asked: Forwarded) -> None:
     """Hold `asked` until it is applied, and forward it to the leader if there is one."""
     leader = None if node.leader == node.name else node.leader
-    requests.keep(node.kept, asked, leader)
+    requests.add_held(node.kept, asked, leader)
     if leader is not None:
         host.send(leader, asked)
 
@@ -139,7 +139,7 @@ def resubmit_held(node: RaftNode, host: Host) -> None:
 def drop_held(node: RaftNode, applied: Operation) -> None:
     """Drop the held requests that the operation `applied` completes or supersedes."""
     if node.kept:
-        node.kept = requests.still_open(node.kept, applied)
+        node.kept = requests.without_applied(node.kept, applied)
 
 
 def notify_overwritten(node: RaftNode, host: Host, entry: Entry) -> None:

@@ -17,7 +17,7 @@ from happysim.model.script import Operation
 from happysim.model.topology import Network
 from happysim.protocols.cluster import (
     nearest_quorum,
-    no_answer_in,
+    timeout_problem,
 )
 from happysim.protocols.log_server import LogServer
 from happysim.protocols.machine import Journal, Machine, check_same_cluster
@@ -176,4 +176,4 @@ class RaftState(Node, LogServer):
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
         """Return a message if votes cannot arrive within the election timeout, or else ""."""
         needed = nearest_quorum(self.name, peers if self.peers is None else self.peers, round_trip)
-        return no_answer_in(self.name, "election_seconds", self.election_seconds[1], needed)
+        return timeout_problem(self.name, "election_seconds", self.election_seconds[1], needed)

@@ -12,7 +12,7 @@ from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, optional
 from happysim.model.topology import Network
-from happysim.protocols.cluster import check_peers, no_answer_in
+from happysim.protocols.cluster import check_peers, timeout_problem
 from happysim.protocols.status import ServerStatus, TellsStatus
 from happysim.protocols.swim.claims import Claim, Status, Update, standing
 
@@ -140,7 +140,7 @@ class MemberList(Node, TellsStatus):
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
         """Return a message if no ack can arrive within a protocol period, or else ""."""
         probed = (*(peers if self.peers is None else self.peers), *self.watched)
-        return no_answer_in(
+        return timeout_problem(
             self.name, "period_seconds", self.period_seconds, map(round_trip, probed)
         )
 

@@ -19,7 +19,7 @@ from happysim.suites import leader_churn
 from happysim.suites.clients import is_linearizable
 from happysim.suites.counters import Wrap, all_clients_finished, counter_clients
 from happysim.suites.names import server_names
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import Environment, Plan, lan
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
@@ -144,7 +144,7 @@ def cut_link_cases(
         Case(
             f"{environment.size}_nodes_{name}",
             make,
-            stated(eventually, progress),
+            checks_of(eventually, progress),
             environment.simulated(1, until, [at(0.0, Partition([first], side))]),
         )
         for name, side in cuts.items()

@@ -10,13 +10,13 @@ from happysim.spec.scenario import Scenario
 from happysim.suites.suite import Check
 
 
-def stated(
+def checks_of(
     decorator: Callable[[Scenario], Callable[[Any], Property]], *bodies: Any, **named: Any
 ) -> dict[str, Check]:
     """Turn predicates into a `Case`'s checks, by applying a `decorator` such as `always`.
 
     Each of `bodies` is listed under its own name, and each of `named` under its keyword. An example
-    is `stated(always, log_matching, safety=_all_of_them)`.
+    is `checks_of(always, log_matching, safety=_all_of_them)`.
     """
 
     def check(body: Any) -> Check:

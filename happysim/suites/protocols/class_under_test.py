@@ -11,7 +11,7 @@ from happysim.errors import ScenarioError
 _T = TypeVar("_T")
 
 
-class Role(Generic[_T]):
+class ClassUnderTest(Generic[_T]):
     """A class under test, which is a shipped class or a subclass, and its fixed options.
 
     An option is fixed if the caller gives it, or if the subclass changes its default. A suite
@@ -60,7 +60,7 @@ def _defaults(kind: type) -> dict[str, Any]:
 
 
 def check_options(
-    suite: str, options: Mapping[str, Any], reserved: Collection[str], *roles: Role[Any]
+    suite: str, options: Mapping[str, Any], reserved: Collection[str], *roles: ClassUnderTest[Any]
 ) -> None:
     """Raise `ScenarioError` for an option that no role takes, or that the suite sets itself."""
     for name in options:
@@ -74,11 +74,13 @@ def check_options(
             raise ScenarioError(f"suites.{suite}: {name}= is not an option of {classes}")
 
 
-def two_roles(
+def server_and_coordinator(
     suite: str, kind: object, other: object, shipped: tuple[type, type], options: Mapping[str, Any]
-) -> tuple[Role[Any], Role[Any]]:
+) -> tuple[ClassUnderTest[Any], ClassUnderTest[Any]]:
     """Return the roles of the servers and their coordinator. `kind` may be a class of either."""
     server, coordinator = shipped
     if isinstance(kind, type) and issubclass(kind, coordinator) and other is coordinator:
         kind, other = server, kind
-    return Role(suite, server, kind, options), Role(suite, coordinator, other, options)
+    return ClassUnderTest(suite, server, kind, options), ClassUnderTest(
+        suite, coordinator, other, options
+    )

@@ -36,7 +36,7 @@ def lan(latency_max: float) -> Network:
 
 
 @dataclass(frozen=True)
-class _InTurn(Simulated):
+class _CyclingRuns(Simulated):
     """Simulations with the same faults that cycle through `combinations` of scenario arguments."""
 
     combinations: tuple[tuple[tuple[str, Any], ...], ...] = ((),)
@@ -132,7 +132,7 @@ class Environment:
             replace(plan, fault=fault) for plan in plans for fault in self.permitted(plan.fault)
         ]
         choices = [[(name, each) for each in values] for name, values in (arguments or {}).items()]
-        return _InTurn(
+        return _CyclingRuns(
             seed=1,
             runs=self.runs(runs),
             until=until,

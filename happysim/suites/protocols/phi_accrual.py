@@ -22,8 +22,8 @@ from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import always, step_always
 from happysim.suites.counters import faults_and_clocks
-from happysim.suites.protocols.checks import stated
-from happysim.suites.protocols.class_under_test import Role, check_options
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.suite import Case, Effort, Suite
 from happysim.worlds.world import World
@@ -248,7 +248,7 @@ def phi_accrual(
         ScenarioError: If the class, an option or another argument is not valid here.
     """
     environment = Environment("phi_accrual", nodes, faults, effort, nodes_min=2)
-    role = Role("phi_accrual", PhiAccrualDetector, kind, options)
+    role = ClassUnderTest("phi_accrual", PhiAccrualDetector, kind, options)
     check_options("phi_accrual", options, ("last_heard", "intervals"), role)
     # A duration that the caller has fixed also fixes the unit of the others.
     fixed = {*role.fixed, *(_DURATIONS if role.fixed.keys() & _DURATIONS else ())}
@@ -268,8 +268,8 @@ def phi_accrual(
         ]
         return World.of(*watchers, faults=Faults(crashes=1))
 
-    checks = stated(always, *map(_of_each, (finite, accruement, calibration, threshold)))
-    checks |= stated(step_always, stale_heartbeats_are_ignored, sliding_window)
+    checks = checks_of(always, *map(_of_each, (finite, accruement, calibration, threshold)))
+    checks |= checks_of(step_always, stale_heartbeats_are_ignored, sliding_window)
     long = uniform(1, environment.runs(1), steps=min(2 * detector("defaults").window, 1000) + 50)
     swarm = environment.swarm(6, 8.0, 1.0, faults_and_clocks(), {"profile": tuple(_PROFILES)})
     depth = environment.depth(5)

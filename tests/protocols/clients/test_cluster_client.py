@@ -38,7 +38,7 @@ from happysim import (
 from happysim.model.script import Operation
 from happysim.protocols.chain import ChainServer, first_chain
 from happysim.protocols.crdt import Increment
-from happysim.protocols.machine import Journal, recall
+from happysim.protocols.machine import Journal, deduplicate
 from happysim.protocols.primary_backup import first_view
 from happysim.protocols.raft import Configuration, Snapshot
 from happysim.protocols.raft.log import Log
@@ -74,8 +74,8 @@ def test_a_client_needs_names_of_servers(servers: Any) -> None:
 def test_a_node_that_has_lost_count_gets_its_last_serial() -> None:
     sessions = {"app": (5, "done"), "c": (5, "done")}
     asked = NodeOperation("app", 1)
-    assert recall(sessions, asked, 1) == (False, ((asked, OldSerial(5)),))
-    assert recall(sessions, Operation("c", 1), 1) == (False, ())  # A script cannot lose count.
+    assert deduplicate(sessions, asked, 1) == (False, ((asked, OldSerial(5)),))
+    assert deduplicate(sessions, Operation("c", 1), 1) == (False, ())  # A script cannot lose count.
 
 
 class Till(ClientNode):

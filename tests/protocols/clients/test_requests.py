@@ -13,7 +13,7 @@ from happysim.protocols.chain import ChainServer, Query, Update, first_chain
 from happysim.protocols.paxos import PaxosNode, Propose
 from happysim.protocols.primary_backup import PrimaryBackupServer, first_view
 from happysim.protocols.raft import ChangeMembership, RaftNode, ReadRequest
-from happysim.protocols.requests import ClientRequest, Forwarded, keep, still_open
+from happysim.protocols.requests import ClientRequest, Forwarded, add_held, without_applied
 
 
 def asked(operation: Operation | None, command: str = "x") -> Forwarded:
@@ -21,24 +21,24 @@ def asked(operation: Operation | None, command: str = "x") -> Forwarded:
 
 
 def test_a_request_that_expects_a_response_is_held_once_under_any_leader() -> None:
-    kept: list[Forwarded] = []
+    held: list[Forwarded] = []
     for leader in (None, "n1", None):
-        keep(kept, asked(Operation("c1", 1)), leader)
-    assert kept == [asked(Operation("c1", 1))]
+        add_held(held, asked(Operation("c1", 1)), leader)
+    assert held == [asked(Operation("c1", 1))]
 
 
 def test_a_post_is_held_only_while_no_leader_is_known() -> None:
-    kept: list[Forwarded] = []
-    keep(kept, asked(None), "n1")
-    assert kept == []
-    keep(kept, asked(None), None)
-    assert kept == [asked(None)]
+    held: list[Forwarded] = []
+    add_held(held, asked(None), "n1")
+    assert held == []
+    add_held(held, asked(None), None)
+    assert held == [asked(None)]
 
 
 def test_an_applied_operation_settles_its_clients_earlier_ones() -> None:
     others = [asked(Operation("c1", 3)), asked(Operation("c2", 1)), asked(None)]
     settled = [asked(Operation("c1", 1)), asked(Operation("c1", 2))]
-    assert still_open([*settled, *others], Operation("c1", 2)) == others
+    assert without_applied([*settled, *others], Operation("c1", 2)) == others
 
 
 @pytest.mark.parametrize("serial", [0, -1, "1"])

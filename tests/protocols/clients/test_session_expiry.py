@@ -24,8 +24,8 @@ from happysim.model.client_names import GeneratedName
 from happysim.model.commands import SessionExpired
 from happysim.model.script import Operation
 from happysim.protocols import session_expiry
-from happysim.protocols.machine import Journal, execute, recall
-from happysim.protocols.session_expiry import in_order, is_expired, remember
+from happysim.protocols.machine import Journal, deduplicate, execute
+from happysim.protocols.session_expiry import in_order, is_expired, store_session
 from tests.protocols.clients.test_rejected_commands import KINDS, servers
 
 
@@ -47,9 +47,9 @@ def test_late_duplicates_never_count_twice_and_replicas_agree(seed: int) -> None
             sent.append(name(random.below(20), time + random.below(30)))
         client = random.choice(sent[-random.choice([1, 5, 400]) :])
         operation, serial = Operation(client, time), 1 + random.below(2)
-        if recall(table, operation, serial)[0]:
+        if deduplicate(table, operation, serial)[0]:
             state, _ = execute(Journal(), state, table, (client, serial), operation, serial)
-        if recall(other, operation, serial)[0]:
+        if deduplicate(other, operation, serial)[0]:
             other_state, _ = execute(
                 Journal(), other_state, other, (client, serial), operation, serial
             )
@@ -62,11 +62,11 @@ def test_late_duplicates_never_count_twice_and_replicas_agree(seed: int) -> None
 def test_named_and_active_clients_stay_and_a_fast_clock_expires_no_others() -> None:
     table: dict[str, int] = {}
     for client in ("named", name(0, 0), name(1, 10**15)):
-        remember(table, client, 1)
+        store_session(table, client, 1)
     for time in range(2, 50):
         assert not is_expired(table, name(time, time))
-        remember(table, name(time, time), 1)
-        remember(table, name(0, 0), time)
+        store_session(table, name(time, time), 1)
+        store_session(table, name(0, 0), time)
     assert {"named", name(0, 0)} <= set(table)
     assert is_expired(table, name(2, 2))
     assert not is_expired(table, name(0, 0))
@@ -75,7 +75,7 @@ def test_named_and_active_clients_stay_and_a_fast_clock_expires_no_others() -> N
 def test_a_newer_client_takes_the_place_of_the_one_in_its_slot() -> None:
     table: dict[str, int] = {}
     for client in (name(0, 1), name(1, 1), name(0, 2)):
-        remember(table, client, 1)
+        store_session(table, client, 1)
     assert list(table) == [name(1, 1), name(0, 2)]
     assert is_expired(table, name(0, 1))
 
@@ -83,9 +83,9 @@ def test_a_newer_client_takes_the_place_of_the_one_in_its_slot() -> None:
 def test_a_thousand_generated_clients_fit(monkeypatch: Any) -> None:
     monkeypatch.undo()
     table = {name(slot, slot): 1 for slot in range(999)}
-    remember(table, name(999, 999), 1)
+    store_session(table, name(999, 999), 1)
     assert not is_expired(table, name(0, 0))
-    remember(table, name(1000, 1000), 1)
+    store_session(table, name(1000, 1000), 1)
     assert is_expired(table, name(0, 0))
 
 

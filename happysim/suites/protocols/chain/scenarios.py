@@ -25,7 +25,7 @@ from happysim.suites.clients import send_requests
 from happysim.suites.counters import Counters
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain_and_primary_backup import KeyedText, Timing
-from happysim.suites.protocols.class_under_test import Role
+from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.worlds.world import World
 
 
@@ -72,11 +72,11 @@ def client(name: str, *plan: tuple[str, str]) -> Script:
 
 
 @dataclass(frozen=True)
-class Chains:
+class ChainScenarios:
     """Builds worlds of `server`s named `n1`, `n2`, ... and a `master`."""
 
-    server: Role[ChainServer]
-    master: Role[ChainMaster]
+    server: ClassUnderTest[ChainServer]
+    master: ClassUnderTest[ChainMaster]
 
     def nodes(
         self, size: int, spares: int, check_seconds: float | None, **options: Any

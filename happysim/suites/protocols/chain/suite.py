@@ -18,7 +18,7 @@ from happysim.sim.nemesis import at
 from happysim.spec.property import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants, monitors
-from happysim.suites.protocols.chain.scenarios import Chains, FailureReporter, client
+from happysim.suites.protocols.chain.scenarios import ChainScenarios, FailureReporter, client
 from happysim.suites.protocols.chain_and_primary_backup import (
     Timing,
     churn,
@@ -28,8 +28,8 @@ from happysim.suites.protocols.chain_and_primary_backup import (
     linearizable,
     progress,
 )
-from happysim.suites.protocols.checks import stated
-from happysim.suites.protocols.class_under_test import check_options, two_roles
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import check_options, server_and_coordinator
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
@@ -64,7 +64,9 @@ def chain(
         ScenarioError: If a class, an option or another argument is not valid here.
     """
     environment = Environment("chain", nodes, faults, effort)
-    chains = Chains(*two_roles("chain", kind, master, (ChainServer, ChainMaster), options))
+    chains = ChainScenarios(
+        *server_and_coordinator("chain", kind, master, (ChainServer, ChainMaster), options)
+    )
     check_options("chain", options, _RESERVED, chains.server, chains.master)
     # Creating a server validates its options.
     chains.server.make("n1", first_chain("n1"))
@@ -85,7 +87,7 @@ def _clean_keys(world: World) -> bool | str:
 def _safety() -> dict[str, Check]:
     """Return the checks that suit every search and every simulation."""
     return {
-        **stated(
+        **checks_of(
             always,
             invariants.update_propagation,
             invariants.inprocess_requests,
@@ -93,7 +95,7 @@ def _safety() -> dict[str, Check]:
             invariants.retransmission,
             invariants.removed_servers_redirect,
         ),
-        **stated(
+        **checks_of(
             step_always,
             invariants.monotonic_history,
             invariants.single_chain_per_epoch,
@@ -102,15 +104,15 @@ def _safety() -> dict[str, Check]:
     }
 
 
-def _search_checks(chains: Chains) -> dict[str, Check]:
+def _search_checks(chains: ChainScenarios) -> dict[str, Check]:
     """Return the checks of an untimed search, with those of CRAQ if reads may go to any server."""
-    checks = _safety() | stated(always, invariants.durability, linearizable)
+    checks = _safety() | checks_of(always, invariants.durability, linearizable)
     if chains.server.option("reads", Reads.ANY) == Reads.ANY:
-        checks |= stated(always, clean_keys_are_committed=_clean_keys)
+        checks |= checks_of(always, clean_keys_are_committed=_clean_keys)
     return checks
 
 
-def _exhaustive(chains: Chains, environment: Environment) -> Iterator[Case]:
+def _exhaustive(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     checks, sizes = _search_checks(chains), environment.sizes(2, 3)
     if environment.faults is not None or not {2, 3} & set(sizes):
         size, faults = environment.size, environment.budget(Faults(crashes=1, unsynced_loss=True))
@@ -131,14 +133,14 @@ def _exhaustive(chains: Chains, environment: Environment) -> Iterator[Case]:
         )
         crashes = Faults(crashes=2, crashable=("n1", "n2"), unsynced_loss=True)
         make = partial(searched, 2, FailureReporter("reporter", ("n1", "n2")), faults=crashes)
-        silent = _safety() | stated(always, invariants.removed_servers_are_silent)
+        silent = _safety() | checks_of(always, invariants.removed_servers_are_silent)
         yield exhaustive("2_nodes_removal", make, silent, invariants.is_fail_stop)
     if 3 in sizes:
         reader = client("r", ("n1", "x?"), ("n3", "x?"))
         yield exhaustive("3_nodes", partial(searched, 3, writer, reader), checks)
 
 
-def _guided(chains: Chains, environment: Environment) -> Iterator[Case]:
+def _guided(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     checks = _search_checks(chains)
     checks["logs_agree"] = partial(
         logs_agree, committed=lambda server: server.stable_state.split(), of=ChainServer
@@ -150,7 +152,7 @@ def _guided(chains: Chains, environment: Environment) -> Iterator[Case]:
     ) -> Case:
         return Case(name, make, own, guided(1, environment.runs(runs), workers=1), within=within)
 
-    silent = checks | stated(always, invariants.removed_servers_are_silent)
+    silent = checks | checks_of(always, invariants.removed_servers_are_silent)
     crashes = environment.budget(Faults(crashes=4, unsynced_loss=True))
     for size in environment.sizes(2, 3):
         make = partial(chains.with_failures, size, crashes, network, reads=True)
@@ -167,10 +169,12 @@ def _guided(chains: Chains, environment: Environment) -> Iterator[Case]:
     make = partial(chains.reconfigured, size, Faults(), network)
     yield case(f"{size}_nodes_no_clients", make, _safety(), 5000)
     make = partial(chains.with_failures, size, Faults(), unordered(), reads=False)
-    yield case(f"{size}_nodes_lossless", make, stated(always, invariants.no_update_is_dropped), 400)
+    yield case(
+        f"{size}_nodes_lossless", make, checks_of(always, invariants.no_update_is_dropped), 400
+    )
 
 
-def _simulated(chains: Chains, environment: Environment) -> Iterator[Case]:
+def _simulated(chains: ChainScenarios, environment: Environment) -> Iterator[Case]:
     server, master = chains.server, chains.master
     # As text, because a trace stores the arguments of its scenario.
     reads = [Reads(each).value for each in server.values("reads", "any", "tail")]
@@ -185,9 +189,9 @@ def _simulated(chains: Chains, environment: Environment) -> Iterator[Case]:
     if fast.suits_churn:
         checks: dict[str, Check] = {
             **_safety(),
-            **stated(monitor, sound_beliefs=monitors.SoundBeliefs),
-            **stated(monitor, linearizable=monitors.TextWithLeases),
-            **stated(eventually, converges=monitors.text_converges),
+            **checks_of(monitor, sound_beliefs=monitors.SoundBeliefs),
+            **checks_of(monitor, linearizable=monitors.TextWithLeases),
+            **checks_of(eventually, converges=monitors.text_converges),
         }
         # Leases must not depend on the master's clock showing the same time as a server's.
         ahead = at(0.0, Jump("master", 100.0))
@@ -216,9 +220,9 @@ def _simulated(chains: Chains, environment: Environment) -> Iterator[Case]:
     drifts = [at(0.0, Drift(name, _DRIFT)) for name in ("master", *server_names(min(sizes)))]
     checks = {
         **_safety(),
-        **stated(always, invariants.durability),
-        **stated(monitor, linearizable=monitors.CountsWithLeases),
-        **stated(eventually, progress, converges=_counters_converge),
+        **checks_of(always, invariants.durability),
+        **checks_of(monitor, linearizable=monitors.CountsWithLeases),
+        **checks_of(eventually, progress, converges=_counters_converge),
     }
     by = environment.swarm(20, timing.until, timing.calm, faults_and_bridges(), arguments, drifts)
     yield Case("random_faults", counting, checks, by)

@@ -28,8 +28,8 @@ from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.spec.property import always, eventually, step_always
 from happysim.suites.crdts.suite import state_crdt
-from happysim.suites.protocols.checks import stated
-from happysim.suites.protocols.class_under_test import Role, check_options
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.crdt_store import invariants
 from happysim.suites.protocols.crdt_store.invariants import Plan
 from happysim.suites.protocols.environment import Environment
@@ -82,7 +82,7 @@ def crdt_store(
         ScenarioError: If an argument is invalid.
     """
     names = letter_names("crdt_store", "stores", stores)
-    role = Role("crdt_store", CRDTStore, kind, options)
+    role = ClassUnderTest("crdt_store", CRDTStore, kind, options)
     if "nodes" in options and "nodes" not in role.given:
         raise ScenarioError("suites.crdt_store(nodes=...): write stores= for the number of stores")
     check_options("crdt_store", options, ("name", "node_id", "peers", "network"), role)
@@ -103,7 +103,7 @@ def _laws(kind: type[CRDTStore], effort: Effort) -> Iterator[Case]:
 class _Cluster:
     """The scenarios of one suite."""
 
-    role: Role[CRDTStore]
+    role: ClassUnderTest[CRDTStore]
     names: tuple[str, ...]
     environment: Environment
 
@@ -142,7 +142,7 @@ class _Cluster:
         drawn = {"digests": (False, True), "timeout": (0.1, 1.0), "has_ids": (False, True)}
         progress = _with_plan(invariants.progress, _mixed)
         checks = _checks(_mixed) | _OF_HISTORY
-        checks |= stated(eventually, converges=_finished_and_equal, progress=progress)
+        checks |= checks_of(eventually, converges=_finished_and_equal, progress=progress)
         by = simulations(self.environment, 8, interval, drawn)
         return Case(f"{len(self.names)}_stores_simulated", make, checks, by)
 
@@ -169,16 +169,16 @@ def _checks(plan: Plan) -> dict[str, Check]:
     take_effect = _with_plan(invariants.updates_take_effect, plan)
     return {
         "converges": partial(converges, value=invariants.states, of=CRDTStore),
-        **stated(always, invariants.gossip_continues, invariants.unique_replica_ids),
-        **stated(always, exactly_once=exactly_once),
-        **stated(step_always, invariants.monotonic, updates_take_effect=take_effect),
+        **checks_of(always, invariants.gossip_continues, invariants.unique_replica_ids),
+        **checks_of(always, exactly_once=exactly_once),
+        **checks_of(step_always, invariants.monotonic, updates_take_effect=take_effect),
     }
 
 
-_OF_TYPES = stated(
+_OF_TYPES = checks_of(
     always, invariants.commutative, invariants.observed_remove, invariants.json_round_trip
 )
-_OF_HISTORY = stated(always, invariants.durability, invariants.read_your_writes)
+_OF_HISTORY = checks_of(always, invariants.durability, invariants.read_your_writes)
 
 
 def _with_plan(invariant: Callable[..., bool | str], plan: Plan) -> Callable[..., bool | str]:

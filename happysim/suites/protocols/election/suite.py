@@ -22,7 +22,7 @@ from happysim.sim.nemesis import at
 from happysim.sim.policy import simulated
 from happysim.spec.property import always, eventually, step_always
 from happysim.suites.names import server_names
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.election import invariants as rules
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.peer_plan import PeerPlan, Timing
@@ -38,11 +38,11 @@ _SAFETY: dict[str, Check] = {
     "single_leader_per_term": partial(single_leader_per_term, of=LeaderElection),
     "term_monotonic": lambda scenario: monotonic(scenario, "current_term", of=LeaderElection),
     "leader_changes_with_term": lambda s: step_always(s)(rules.leader_changes_with_term),
-    **stated(always, rules.leader_agreement, rules.timers_match_role),
+    **checks_of(always, rules.leader_agreement, rules.timers_match_role),
 }
 _SAFETY_OF = {
-    "bully": stated(always, rules.leader_outranks_followers),
-    "randomized": stated(always, rules.single_vote_per_term, rules.elected_by_majority),
+    "bully": checks_of(always, rules.leader_outranks_followers),
+    "randomized": checks_of(always, rules.single_vote_per_term, rules.elected_by_majority),
 }
 
 

@@ -22,9 +22,9 @@ from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs
 from happysim.spec.property import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.lock import client_invariants, server_invariants, table_invariants
 from happysim.suites.protocols.lock import clients as scripts
-from happysim.suites.protocols.lock import server_invariants, table_invariants
 from happysim.suites.protocols.raft.nemesis import ALL_FAULTS, DECLARED_FAULTS, DrawnRuns, Nemesis
 from happysim.suites.protocols.raft.subject import check_count
 from happysim.suites.suite import Case, Check, Effort, Suite, check_effort
@@ -94,7 +94,7 @@ def lock(
     elif servers is None and faults is not None and (faults.crashable or faults.splits):
         servers = 3
     scale = 1 if effort == "quick" else 10
-    subject = _Subject(classes, servers, clients, faults, options, seed, scale)
+    subject = _LockCases(classes, servers, clients, faults, options, seed, scale)
     return Suite("lock", [subject.simulated_case(), *subject.search_cases()])
 
 
@@ -132,23 +132,23 @@ def _check_options(server: Any, options: Mapping[str, Any]) -> None:
 _FENCING: dict[str, Check] = {"fencing_monotonic": fencing_monotonic}
 _STORE: dict[str, Check] = {
     "store_token_monotonic": lambda scenario: monotonic(scenario, "token", of=FencedStore),
-    **stated(always, scripts.store_is_fenced),
+    **checks_of(always, client_invariants.store_is_fenced),
 }
-_TABLE = stated(
+_TABLE = checks_of(
     always,
     table_invariants.waiters_are_blocked,
     table_invariants.leases_expire,
     table_invariants.holds_expire_separately,
     table_invariants.stale_expiry_is_ignored,
-) | stated(
+) | checks_of(
     step_always,
     table_invariants.hold_ends_by_release_or_expiry,
     table_invariants.grant_has_full_lease,
     table_invariants.first_come_first_served,
 )
-_SINGLE_SERVER = stated(
+_SINGLE_SERVER = checks_of(
     always, server_invariants.waiters_are_blocked, server_invariants.leases_expire
-) | stated(
+) | checks_of(
     step_always,
     server_invariants.holds_expire_separately,
     server_invariants.grant_has_full_lease,
@@ -157,7 +157,9 @@ _SINGLE_SERVER = stated(
 
 
 @dataclass(frozen=True)
-class _Subject:
+class _LockCases:
+    """Builds the cases of a lock suite, from the classes and arguments given to `lock`."""
+
     classes: Mapping[str, Any]
     servers: int | None
     clients: int | None
@@ -236,11 +238,11 @@ class _Subject:
             return self.world(size, working, DECLARED_FAULTS, **snapshots)
 
         checks = _FENCING | _STORE
-        checks |= stated(monitor, mutual_exclusion=scripts.MutualExclusion)
-        checks |= stated(always, table_invariants.tables_agree) if self.is_raft else {}
+        checks |= checks_of(monitor, mutual_exclusion=client_invariants.MutualExclusion)
+        checks |= checks_of(always, table_invariants.tables_agree) if self.is_raft else {}
         all_end = faults.restarts == faults.crashes and faults.heals == faults.partitions
         if all_end and self.options.get("heartbeat_seconds", pace) is not None:
-            checks |= stated(eventually, scripts.progress)
+            checks |= checks_of(eventually, client_invariants.progress)
         runs = (60 if self.is_single else 24) * self.scale
         return Case(
             "random_faults", world, checks, DrawnRuns(self.seed, runs, workers=1, draw=draw)
@@ -270,7 +272,7 @@ class _Subject:
         basic: dict[str, Any] = {"heartbeat_seconds": None}
         basic |= BASIC_OPTIONS if self.is_raft else {"progress_seconds": None}
         checks = _FENCING | (
-            _TABLE | stated(always, table_invariants.tables_agree) if self.is_raft else {}
+            _TABLE | checks_of(always, table_invariants.tables_agree) if self.is_raft else {}
         )
         if not self.options.get("lease_reads"):  # A search has no clock.
             yield Case("guided", lambda: self.world(size, visiting, faults, **basic), checks, by)

@@ -31,8 +31,8 @@ from happysim.search.strategies.guided import guided
 from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import at
 from happysim.spec.property import always, eventually, step_always
-from happysim.suites.protocols.checks import stated
-from happysim.suites.protocols.class_under_test import Role, check_options
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.gossip_stores import (
     EXHAUSTIVE_MAX,
@@ -94,7 +94,7 @@ def multi_leader(
         ScenarioError: If an argument is invalid.
     """
     names = letter_names("multi_leader", "nodes", nodes)
-    role = Role("multi_leader", MultiLeaderNode, kind, options)
+    role = ClassUnderTest("multi_leader", MultiLeaderNode, kind, options)
     check_options("multi_leader", options, ("name", "peers"), role)
     cluster = _Cluster(role, names, Environment("multi_leader", nodes, faults, effort))
     cases = [*cluster.exhaustive(), *cluster.guided(), cluster.simulated(), cluster.repair()]
@@ -105,7 +105,7 @@ def multi_leader(
 class _Cluster:
     """The scenarios of one suite."""
 
-    role: Role[MultiLeaderNode]
+    role: ClassUnderTest[MultiLeaderNode]
     names: tuple[str, ...]
     environment: Environment
 
@@ -148,7 +148,7 @@ class _Cluster:
 
         drawn: dict[str, Sequence[Any]] = {"resolver": tuple(RESOLVERS), "depth": (0, 1, 4)}
         drawn |= {"hybrid": (False, True), "timeout": (0.1, 1.0)}
-        liveness = stated(
+        liveness = checks_of(
             eventually, converges=_finished_and_equal(_SIMULATED), progress=_progress(_SIMULATED)
         )
         by = simulations(self.environment, 20, interval, drawn)
@@ -168,7 +168,7 @@ class _Cluster:
             return World.of(*leaders, *self._clients(plans, None, 1.0, None))
 
         by = self.environment.simulated(2, until, [at(0, Partition())], calm=max(100.0, 10 * until))
-        checks = stated(eventually, converges=_finished_and_equal(plans))
+        checks = checks_of(eventually, converges=_finished_and_equal(plans))
         return Case(f"{len(self.names)}_nodes_repair", make, checks, by)
 
     def _untimed(
@@ -195,14 +195,14 @@ class _Cluster:
 
 _OF_LEADERS: dict[str, Check] = {
     "converges": partial(converges, value="records", of=MultiLeaderNode),
-    **stated(always, invariants.anti_entropy_continues, invariants.commutative),
-    **stated(always, invariants.unique_dots),
-    **stated(step_always, invariants.monotonic, invariants.exactly_once),
+    **checks_of(always, invariants.anti_entropy_continues, invariants.commutative),
+    **checks_of(always, invariants.unique_dots),
+    **checks_of(step_always, invariants.monotonic, invariants.exactly_once),
 }
 _OF_HISTORY = {
-    **stated(step_always, invariants.no_lost_updates),
-    **stated(always, invariants.session_guarantees, invariants.reads_show_siblings),
-    **stated(always, invariants.durability),
+    **checks_of(step_always, invariants.no_lost_updates),
+    **checks_of(always, invariants.session_guarantees, invariants.reads_show_siblings),
+    **checks_of(always, invariants.durability),
 }
 
 

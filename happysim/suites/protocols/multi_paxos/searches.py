@@ -13,7 +13,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.spec.linearizable import linearizable
 from happysim.spec.property import always, step_always
 from happysim.suites.clients import send_requests
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.clusters import Cluster
 from happysim.suites.protocols.multi_paxos.workloads import (
@@ -27,7 +27,7 @@ from happysim.worlds.world import World
 # The invariants that only long runs can violate. The other invariants would only slow those down.
 _CORE: dict[str, Check] = {
     "state_machine_safety": partial(logs_agree, of=MultiPaxosNode),
-    **stated(
+    **checks_of(
         always,
         rules.single_leader_per_ballot,
         rules.safe_proposals,
@@ -41,7 +41,7 @@ _CORE: dict[str, Check] = {
 _SAFETY: dict[str, Check] = {
     **_CORE,
     "promises_are_kept": lambda scenario: step_always(scenario)(rules.promises_are_kept),
-    **stated(
+    **checks_of(
         always,
         rules.learned_is_chosen,
         rules.leader_completeness,

@@ -15,7 +15,7 @@ from happysim.spec.linearizable import linearizable
 from happysim.spec.property import always, eventually, step_always
 from happysim.suites.clients import send_requests
 from happysim.suites.names import server_names
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.paxos import invariants as rules
 from happysim.suites.protocols.peer_plan import PeerPlan, Timing
@@ -25,7 +25,7 @@ from happysim.worlds.world import World
 _SAFETY: dict[str, Check] = {
     "agreement": partial(agreement, of=PaxosNode),
     "promises_are_kept": lambda scenario: step_always(scenario)(rules.promises_are_kept),
-    **stated(
+    **checks_of(
         always,
         rules.validity,
         rules.learned_is_chosen,
@@ -37,7 +37,7 @@ _SAFETY: dict[str, Check] = {
 }
 _WITH_CLIENTS: dict[str, Check] = {
     **_SAFETY,
-    **stated(always, rules.learners_respond),
+    **checks_of(always, rules.learners_respond),
     "linearizable": lambda scenario: linearizable(scenario, rules.WriteOnceRegister()),
 }
 _CLIENTS = ("c1", "c2", "c3", "late")

@@ -20,7 +20,7 @@ from happysim.suites.clients import send_requests
 from happysim.suites.counters import Counters
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain_and_primary_backup import KeyedText, Timing
-from happysim.suites.protocols.class_under_test import Role
+from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.worlds.world import World
 
 
@@ -30,11 +30,11 @@ def client(name: str, *plan: tuple[str, Any]) -> Script:
 
 
 @dataclass(frozen=True)
-class Groups:
+class PrimaryBackupScenarios:
     """Builds worlds of `server`s named `n1`, `n2`, ... and a view `service` named `views`."""
 
-    server: Role[PrimaryBackupServer]
-    service: Role[ViewService]
+    server: ClassUnderTest[PrimaryBackupServer]
+    service: ClassUnderTest[ViewService]
 
     def nodes(self, size: int, check_seconds: float | None, **options: Any) -> list[Node]:
         """Return `size` servers with `options`, and the view service."""

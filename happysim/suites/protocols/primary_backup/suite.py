@@ -24,11 +24,11 @@ from happysim.suites.protocols.chain_and_primary_backup import (
     linearizable,
     progress,
 )
-from happysim.suites.protocols.checks import stated
-from happysim.suites.protocols.class_under_test import check_options, two_roles
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import check_options, server_and_coordinator
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.protocols.primary_backup import invariants, monitors
-from happysim.suites.protocols.primary_backup.scenarios import Groups, client
+from happysim.suites.protocols.primary_backup.scenarios import PrimaryBackupScenarios, client
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -61,7 +61,9 @@ def primary_backup(
     """
     environment = Environment("primary_backup", nodes, faults, effort)
     shipped = PrimaryBackupServer, ViewService
-    groups = Groups(*two_roles("primary_backup", kind, service, shipped, options))
+    groups = PrimaryBackupScenarios(
+        *server_and_coordinator("primary_backup", kind, service, shipped, options)
+    )
     check_options("primary_backup", options, _RESERVED, groups.server, groups.service)
     # Creating a server validates its options.
     groups.server.make("n1", first_view("n1"))
@@ -69,7 +71,7 @@ def primary_backup(
     return Suite("primary_backup", [*cases, *_guided(groups, environment)])
 
 
-def _modes(groups: Groups, *preferred: Mode) -> list[Mode]:
+def _modes(groups: PrimaryBackupScenarios, *preferred: Mode) -> list[Mode]:
     return [Mode(each) for each in groups.server.values("mode", *preferred)]
 
 
@@ -77,7 +79,7 @@ def _safety() -> dict[str, Check]:
     """Return the checks that suit every mode, every search and every simulation."""
     return {
         "single_leader_per_term": partial(single_leader_per_term, term="epoch", leads="is_primary"),
-        **stated(
+        **checks_of(
             always,
             invariants.prefix_consistency,
             invariants.log_matching,
@@ -87,7 +89,7 @@ def _safety() -> dict[str, Check]:
             invariants.state_transfer,
             invariants.retransmission,
         ),
-        **stated(
+        **checks_of(
             step_always,
             invariants.monotonic_history,
             invariants.epoch_fencing,
@@ -100,10 +102,10 @@ def _safety() -> dict[str, Check]:
 def _search_checks(is_durable: bool) -> dict[str, Check]:
     """Return the checks of a search. Unless `is_durable`, acknowledged commands may be lost."""
     promises = invariants.replication_quorum, invariants.durability, linearizable
-    return _safety() | (stated(always, *promises) if is_durable else {})
+    return _safety() | (checks_of(always, *promises) if is_durable else {})
 
 
-def _exhaustive(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _exhaustive(groups: PrimaryBackupScenarios, environment: Environment) -> Iterator[Case]:
     """Yield cases without a failover, in which even ASYNC keeps every acknowledged command."""
     checks, sizes = _search_checks(is_durable=True), environment.sizes(2, 3)
     options = {
@@ -133,7 +135,7 @@ def _acknowledged_words(server: Any) -> dict[int, str]:
     }
 
 
-def _guided(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _guided(groups: PrimaryBackupScenarios, environment: Environment) -> Iterator[Case]:
     faults = environment.budget(Faults(crashes=2, unsynced_loss=True))
     size, network = environment.size, environment.delivery()
     modes = _modes(groups, Mode.SEMI_SYNC, Mode.SYNC, Mode.ASYNC)
@@ -164,10 +166,12 @@ def _guided(groups: Groups, environment: Environment) -> Iterator[Case]:
     size = environment.sizes(2)[0]
     make = partial(groups.with_failovers, size, Faults(), unordered())
     by = guided(1, environment.runs(300), workers=1)
-    yield Case(f"{size}_nodes_lossless", make, stated(always, invariants.no_command_is_dropped), by)
+    yield Case(
+        f"{size}_nodes_lossless", make, checks_of(always, invariants.no_command_is_dropped), by
+    )
 
 
-def _simulated(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _simulated(groups: PrimaryBackupScenarios, environment: Environment) -> Iterator[Case]:
     server, service = groups.server, groups.service
     # As text, because a trace stores the arguments of its scenario.
     modes = [each.value for each in _modes(groups, Mode.SYNC, Mode.SEMI_SYNC, Mode.ASYNC)]
@@ -182,8 +186,10 @@ def _simulated(groups: Groups, environment: Environment) -> Iterator[Case]:
     if fast.suits_churn and durable:
         checks = {
             **_safety(),
-            **stated(monitor, sound_beliefs=monitors.SoundBeliefs, linearizable=TextIsLinearizable),
-            **stated(eventually, converges=monitors.text_converges),
+            **checks_of(
+                monitor, sound_beliefs=monitors.SoundBeliefs, linearizable=TextIsLinearizable
+            ),
+            **checks_of(eventually, converges=monitors.text_converges),
         }
         by = churn(environment, fast, 12, log_max=log_sizes, mode=durable)
         yield Case(f"{environment.size}_nodes_churn", writing, checks, by)
@@ -204,8 +210,8 @@ def _simulated(groups: Groups, environment: Environment) -> Iterator[Case]:
     )
     checks = {
         **_safety(),
-        **stated(monitor, linearizable=monitors.CountsUnlessAsync),
-        **stated(eventually, progress, converges=_counters_converge),
+        **checks_of(monitor, linearizable=monitors.CountsUnlessAsync),
+        **checks_of(eventually, progress, converges=_counters_converge),
     }
     by = environment.swarm(20, timing.until, timing.calm, menu, arguments)
     yield Case("random_faults", counting, checks, by)

@@ -33,7 +33,7 @@ def _sides(simulation: FaultTarget, random: Random, name: str) -> tuple[list[str
     return sorted([name, *others[:friends]]), sorted(others[friends:])
 
 
-class AimedFault(Fault):
+class TargetedFault(Fault):
     """A fault whose `drawn` picks the victims at injection time, and may return another fault."""
 
     def check(self, simulation: FaultTarget) -> None:
@@ -45,7 +45,7 @@ class AimedFault(Fault):
 
 
 @dataclass(frozen=True)
-class IsolateLeader(AimedFault):
+class IsolateLeader(TargetedFault):
     """Cut a leader off, perhaps with some followers. Without a leader, cut any node off."""
 
     def drawn(self, simulation: FaultTarget, random: Random) -> Fault | None:
@@ -56,7 +56,7 @@ class IsolateLeader(AimedFault):
 
 
 @dataclass(frozen=True)
-class LastingPartition(AimedFault):
+class LastingPartition(TargetedFault):
     """Cut a minority off, often with the leader. The fault-free period does not heal it."""
 
     cut: Partition | None = None
@@ -80,7 +80,7 @@ class LastingPartition(AimedFault):
 
 
 @dataclass(frozen=True)
-class DeposeLeaders(AimedFault):
+class DeposeLeaders(TargetedFault):
     """Depose one leader after another, each soon after its election.
 
     Attributes:

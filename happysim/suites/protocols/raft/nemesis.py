@@ -22,9 +22,9 @@ from happysim.suites.protocols.raft.leader_faults import (
     CUT,
     DELAY,
     ONE_WAY,
-    AimedFault,
     DeposeLeaders,
     IsolateLeader,
+    TargetedFault,
     leaders,
 )
 
@@ -45,7 +45,7 @@ def _has_unsynced_writes(disk: LiveDisk | None) -> bool:
 
 
 @dataclass(frozen=True)
-class CrashOneOf(AimedFault):
+class CrashOneOf(TargetedFault):
     """Crash one node, preferring one with unsynced writes, and then a leader.
 
     `nodes` limits the victims, unless it is empty. With `only_unsynced`, nothing happens unless a

@@ -20,7 +20,7 @@ from happysim.smt.prove import smt
 from happysim.spec.property import always
 from happysim.suites.clients import is_linearizable, send_requests, try_servers
 from happysim.suites.names import server_names
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.raft import elections, membership, replication
 from happysim.suites.protocols.raft.clusters import cluster, max_term
 from happysim.suites.protocols.raft.rules import Rule
@@ -102,7 +102,7 @@ def search_cases(subject: Subject, seed: int, scale: int) -> Iterator[Case]:
         replication.log_matching,
         replication.acknowledgements_are_true,
     ) | {"state_machine_safety": logs_agree}
-    logs |= stated(always, linearizable)
+    logs |= checks_of(always, linearizable)
     figure_2: dict[str, Any] = BASIC_OPTIONS | {"no_op": False, "max_entries": 1}
     yield Case("replication", lambda: world(*writers(3), **figure_2), logs, by(1500))
 
@@ -122,5 +122,5 @@ def search_cases(subject: Subject, seed: int, scale: int) -> Iterator[Case]:
             replication.replicas_agree,
             membership.uses_latest_configuration,
             membership.snapshot_matches_log,
-        ) | stated(always, linearizable)
+        ) | checks_of(always, linearizable)
         yield Case("membership", changing, changes, by(1000))

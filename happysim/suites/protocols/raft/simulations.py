@@ -24,7 +24,7 @@ from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs
 from happysim.spec.property import eventually, monitor
 from happysim.suites.names import server_names
-from happysim.suites.protocols.checks import stated
+from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.raft import (
     client_monitors,
     elections,
@@ -70,10 +70,10 @@ _RULES = (
 )
 
 
-_NO_STORM = stated(monitor, no_message_storm=liveness.NoMessageStorm)
+_NO_STORM = checks_of(monitor, no_message_storm=liveness.NoMessageStorm)
 _SAFETY: dict[str, Check] = {
     "single_leader_per_term": single_leader_per_term,
-    **stated(
+    **checks_of(
         monitor,
         leader_completeness=replication.LeaderCompleteness,
         state_machine_safety=replication.StateMachineSafety,
@@ -84,7 +84,7 @@ _SAFETY: dict[str, Check] = {
     **{rule.name: rule.monitor for rule in _RULES},
     **_NO_STORM,
 }
-_STABILITY = _NO_STORM | stated(
+_STABILITY = _NO_STORM | checks_of(
     monitor,
     lease_safety=client_monitors.LeaseSafety,
     stable_leader=liveness.StableLeader,
@@ -92,8 +92,8 @@ _STABILITY = _NO_STORM | stated(
 )
 # A lost `TimeoutNow`, and a server that joins a short log, are rare under leader churn.
 _STABILITY |= {name: _SAFETY[name] for name in ("lease_safety", "snapshot_matches_log")}
-_PROGRESS = stated(eventually, liveness.progress)
-_RECOVERY = _PROGRESS | stated(eventually, liveness.followers_catch_up)
+_PROGRESS = checks_of(eventually, liveness.progress)
+_RECOVERY = _PROGRESS | checks_of(eventually, liveness.followers_catch_up)
 
 
 def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]:
@@ -111,7 +111,7 @@ def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]
     yield case("random_faults", 70, _Churn(subject), _SAFETY | recovery)
     if subject.nodes != 1:
         yield case("divergent_logs", 45, _Churn(subject, piles_up=True), _SAFETY)
-    rejections = stated(monitor, rejection_has_no_effect=client_monitors.RejectionHasNoEffect)
+    rejections = checks_of(monitor, rejection_has_no_effect=client_monitors.RejectionHasNoEffect)
     if faults.crashes:
         yield case("crashes", 40, _Churn(subject, crashes=True), _SAFETY | rejections | recovery)
     if not has_heartbeats:

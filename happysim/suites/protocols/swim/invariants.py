@@ -150,7 +150,7 @@ def piggybacking(before: World, after: World) -> bool | str:
 # -- rules that read the messages in flight, and so need a search ---------------------------------
 
 
-def _own_verdicts(before: World, after: World, status: Status) -> Iterator[tuple[Any, str, Claim]]:
+def _own_claims(before: World, after: World, status: Status) -> Iterator[tuple[Any, str, Claim]]:
     """Yield (member, name, claim) for each new claim of `status` that a member made itself."""
     for member in members_of(before):
         for name, claim in after[member.name].claims.items():
@@ -162,7 +162,7 @@ def _own_verdicts(before: World, after: World, status: Status) -> Iterator[tuple
 
 def suspicion_before_death(before: World, after: World) -> bool | str:
     """A member is declared dead only after a suspicion of that incarnation has timed out."""
-    for member, name, claim in _own_verdicts(before, after, Status.DEAD):
+    for member, name, claim in _own_claims(before, after, Status.DEAD):
         suspected = member.claims.get(name) == Claim(claim.incarnation, Status.SUSPECT)
         if not suspected or member.suspicions.get(name) != 1:
             return f"{member.name} declares {name} dead, which it took to be {member.claims[name]}"
@@ -171,7 +171,7 @@ def suspicion_before_death(before: World, after: World) -> bool | str:
 
 def probe_before_suspicion(before: World, after: World) -> bool | str:
     """A member is suspected only after direct and indirect probes have failed."""
-    for member, name, _ in _own_verdicts(before, after, Status.SUSPECT):
+    for member, name, _ in _own_claims(before, after, Status.SUSPECT):
         probe = member.probe
         if probe is None or probe.target != name or not probe.is_indirect:
             return f"{member.name} suspects {name} after the probe {probe}"

@@ -132,11 +132,13 @@ class Completeness:
         if not node.is_up:
             self.crashed_at.setdefault(name, world.now_seconds)
         elif isinstance(node, MembershipProtocol):
-            suspected, buried = detection_periods(len(node.claims), node.suspicion_factor)
+            suspected, declared_dead = detection_periods(len(node.claims), node.suspicion_factor)
             period = node.period_seconds * (1 + node.health_max)
             for victim, since in self.crashed_at.items():
                 periods, status = (world.now_seconds - since) / period, node.claims[victim].status
-                if periods > {Status.ALIVE: suspected, Status.SUSPECT: buried}.get(status, periods):
+                if periods > {Status.ALIVE: suspected, Status.SUSPECT: declared_dead}.get(
+                    status, periods
+                ):
                     return f"{name} takes {victim} to be {status.name} {periods:.0f} periods late"
         return True
 

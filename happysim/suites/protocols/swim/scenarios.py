@@ -22,7 +22,7 @@ from happysim.protocols.swim import (
     Status,
     Update,
 )
-from happysim.suites.protocols.class_under_test import Role
+from happysim.suites.protocols.class_under_test import ClassUnderTest
 from happysim.suites.protocols.environment import lan
 from happysim.suites.protocols.swim.monitors import detection_periods
 from happysim.worlds.world import World
@@ -106,10 +106,10 @@ def refutation(world: World) -> bool | str:
 
 
 @dataclass(frozen=True)
-class Groups:
+class SwimScenarios:
     """Builds worlds of `member`s named `m1`, `m2`, ..."""
 
-    member: Role[MembershipProtocol]
+    member: ClassUnderTest[MembershipProtocol]
 
     def make(self, name: str, profile: str, **more: Any) -> MembershipProtocol:
         """Return a member with the options of `profile` that the caller has not fixed."""

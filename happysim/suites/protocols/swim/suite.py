@@ -19,11 +19,11 @@ from happysim.sim.nemesis import at, randomly
 from happysim.sim.swarm import usual_faults
 from happysim.spec.property import always, eventually, monitor, step_always
 from happysim.suites.clients import send_requests
-from happysim.suites.protocols.checks import stated
-from happysim.suites.protocols.class_under_test import Role, check_options
+from happysim.suites.protocols.checks import checks_of
+from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment, Plan
 from happysim.suites.protocols.swim import invariants, monitors, scenarios
-from happysim.suites.protocols.swim.scenarios import Groups, Joining, leaver, member_names
+from happysim.suites.protocols.swim.scenarios import Joining, SwimScenarios, leaver, member_names
 from happysim.suites.suite import Case, Check, Effort, Suite
 from happysim.worlds.world import World
 
@@ -53,7 +53,7 @@ def swim(
         ScenarioError: If the class, an option or another argument is not valid here.
     """
     environment = Environment("swim", nodes, faults, effort, nodes_min=2)
-    groups = Groups(Role("swim", MembershipProtocol, kind, options))
+    groups = SwimScenarios(ClassUnderTest("swim", MembershipProtocol, kind, options))
     check_options("swim", options, _RESERVED, groups.member)
     parts = _exhaustive, _timely, _recoveries, _random_faults, _guided
     return Suite("swim", [case for part in parts for case in part(groups, environment)])
@@ -61,13 +61,13 @@ def swim(
 
 def _safety() -> dict[str, Check]:
     """Return the checks that suit every search and every simulation."""
-    return stated(
+    return checks_of(
         always,
         invariants.incarnation_ownership,
         invariants.self_knowledge,
         invariants.suspicion_timers,
         invariants.bounded_health,
-    ) | stated(
+    ) | checks_of(
         step_always,
         invariants.monotonic_incarnations,
         invariants.monotonic_claims,
@@ -81,25 +81,27 @@ def _safety() -> dict[str, Check]:
 
 def _search_checks() -> dict[str, Check]:
     verdicts = invariants.suspicion_before_death, invariants.probe_before_suspicion
-    return _safety() | stated(step_always, *verdicts)
+    return _safety() | checks_of(step_always, *verdicts)
 
 
 def _timed_checks() -> dict[str, Check]:
-    return _safety() | stated(monitor, justified_verdicts=monitors.JustifiedVerdicts)
+    return _safety() | checks_of(monitor, justified_verdicts=monitors.JustifiedVerdicts)
 
 
-def _exhaustive(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _exhaustive(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
     yield Case(
         "any_gossip",
         partial(groups.gossiped_to, 2 if environment.effort == "quick" else 3),
-        stated(always, scenarios.override_rules, scenarios.refutation, invariants.self_knowledge),
+        checks_of(
+            always, scenarios.override_rules, scenarios.refutation, invariants.self_knowledge
+        ),
         bfs(),
         within=lambda world: world["m1"].sequence == 0,
     )
     size = environment.size
     checks, network = _search_checks(), unordered()
     if environment.faults is None:
-        checks |= stated(always, invariants.indirect_probes, invariants.authentic_acks)
+        checks |= checks_of(always, invariants.indirect_probes, invariants.authentic_acks)
         network = duplicating()
     if size <= 4:  # A search branches on every order of a round.
         yield Case(
@@ -114,7 +116,7 @@ def _exhaustive(groups: Groups, environment: Environment) -> Iterator[Case]:
         )
 
 
-def _guided(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _guided(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
     size, faults = environment.size, environment.budget(Faults(crashes=2, unsynced_loss=True))
 
     def make() -> World:
@@ -127,7 +129,7 @@ def _guided(groups: Groups, environment: Environment) -> Iterator[Case]:
         yield Case(f"{size}_nodes_join_and_leave", make, _search_checks(), by)
 
 
-def _timely(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _timely(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
     """Yield the cases of accuracy and completeness, in which no message is late."""
     size = environment.sizes(5)[0]
     names, period = member_names(size), groups.period
@@ -139,12 +141,12 @@ def _timely(groups: Groups, environment: Environment) -> Iterator[Case]:
     def joining(profile: str = "defaults") -> World:
         return groups.timed(*groups.members(size, profile, "one_seed"))
 
-    checks = _timed_checks() | stated(always, monitors.accuracy)
+    checks = _timed_checks() | checks_of(always, monitors.accuracy)
 
     crash = Crash(names[-1])
     if list(environment.permitted(crash)):
         until = groups.detection_seconds(size) + 4 * period
-        complete = checks | stated(monitor, completeness=monitors.Completeness)
+        complete = checks | checks_of(monitor, completeness=monitors.Completeness)
         for name, seconds in ("crash_at_start", 0.0), ("crash", 2.5 * period):
             by = simulated(until, [at(seconds, crash)])
             yield Case(f"{size}_nodes_{name}", static, complete, by)
@@ -154,18 +156,18 @@ def _timely(groups: Groups, environment: Environment) -> Iterator[Case]:
         by = simulated(6 * size * period, [at(0.0, cut)])
         yield Case(f"{size}_nodes_one_link_cut", static, checks, by)
 
-    goals = stated(eventually, invariants.full_membership, invariants.quiescence)
+    goals = checks_of(eventually, invariants.full_membership, invariants.quiescence)
     by = simulated(4 * size * period, [], calm=100 * size * period)
     yield Case(f"{size}_nodes_join", joining, checks | goals, by)
 
 
-def _recoveries(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _recoveries(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
     """Yield cases whose faults last until members are declared dead and gossip has ended."""
     size = environment.sizes(4)[0]
     names, period = member_names(size), groups.period
     long = groups.detection_seconds(size, "defaults")
     calm = 6 * groups.detection_seconds(size)
-    checks = _timed_checks() | stated(eventually, invariants.converges, invariants.quiescence)
+    checks = _timed_checks() | checks_of(eventually, invariants.converges, invariants.quiescence)
 
     def case(
         name: str, make: Callable[[str], World], runs: int, *plans: Plan, **more: Check
@@ -193,12 +195,12 @@ def _recoveries(groups: Groups, environment: Environment) -> Iterator[Case]:
     blackout = [at(2 * long, Crash(name), lasting=period) for name in names if name != "m2"]
     yield case("blackout", lambda profile: group("line", profile, client), 3, *blackout)
     if size > 2:
-        goal = stated(eventually, invariants.full_membership)
+        goal = checks_of(eventually, invariants.full_membership)
         restart = at(2.5 * long, Crash("m1"), lasting=period)
         yield case("leave", lambda profile: group("static", profile, client), 3, restart, **goal)
 
 
-def _random_faults(groups: Groups, environment: Environment) -> Iterator[Case]:
+def _random_faults(groups: SwimScenarios, environment: Environment) -> Iterator[Case]:
     until = 30 * groups.period
 
     def make(
@@ -219,5 +221,5 @@ def _random_faults(groups: Groups, environment: Environment) -> Iterator[Case]:
     }
     calm = 6 * groups.detection_seconds(max(sizes))
     by = environment.swarm(20, until, calm, (*usual_faults(), ("bridges", Bridge())), arguments)
-    goals = stated(eventually, invariants.converges, invariants.quiescence)
+    goals = checks_of(eventually, invariants.converges, invariants.quiescence)
     yield Case("random_faults", make, _timed_checks() | goals, by)
