@@ -28,7 +28,10 @@ from happysim.sandbox.intercept import sandboxed, watch
 
 _T = TypeVar("_T")
 _ABSENT: Any = object()
-_BY_CALL = "use its methods, or adopt.call(object, function)"
+_BY_CALL = (
+    "use its methods, or adopt.call(object, function). A generator that a method returns must be "
+    "consumed inside such a call: adopt.call(object, lambda each: list(each.method()))"
+)
 
 
 class _Call(NamedTuple):

@@ -517,7 +517,20 @@ def test_an_assertion_counts_in_any_task_and_other_errors_are_noted() -> None:
     assert (
         "program main raised KeyError in a task or callback that was never awaited" in report.notes
     )
-    assert not report.warnings  # Warnings would fail a strict check.
+    assert not report.warnings
+
+
+async def holds_a_failed_task(awaits_it):
+    task = await leaves_a_task(KeyError)
+    if awaits_it:
+        await asyncio.gather(task, return_exceptions=True)
+
+
+@pytest.mark.parametrize("awaits_it", [False, True])
+def test_a_failed_task_in_a_variable_fails_strict_mode_unless_it_is_awaited(awaits_it) -> None:
+    notes = explore(World.of(program("main", holds_a_failed_task, awaits_it))).notes
+    assert any(note.kind.fails_strict for note in notes) != awaits_it
+    assert any("never awaited" in note for note in notes) != awaits_it
 
 
 async def awaits_late():

@@ -335,9 +335,9 @@ class Fingerprinter:
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
         for task in () if local.is_busy else running.failed:
             name = type(task._exception).__name__
+            # It may still be awaited. If it never is, the loop reports it when the program ends.
             loop.note(
-                f"program {running.start.name} raised {name} in a task or callback that was never "
-                "awaited"
+                f"a task of program {running.start.name} raised {name}, and was not awaited at once"
             )
         if loop.mail is not None:
             local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
