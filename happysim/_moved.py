@@ -67,19 +67,22 @@ _MOVES = {
     ("trace", "trace.render"): (
         "captions program_captions diagram timeline time_axis picture>plot parting>diff"
     ),
-    ("histories", "histories.fields"): ("columns dates times numbers values outcomes"),
+    ("histories", "histories.fields"): ("columns dates times numbers values>cell_values outcomes"),
     ("histories", "histories.formats"): (
-        "edn json_values log_lines>jepsen_log table>delimited rejoined workbook text>encoding"
+        "edn json_values log_lines>jepsen_log table>delimited workbook text>encoding "
+        "rejoined>spreadsheet_repair"
     ),
-    ("histories", "histories.calls"): ("events whole_calls faults operations transactions"),
+    ("histories", "histories.calls"): (
+        "events whole_calls>row_per_call faults operations transactions"
+    ),
     ("histories", "histories.check"): (
-        "judge>verdict models registers smallest>minimize free_calls"
+        "judge>verdict models registers>register_transactions smallest>minimize free_calls"
     ),
     ("histories", "histories.render"): ("lanes brief>labels"),
     ("spec", "spec.linearizability"): ("answers>model_calls frontier given_up>timeouts"),
     ("spec.orders", "spec.linearizability"): (
-        "calls contents>interner dead_ends judges>evaluators limits lineup numbering "
-        "parts search unique_values"
+        "calls contents>interner dead_ends>explanation judges>evaluators limits numbering "
+        "lineup parts>partition search unique_values"
     ),
     ("front", "front.discovery"): ("source_files property_files property_cases marks"),
     ("front", "front.reporting"): (
@@ -110,7 +113,8 @@ _MOVES = {
         "orders>linearizability contracts>consistency calm_runs>recovery_search assumed>assumptions"
     ),
     ("spec.contracts", "spec.consistency"): (
-        "consistency>checker contract interleaving sequential sessions sources write_order"
+        "consistency>checker contract>models interleaving sequential sessions write_order "
+        "sources>read_sources"
     ),
     ("spec", "spec.memoization"): ("asked_again>statelessness_check invariance>symmetric_property"),
     ("spec", "spec.declarations"): "stated>discovery call_sites",
@@ -123,7 +127,7 @@ _MOVES = {
     ("search", "search.shrinking"): "shrink shortest delayed deadline",
     ("search", "search.programs"): "program_rounds>rounds sampling until_raised",
     ("search", "search.runs"): "random_runs walk lazy_walk mixed_runs",
-    ("sim", "cluster"): "workers",
+    ("sim", "cluster"): "workers>forked_workers",
     ("search", "content.snapshots"): "monitor_copy>snapshot",
 }
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import settings
 
-from happysim.cluster import workers
+from happysim.cluster import forked_workers
 from properties.support.sizes import sized
 from tests.quality import bugs
 from tests.support import long_searches
@@ -22,7 +22,7 @@ gc.set_threshold(500_000)
 
 if "PYTEST_XDIST_WORKER" in os.environ:
     # xdist already uses every CPU. Tests that need several workers set the number themselves.
-    workers.processors = lambda: 1
+    forked_workers.processors = lambda: 1
 
 
 @pytest.hookimpl(wrapper=True)

@@ -14,7 +14,7 @@ from happysim.errors import ExternalError, ProtocolError, ScenarioError
 from happysim.external.child import ASKS_MAX, Exchange, answer
 from happysim.external.pipes import Launch
 from happysim.external.protocol import VERSION, Object, body_of, encode, results_in
-from happysim.external.steps import Steps
+from happysim.external.step_cache import Steps
 from happysim.model.external_control import THIS_THREAD
 from happysim.model.host import Host, picks_text
 from happysim.model.node import Handlers, Node, durable, on

@@ -17,14 +17,14 @@ from happysim.histories.calls.keys import with_keys
 from happysim.histories.calls.names import kinds_of
 from happysim.histories.calls.operations import TimedCall, in_lanes, operations_of
 from happysim.histories.calls.outcomes import with_outcomes
+from happysim.histories.calls.row_per_call import SPAN, calls_of_wholes
 from happysim.histories.calls.transactions import (
     calls_without_clients,
     has_transactions,
     transactions_of,
     with_operations,
 )
-from happysim.histories.calls.whole_calls import SPAN, calls_of_wholes
-from happysim.histories.fields.answers import (
+from happysim.histories.fields.client_terms import (
     doubt_failures,
     find_read_results,
     read_absences,

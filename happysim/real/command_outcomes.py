@@ -11,7 +11,7 @@ from reprlib import repr as short
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.real.changes import Edit
+from happysim.real.change_tracker import Edit
 from happysim.real.errors import SpawnError
 
 _APPLIED, _REJECTED = "happysim applied", "happysim rejected"

@@ -1,6 +1,6 @@
 """Encodes frozen values as JSON for sockets and files, such as `["module:Vote", 3]`.
 
-The names of the fields travel beside the values, once for each class (`layouts.py`).
+The names of the fields travel beside the values, once for each class (`schema_migration.py`).
 
 Decoding only builds data. It accepts standard value classes, and plain data classes that are
 already imported. In snapshots it accepts only the classes that were passed to `spawn`.
@@ -25,7 +25,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.standard_values import FORMS, standard_class, standard_name
 from happysim.real.errors import SpawnError
-from happysim.real.layouts import Layouts, Renamed, layout_of, rearranged
+from happysim.real.schema_migration import Layouts, Renamed, layout_of, rearranged
 
 _BUILT_IN: tuple[type, ...] = (
     *(bool, int, float, str, bytes, bytearray, tuple, list, dict, set, frozenset),

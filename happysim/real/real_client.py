@@ -12,7 +12,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
 from happysim.model.script import LiveScript, Post, Request, Response, Script, Sleep, TimedOut
 from happysim.model.site import Site
-from happysim.real.links import Link, Wiring
+from happysim.real.connections import Link, Wiring
 from happysim.real.real_host import SYSTEM_RANDOM
 
 # How long the first call waits for connections that are neither accepted nor refused.

@@ -21,10 +21,10 @@ from happysim.model.commands import outcome_observer
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of
-from happysim.real.changes import Changes
+from happysim.real.change_tracker import Changes
 from happysim.real.command_outcomes import FIELDS, CommandOutcomes
+from happysim.real.connections import Link, Listener, Wiring
 from happysim.real.errors import SpawnError
-from happysim.real.links import Link, Listener, Wiring
 from happysim.real.real_host import SYSTEM_RANDOM, RealHost, Receivers
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of

@@ -13,9 +13,9 @@ from happysim.content.snapshots.snapshot import classes_in
 from happysim.model.host import seconds_pair
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
+from happysim.real.connections import Wiring
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
-from happysim.real.links import Wiring
 from happysim.real.spawned import Spawned
 from happysim.step.process import NodeProcess
 from happysim.worlds.assembly import tables_of

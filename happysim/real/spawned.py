@@ -13,9 +13,9 @@ from happysim.model.commands import SessionExpired
 from happysim.model.script import Script, ScriptFunction, call
 from happysim.model.site import Site
 from happysim.real import client_slots
-from happysim.real.awaiting import Awaiting
+from happysim.real.async_requests import Awaiting
+from happysim.real.connections import Wiring
 from happysim.real.errors import SpawnError
-from happysim.real.links import Wiring
 from happysim.real.real_client import RealClient
 from happysim.real.real_node import NodeContext, RealNode
 from happysim.sim.runtime.client_history import ClientHistory

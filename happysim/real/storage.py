@@ -1,6 +1,6 @@
 """Stores the durable fields of one node in a SQLite database, with atomic writes.
 
-A write adds one row of edits (`rows.py`), and then notes its number in a second file
+A write adds one row of edits (`database_rows.py`), and then notes its number in a second file
 (`commit_file.py`). A crash can leave the database ahead of that file, but never behind it. So a
 database that is behind has lost acknowledged writes.
 
@@ -19,7 +19,7 @@ from pathlib import Path
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.errors import DiskFull
-from happysim.real.changes import Edit
+from happysim.real.change_tracker import Edit
 from happysim.real.commit_file import (
     MIGRATING,
     NEW,
@@ -29,10 +29,10 @@ from happysim.real.commit_file import (
     read_commit,
     write_commit,
 )
+from happysim.real.database_rows import DamageError, Stored, chained, read_format_1, read_format_2
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
-from happysim.real.layouts import Layouts, by_current_name, check_new_renames
-from happysim.real.rows import DamageError, Stored, chained, read_format_1, read_format_2
+from happysim.real.schema_migration import Layouts, by_current_name, check_new_renames
 
 _FORMAT = 2
 # A reserved key of the stored layouts, for all `renamed` entries that were ever applied.

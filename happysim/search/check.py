@@ -16,8 +16,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from happysim.content.collector import rare_collection
 from happysim.content.freeze import Frozen, freeze
+from happysim.content.garbage_collection import rare_collection
 from happysim.errors import FreezeError, ScenarioError
 from happysim.kernel.memory import machine_mib
 from happysim.model.external_control import children_stopped

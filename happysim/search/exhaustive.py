@@ -11,7 +11,7 @@ from functools import cached_property, partial
 from types import MappingProxyType
 from typing import Any, Literal, get_args
 
-from happysim.content.collector import rare_collection
+from happysim.content.garbage_collection import rare_collection
 from happysim.errors import ScenarioError
 from happysim.kernel import reference
 from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan, Search

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Protocol
 
+from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
-from happysim.cluster.workers import results
 from happysim.errors import NotReproduced
 from happysim.model.choice import budget_text
 from happysim.model.external_control import children_stopped

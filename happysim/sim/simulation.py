@@ -20,8 +20,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, ClassVar
 
-from happysim.content.collector import rare_collection
 from happysim.content.freeze import freeze
+from happysim.content.garbage_collection import rare_collection
 from happysim.content.prng import Random
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.choice import Choice, Kind

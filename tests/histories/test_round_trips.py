@@ -11,10 +11,17 @@ import pytest
 
 from happysim import Cas, CasRegister, History, Read, Write, linearize
 from happysim.content.freeze import freeze
-from happysim.histories.fields.typed import Character, Keyword, MapValue, SetValue, Symbol, Tagged
+from happysim.histories.fields.edn_types import (
+    Character,
+    Keyword,
+    MapValue,
+    SetValue,
+    Symbol,
+    Tagged,
+)
 from happysim.histories.files import FileHistory, contents_of
 from happysim.histories.formats.detect import table_of
-from happysim.histories.formats.entries import EntryReader
+from happysim.histories.formats.entry_reader import EntryReader
 from happysim.histories.recording import FileError, Reading
 from happysim.spec.linearizability.limits import Limits
 from properties.support.sizes import sized
@@ -49,7 +56,7 @@ FORMATS: dict[Writer, list[Any]] = {
 @pytest.fixture(autouse=True)
 def small_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shrink the parser's blocks, so that short files exercise the fast path."""
-    for name in ("entries.BLOCK", "entries.SAMPLE", "encoding.BLOCK"):
+    for name in ("entry_reader.BLOCK", "entry_reader.SAMPLE", "encoding.BLOCK"):
         monkeypatch.setattr(f"happysim.histories.formats.{name}", 200)
     monkeypatch.setattr("happysim.histories.formats.delimited._ROWS", 4)
 

@@ -9,7 +9,14 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from happysim.histories.fields.typed import Character, Keyword, MapValue, SetValue, Symbol, Tagged
+from happysim.histories.fields.edn_types import (
+    Character,
+    Keyword,
+    MapValue,
+    SetValue,
+    Symbol,
+    Tagged,
+)
 
 
 class Op(NamedTuple):

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from happysim import DiskFull, Kind, Put, SpawnError, adopt
 from happysim.content.freeze import freeze, thaw
 from happysim.real import commit_file, storage
-from happysim.real.changes import Changes
+from happysim.real.change_tracker import Changes
 from happysim.real.encoding import Encoding
 from happysim.real.storage import Storage
 

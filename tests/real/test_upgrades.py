@@ -14,8 +14,8 @@ import pytest
 from happysim import Node, RaftNode, SpawnError, Write, durable, on, spawn
 from happysim.content.freeze import freeze
 from happysim.errors import HappysimError
+from happysim.real.connections import Wiring
 from happysim.real.encoding import Encoding
-from happysim.real.links import Wiring
 
 
 class Box(Node):

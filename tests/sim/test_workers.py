@@ -15,7 +15,7 @@ import pytest
 from rich.console import Console
 
 from happysim import Broken, HappysimError, Property, Unknown, explore, simulated, swarm
-from happysim.cluster.workers import results
+from happysim.cluster.forked_workers import results
 from happysim.front.reporting.progress import Progress
 from happysim.sandbox.watchdog import Watchdog
 from properties.lock.bugs.single_server import TakesAnyRelease

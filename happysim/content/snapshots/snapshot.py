@@ -9,9 +9,9 @@ from typing import Any
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
 from happysim.content.snapshots.restoring import restored
-from happysim.content.snapshots.taking import ExternalResource, TreeBuilder
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import OPAQUE, Tree, constants_in
+from happysim.content.snapshots.tree_builder import ExternalResource, TreeBuilder
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
 from happysim.sandbox.intercept import sandboxed

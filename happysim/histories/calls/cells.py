@@ -12,9 +12,9 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.histories.calls.names import READS
+from happysim.histories.fields.cell_values import Values, pair_of
+from happysim.histories.fields.edn_types import Simplifier, Symbol
 from happysim.histories.fields.numbers import LOST, Numbers, are_rounded
-from happysim.histories.fields.typed import Simplifier, Symbol
-from happysim.histories.fields.values import Values, pair_of
 from happysim.histories.formats.edn import read_edn
 from happysim.histories.formats.json_values import read_json
 from happysim.histories.recording import FileError, Reading, Recording, Records, TooLarge

@@ -14,10 +14,10 @@ from typing import Any
 
 from happysim.histories.calls.faults import faults_of, is_fault
 from happysim.histories.calls.names import READS, arguments, clients_of, kinds_of
+from happysim.histories.fields.edn_types import MapValue
 from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.outcomes import OUTCOMES, YES, outcomes_of, word_of
 from happysim.histories.fields.times import Clock, read_times
-from happysim.histories.fields.typed import MapValue
 from happysim.histories.recording import (
     INFO,
     INVOKE,

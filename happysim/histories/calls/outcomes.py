@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD
-from happysim.histories.fields.answers import says_absent
+from happysim.histories.fields.cell_values import pair_of
+from happysim.histories.fields.client_terms import says_absent
 from happysim.histories.fields.outcomes import (
     NO,
     OUTCOMES,
@@ -23,7 +24,6 @@ from happysim.histories.fields.outcomes import (
     word_of,
 )
 from happysim.histories.fields.statuses import ABSENT, CONFLICT, MISMATCH, are_http, statuses_of
-from happysim.histories.fields.values import pair_of
 from happysim.histories.recording import (
     FAIL,
     INFO,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.histories.calls.names import READS
-from happysim.histories.fields.typed import MapValue, SetValue
+from happysim.histories.fields.edn_types import MapValue, SetValue
 from happysim.histories.files import FileHistory
 from happysim.histories.recording import FileError, Recording, shown
 from happysim.spec.objects import (

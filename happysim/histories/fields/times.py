@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from happysim.histories.fields.columns import unit_of
 from happysim.histories.fields.dates import dated
+from happysim.histories.fields.edn_types import Tagged
 from happysim.histories.fields.numbers import (
     LOST,
     Numbers,
@@ -19,7 +20,6 @@ from happysim.histories.fields.numbers import (
     has_lost_digits,
     plain_letters,
 )
-from happysim.histories.fields.typed import Tagged
 from happysim.histories.recording import FileError, Records, shown
 
 # The power of ten that converts each unit to seconds. Minutes are handled separately.

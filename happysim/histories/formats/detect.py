@@ -8,10 +8,10 @@ from contextlib import suppress
 
 from happysim.histories.formats.delimited import read_table
 from happysim.histories.formats.edn import Edn
-from happysim.histories.formats.entries import EntryReader
+from happysim.histories.formats.entry_reader import EntryReader
 from happysim.histories.formats.jepsen_log import read_log
 from happysim.histories.formats.json_values import json_table
-from happysim.histories.formats.rejoined import rejoined
+from happysim.histories.formats.spreadsheet_repair import rejoined
 from happysim.histories.recording import FileError, Table, TooLarge
 from happysim.spec.linearizability.limits import Limits
 

@@ -18,7 +18,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Any
 
-from happysim.histories.fields.typed import (
+from happysim.histories.fields.edn_types import (
     NESTING_MAX,
     Character,
     Keyword,
@@ -28,7 +28,7 @@ from happysim.histories.fields.typed import (
     Tagged,
     too_deep,
 )
-from happysim.histories.formats.entries import Syntax, line_at
+from happysim.histories.formats.entry_reader import Syntax, line_at
 from happysim.histories.recording import FileError
 from happysim.spec.linearizability.limits import Limits
 

@@ -13,8 +13,8 @@ from decimal import Decimal
 from typing import Any
 
 from happysim.histories.fields.columns import field_of
-from happysim.histories.fields.typed import NESTING_MAX, MapValue, too_deep
-from happysim.histories.formats.entries import EntryReader, Syntax, line_at
+from happysim.histories.fields.edn_types import NESTING_MAX, MapValue, too_deep
+from happysim.histories.formats.entry_reader import EntryReader, Syntax, line_at
 from happysim.histories.recording import FileError, Table
 from happysim.spec.linearizability.limits import Limits
 

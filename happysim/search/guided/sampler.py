@@ -15,8 +15,8 @@ from functools import partial
 from operator import eq
 from typing import Any
 
+from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
-from happysim.cluster.workers import results
 from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
 from happysim.model.note import info

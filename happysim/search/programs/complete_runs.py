@@ -19,8 +19,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Any, NamedTuple
 
+from happysim.cluster.forked_workers import processors, results
 from happysim.cluster.runs import results_on
-from happysim.cluster.workers import processors, results
 from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice

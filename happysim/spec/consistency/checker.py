@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
-from happysim.spec.consistency.contract import Contract, Finding, contract_of, overlapping
+from happysim.spec.consistency.models import Contract, Finding, contract_of, overlapping
+from happysim.spec.consistency.read_sources import Sources, obstacle
 from happysim.spec.consistency.sequential import check_sequential
 from happysim.spec.consistency.sessions import check_sessions
-from happysim.spec.consistency.sources import Sources, obstacle
 from happysim.spec.linearizability import events_in, witness_within
 from happysim.spec.linearizability.commands import as_commands
-from happysim.spec.linearizability.dead_ends import call_name, call_text
+from happysim.spec.linearizability.explanation import call_name, call_text
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import determinized

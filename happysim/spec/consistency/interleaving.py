@@ -20,7 +20,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from happysim.spec.consistency.contract import sessions_of
+from happysim.spec.consistency.models import sessions_of
 from happysim.spec.linearizability.calls import APPEND, CAS, CAS_BLIND, READ, TRUE, WRITE, answer
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.numbering import numbered, rows_by_key

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 
-from happysim.spec.consistency.contract import Finding, Reason
 from happysim.spec.consistency.interleaving import Entries, Interleaving, Value
+from happysim.spec.consistency.models import Finding, Reason
+from happysim.spec.consistency.read_sources import Sources, obstacle
 from happysim.spec.consistency.sessions import against_sequential
-from happysim.spec.consistency.sources import Sources, obstacle
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.client_history.events import Events

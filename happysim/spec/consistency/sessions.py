@@ -15,8 +15,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
-from happysim.spec.consistency.contract import GUARANTEES, Finding, Reason
-from happysim.spec.consistency.sources import Source, Sources, spend
+from happysim.spec.consistency.models import GUARANTEES, Finding, Reason
+from happysim.spec.consistency.read_sources import Source, Sources, spend
 from happysim.spec.consistency.write_order import WriteOrder
 
 _OTHERS = Reason("Other writes have the same values, but they lead to a conflict too.")

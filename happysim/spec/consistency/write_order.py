@@ -19,7 +19,7 @@ from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Any
 
-from happysim.spec.consistency.contract import (
+from happysim.spec.consistency.models import (
     MONOTONIC_READS,
     MONOTONIC_WRITES,
     READ_YOUR_WRITES,
@@ -28,7 +28,7 @@ from happysim.spec.consistency.contract import (
     Reason,
     sessions_of,
 )
-from happysim.spec.consistency.sources import INITIAL, Source, Sources, spend
+from happysim.spec.consistency.read_sources import INITIAL, Source, Sources, spend
 
 # For each guarantee: whether it constrains reads, whether it uses the log of seen writes, and its
 # text.

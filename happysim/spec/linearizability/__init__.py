@@ -38,9 +38,9 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any
 
 from happysim.spec.linearizability.commands import as_commands
-from happysim.spec.linearizability.dead_ends import progress, refutation, violation_text
+from happysim.spec.linearizability.explanation import progress, refutation, violation_text
 from happysim.spec.linearizability.limits import Limits
-from happysim.spec.linearizability.parts import Part, parts_of
+from happysim.spec.linearizability.partition import Part, parts_of
 from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.spec.nondeterministic import determinized

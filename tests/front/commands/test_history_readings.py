@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from happysim import History, read_transactions
-from happysim.histories.fields.typed import NESTING_MAX
+from happysim.histories.fields.edn_types import NESTING_MAX
 from tests.support.histories import RECORDED
 from tests.support.project import Project
 

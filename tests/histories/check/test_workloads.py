@@ -11,7 +11,7 @@ import pytest
 
 from happysim.histories.check.workloads import check_workload, workload_of
 from happysim.histories.check.workloads.finding import Finding, Settings
-from happysim.histories.fields.typed import Keyword, MapValue
+from happysim.histories.fields.edn_types import Keyword, MapValue
 from happysim.histories.files import contents_of
 from happysim.histories.formats.detect import table_of
 from happysim.histories.recording import Reading, Recording

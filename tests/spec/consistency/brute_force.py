@@ -26,11 +26,11 @@ from happysim import (
     linearize,
 )
 from happysim.content.prng import Random
-from happysim.spec.consistency.contract import GUARANTEES
 from happysim.spec.consistency.interleaving import Entries
+from happysim.spec.consistency.models import GUARANTEES
+from happysim.spec.consistency.read_sources import Sources, obstacle
 from happysim.spec.consistency.sequential import SubsetChecker
 from happysim.spec.consistency.sessions import against_sequential
-from happysim.spec.consistency.sources import Sources, obstacle
 from happysim.spec.linearizability.limits import Limits
 from tests.support.histories import KINDS, Kind, Timed, same, some_calls
 

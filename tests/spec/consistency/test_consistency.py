@@ -33,7 +33,7 @@ from happysim import (
     on,
     simulated,
 )
-from happysim.spec.consistency.contract import GUARANTEES
+from happysim.spec.consistency.models import GUARANTEES
 from properties.support.sizes import sized
 from tests.spec.consistency.brute_force import compare
 from tests.support.histories import lagging_reads

@@ -24,7 +24,7 @@ from happysim import (
 from happysim.content.prng import Random
 from happysim.kernel.switch import VARIABLE
 from happysim.spec.linearizability import Linearization
-from happysim.spec.linearizability.parts import parts_of
+from happysim.spec.linearizability.partition import parts_of
 from properties.support.sizes import sized
 from tests.support.histories import KINDS, as_if_long, check_witness, some_calls
 from tests.support.kernels import needs_native

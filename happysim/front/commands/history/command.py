@@ -29,7 +29,7 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.web.history_page import save_history_page
 from happysim.histories.calls.cells import value_of
 from happysim.histories.fields.columns import FIELDS
-from happysim.histories.fields.typed import NESTING_MAX
+from happysim.histories.fields.edn_types import NESTING_MAX
 from happysim.histories.files import Contents, in_file, read_table
 from happysim.histories.formats.source import SIZE_MAX, history_file
 from happysim.histories.recording import FAIL, INFO

@@ -13,7 +13,7 @@ from happysim.histories.check.verdict import COARSE, judge, limits_for, wrong_pa
 from happysim.histories.files import FileHistory
 from happysim.histories.recording import FileError
 from happysim.spec.consistency.checker import Consistency, consistency
-from happysim.spec.consistency.contract import contract_of
+from happysim.spec.consistency.models import contract_of
 from happysim.spec.linearizability import Linearization
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.objects import SequentialObject

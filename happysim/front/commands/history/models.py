@@ -24,7 +24,7 @@ from happysim.histories.check.locks import (
     without_foreign_refusals,
 )
 from happysim.histories.check.models import MODELS, model_name, model_of, without_nil_reads
-from happysim.histories.check.registers import Registers, calls_of_registers
+from happysim.histories.check.register_transactions import Registers, calls_of_registers
 from happysim.histories.check.workloads import WORKLOADS, workload_of
 from happysim.histories.files import Contents, FileHistory
 from happysim.histories.recording import FileError, Operations

@@ -16,8 +16,8 @@ from happysim.front.commands.history.result import HistoryResult
 from happysim.front.commands.history.unchecked import unchecked_results
 from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.cells import has_lookalikes
-from happysim.histories.check.adds import has_add_results
 from happysim.histories.check.deletes import delete_results
+from happysim.histories.check.fetch_and_add import has_add_results
 from happysim.histories.check.locks import OWNED_LOCK
 from happysim.histories.check.models import without_nil_reads
 from happysim.histories.fields.outcomes import NO, YES, word_of

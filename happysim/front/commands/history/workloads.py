@@ -8,7 +8,7 @@ from functools import cache, partial
 from happysim.front.commands.history.consistency import LINEARIZABLE, judge_calls
 from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
-from happysim.histories.check.adds import FetchingCounter, adds_of
+from happysim.histories.check.fetch_and_add import FetchingCounter, adds_of
 from happysim.histories.check.minimize import WrongPart
 from happysim.histories.check.workloads import check_workload
 from happysim.histories.check.workloads.finding import Finding, Settings

@@ -19,7 +19,7 @@ from happysim.histories.check.workloads.counters import check_bounds, check_fina
 from happysim.histories.check.workloads.finding import NOTHING_CHECKED, Finding, Settings, completed
 from happysim.histories.check.workloads.sets import check_final_set, check_full_set
 from happysim.histories.check.workloads.unique_ids import check_unique_ids
-from happysim.histories.fields.typed import MapValue, SetValue
+from happysim.histories.fields.edn_types import MapValue, SetValue
 from happysim.histories.recording import FileError, Recording, shown
 
 Check = Callable[[Recording, Settings], Finding]

@@ -20,7 +20,7 @@ from happysim.histories.check.workloads.finding import (
     counted,
     listed,
 )
-from happysim.histories.fields.typed import MapValue
+from happysim.histories.fields.edn_types import MapValue
 from happysim.histories.recording import FileError, Recording, shown
 
 

@@ -21,7 +21,7 @@ from happysim.histories.check.workloads.finding import (
     counted,
     listed,
 )
-from happysim.histories.fields.typed import MapValue, SetValue
+from happysim.histories.fields.edn_types import MapValue, SetValue
 from happysim.histories.recording import FAIL, FileError, Recording, shown
 from happysim.spec.transactions.transaction import content, contents
 

@@ -23,7 +23,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.content.names import Name
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.content.standard_values import standard_name
-from happysim.real.splices import DictDiff, Items, Splice, flattened, splices
+from happysim.real.identity_diff import DictDiff, Items, Splice, flattened, splices
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sim.runtime.values import stable
 

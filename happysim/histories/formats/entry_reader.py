@@ -17,7 +17,7 @@ from itertools import chain
 from typing import Any
 
 from happysim.histories.fields.columns import KeptColumns
-from happysim.histories.fields.typed import Keyword
+from happysim.histories.fields.edn_types import Keyword
 from happysim.histories.recording import FileError, Table, picked, shown
 from happysim.spec.linearizability.limits import Limits
 

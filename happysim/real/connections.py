@@ -21,7 +21,7 @@ from happysim.content.snapshots.snapshot import snapshots_in
 from happysim.model.message import freeze_message
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
-from happysim.real.layouts import Layouts
+from happysim.real.schema_migration import Layouts
 
 if TYPE_CHECKING:
     from ssl import SSLContext

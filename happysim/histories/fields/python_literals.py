@@ -7,7 +7,7 @@ import re
 import warnings
 from typing import Any
 
-from happysim.histories.fields.typed import NESTING_MAX, MapValue, SetValue
+from happysim.histories.fields.edn_types import NESTING_MAX, MapValue, SetValue
 
 _STRING = re.compile(r"""'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+\"""")
 _START = re.compile(r"[\[({]|(?:frozen)?set\(")

@@ -13,7 +13,7 @@ import zlib
 from typing import Any, NamedTuple
 
 from happysim.real.commit_file import Commit
-from happysim.real.layouts import Layouts
+from happysim.real.schema_migration import Layouts
 
 
 class DamageError(Exception):

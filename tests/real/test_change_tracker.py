@@ -14,8 +14,8 @@ from happysim import FreezeError, GCounter, Put, adopt
 from happysim.content.freeze import freeze, thaw
 from happysim.content.prng import Random
 from happysim.content.stable_set import StableFrozenSet, StableSet
-from happysim.real import addresses, changes
-from happysim.real.changes import Changes, Edit
+from happysim.real import change_tracker, memory_addresses
+from happysim.real.change_tracker import Changes, Edit
 from properties.support.sizes import sized
 
 
@@ -107,7 +107,9 @@ def change(value: Any, random: Random) -> None:
 
 @pytest.mark.parametrize("reads_addresses", [True, False])
 def test_random_changes_are_all_found(reads_addresses: bool, monkeypatch: Any) -> None:
-    monkeypatch.setattr(addresses, "IS_AVAILABLE", addresses.IS_AVAILABLE and reads_addresses)
+    monkeypatch.setattr(
+        memory_addresses, "IS_AVAILABLE", memory_addresses.IS_AVAILABLE and reads_addresses
+    )
     for seed in range(sized(30, 1_000)):
         random = Random(seed, "changes")
         large = [drawn(random, seed % 2) for _ in range(130)]
@@ -143,8 +145,8 @@ def test_edits_of_a_large_dict_are_proportional_to_the_change(
     table = {make_key(number): number for number in range(3_000)}
     followed = Followed(table)
     followed.step()
-    if addresses.IS_AVAILABLE:
-        monkeypatch.setattr("happysim.real.splices.flattened", None)
+    if memory_addresses.IS_AVAILABLE:
+        monkeypatch.setattr("happysim.real.identity_diff.flattened", None)
     for number in (5, 2_000, 17):
         del table[make_key(number)]
         table[make_key(number + 1)] = table[make_key(-number)] = "new"
@@ -155,8 +157,10 @@ def test_edits_of_a_log_and_a_snapshot_are_proportional_to_the_change(monkeypatc
     state = tuple((number, "value") for number in range(3_000))
     box = Box(Put("snapshot", state), [Put("entry", number) for number in range(3_000)])
     followed, looked_at = Followed(box), []
-    shape_of = changes._shape_of
-    monkeypatch.setattr(changes, "_shape_of", lambda kind: looked_at.append(0) or shape_of(kind))
+    shape_of = change_tracker._shape_of
+    monkeypatch.setattr(
+        change_tracker, "_shape_of", lambda kind: looked_at.append(0) or shape_of(kind)
+    )
     box.value = Put("snapshot", (*state[:9], (9, "new"), *state[10:900], (0, ""), *state[900:]))
     del box.more[:1_000]
     box.more.append(Put("entry", "last"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from happysim.spec.linearizability.calls import DeadEnd, answer
-from happysim.spec.linearizability.parts import Part
+from happysim.spec.linearizability.partition import Part
 from happysim.spec.linearizability.violation import Violation
 from happysim.worlds.client_history.events import Events
 

@@ -8,7 +8,7 @@ from itertools import chain, compress, count, islice
 from operator import is_not
 from typing import Any, NamedTuple
 
-from happysim.real import addresses
+from happysim.real import memory_addresses
 
 Items = list[Any] | tuple[Any, ...]
 # Below this length, reading addresses takes longer than a loop.
@@ -27,7 +27,7 @@ def splices(old: Items, new: Items) -> list[Splice]:
     """Return the splices, left to right, that turn `old` into `new`, comparing by identity."""
     old_data = new_data = None
     if len(old) >= _LONG:
-        old_data, new_data = addresses.of_sequence(old), addresses.of_sequence(new)
+        old_data, new_data = memory_addresses.of_sequence(old), memory_addresses.of_sequence(new)
     elif len(old) == len(new) and not any(map(is_not, old, new)):
         return []
     found, i, j = list[Splice](), 0, 0
@@ -36,7 +36,7 @@ def splices(old: Items, new: Items) -> list[Splice]:
             differs = map(is_not, _from(old, i), _from(new, j))
             same = next(compress(count(), differs), min(len(old) - i, len(new) - j))
         else:
-            same = addresses.common_length(old_data, new_data, i, j, addresses.WORD)
+            same = memory_addresses.common_length(old_data, new_data, i, j, memory_addresses.WORD)
         i, j = i + same, j + same
         if i == len(old) and j == len(new):
             return found
@@ -83,7 +83,7 @@ class DictDiff:
     __slots__ = ("_holes", "_slots")
 
     def __init__(self) -> None:
-        self._slots: addresses.Slots | None = None
+        self._slots: memory_addresses.Slots | None = None
         # The slots of deleted entries, in order.
         self._holes: list[int] = []
 
@@ -94,7 +94,7 @@ class DictDiff:
         that were recorded then from being reused.
         """
         before = self._slots
-        now = self._slots = addresses.of_dict(table) if len(table) >= _LONG else None
+        now = self._slots = memory_addresses.of_dict(table) if len(table) >= _LONG else None
         if now is not None:
             if now == before:
                 return []
@@ -107,7 +107,11 @@ class DictDiff:
         return splices(old, flattened(table))
 
     def _by_slot(
-        self, old: list[Any], table: dict[Any, Any], before: addresses.Slots, now: addresses.Slots
+        self,
+        old: list[Any],
+        table: dict[Any, Any],
+        before: memory_addresses.Slots,
+        now: memory_addresses.Slots,
     ) -> list[Splice] | None:
         """Diff `table` by comparing its raw entry arrays `before` and `now` (fast path).
 
@@ -116,7 +120,7 @@ class DictDiff:
         found, deleted, slot = [], [], 0
         while slot < before.size:
             if slot < now.size:
-                slot += addresses.common_length(before.data, now.data, slot, slot, now.width)
+                slot += memory_addresses.common_length(before.data, now.data, slot, slot, now.width)
             if slot == before.size:
                 break
             was, key = before.key(slot), now.key(slot) if slot < now.size else 0

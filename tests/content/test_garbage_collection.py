@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from happysim.content.collector import rare_collection
+from happysim.content.garbage_collection import rare_collection
 
 
 @pytest.fixture(autouse=True)

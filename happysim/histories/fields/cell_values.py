@@ -11,9 +11,9 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
-from happysim.histories.fields.literals import python_collection
+from happysim.histories.fields.edn_types import Simplifier, number_of
 from happysim.histories.fields.numbers import LOST, Numbers, has_lost_digits, plain_letters
-from happysim.histories.fields.typed import Simplifier, number_of
+from happysim.histories.fields.python_literals import python_collection
 from happysim.histories.recording import FileError
 from happysim.spec.linearizability.limits import Limits
 
