@@ -14,7 +14,7 @@ from happysim.errors import ExternalError, ProtocolError, ScenarioError
 from happysim.external.child import ASKS_MAX, Exchange, answer
 from happysim.external.pipes import Launch
 from happysim.external.protocol import VERSION, Object, body_of, encode, results_in
-from happysim.external.step_cache import Steps
+from happysim.external.step_cache import StepCache
 from happysim.model.external_control import THIS_THREAD
 from happysim.model.host import Host, picks_text
 from happysim.model.node import Handlers, Node, durable, on
@@ -69,7 +69,7 @@ def external(
     launch = Launch(str(name), words, str(Path.cwd()), timeout)
     classes = {} if THIS_THREAD.classes is None else THIS_THREAD.classes
     if launch not in classes:
-        held = {"happysim_external": Steps(launch), "__module__": __name__}
+        held = {"happysim_external": StepCache(launch), "__module__": __name__}
         classes[launch] = type(External.__name__, (External,), held)
         classes[launch].happysim_handlers = _OpenHandlers(**vars(External.happysim_handlers))
     made: External = classes[launch](name)
@@ -116,7 +116,9 @@ class _Live:
     The exchange is registered in `steps` only if the state is frozen, so that it can be restored.
     """
 
-    def __init__(self, name: str, last: Exchange | None = None, steps: Steps | None = None) -> None:
+    def __init__(
+        self, name: str, last: Exchange | None = None, steps: StepCache | None = None
+    ) -> None:
         self.name, self.last, self._steps = name, last, steps
 
     def __freeze__(self) -> str:
@@ -141,7 +143,7 @@ class External(Node):
     disk: Any = durable(None)
     _state: Any = ""
 
-    happysim_external: ClassVar[Steps]
+    happysim_external: ClassVar[StepCache]
     happysim_is_costly: ClassVar[bool] = True
     # A key may change with every build, which must not invalidate a saved trace.
     happysim_hidden: ClassVar[frozenset[str]] = frozenset({"_state"})

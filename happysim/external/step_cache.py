@@ -25,7 +25,7 @@ from happysim.sandbox.watchdog import end_if_late
 _REPLAYED_AT = frozenset(8**power for power in range(1, 12))
 
 
-class Steps:
+class StepCache:
     """Caches the replies of one external node's process, by state and input.
 
     It implements `ExternalControl`. `states` maps each state name to the first exchange that led

@@ -17,7 +17,7 @@ from happysim.histories.calls.keys import with_keys
 from happysim.histories.calls.names import kinds_of
 from happysim.histories.calls.operations import TimedCall, in_lanes, operations_of
 from happysim.histories.calls.outcomes import with_outcomes
-from happysim.histories.calls.row_per_call import SPAN, calls_of_wholes
+from happysim.histories.calls.row_per_call import SPAN, calls_of_rows
 from happysim.histories.calls.transactions import (
     calls_without_clients,
     has_transactions,
@@ -25,9 +25,9 @@ from happysim.histories.calls.transactions import (
     with_operations,
 )
 from happysim.histories.fields.client_terms import (
-    doubt_failures,
     find_read_results,
-    read_absences,
+    mark_unanswered_failures,
+    rewrite_not_found,
     use_synonyms,
 )
 from happysim.histories.fields.numbers import Numbers
@@ -111,9 +111,9 @@ class FileHistory:
         rows = zip(events.clients, events.indexes, strict=True)
         return [lanes[lane][index] for lane, index in rows]
 
-    def one_by_one(self, *, backwards: bool = False) -> History:
+    def with_ties_broken(self, *, backwards: bool = False) -> History:
         """Return the history with tied timestamps broken by line order, or its reverse."""
-        return History.timed(_one_by_one(self.calls, -1 if backwards else 1))
+        return History.timed(_with_distinct_times(self.calls, -1 if backwards else 1))
 
 
 def read_history(path: str | Path, operations: Operations | None = None) -> FileHistory:
@@ -208,7 +208,7 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
         else:
             if are_events:
                 _check_events(records)
-            found, rows = (calls_of_events if are_events else calls_of_wholes)(records, numbers)
+            found, rows = (calls_of_events if are_events else calls_of_rows)(records, numbers)
             _check_values(records, found)
             limits.check()
             if not records.is_jepsen or records.named.keys() & {"code", "grpc", "ok", "error"}:
@@ -243,13 +243,13 @@ def _standardize(records: Records, reading: Reading) -> tuple[tuple[str, ...], s
             for row, client in enumerate(records.column("client")):
                 kinds[row] = latest[client] = kinds[row] or latest.get(client, "")
         reads = [kind in ("read", "dequeue") for kind in kinds]
-        maybe_absent = read_absences(records, reading, reads)
+        maybe_absent = rewrite_not_found(records, reading, reads)
     if not records.is_jepsen:
-        doubt_failures(records)
+        mark_unanswered_failures(records)
     return maybe_absent, reads_from
 
 
-def _one_by_one(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:
+def _with_distinct_times(calls: Sequence[TimedCall], way: int) -> list[TimedCall]:
     """Return `calls` with all event times distinct.
 
     At a tie, returns of calls that began earlier come first. Other ties follow the order of `calls`

@@ -21,7 +21,7 @@ class _Nodes(Protocol):
     async def _unless_failed(self, work: Any) -> Any: ...
 
 
-class Awaiting:
+class AsyncRequests:
     """Executes awaited `call`, `post` and `sleep` requests against spawned nodes.
 
     It plays the role that a program's mailbox has in a simulation.
@@ -69,7 +69,7 @@ class Awaiting:
 
 @dataclass
 class _Outbox:
-    awaiting: Awaiting
+    awaiting: AsyncRequests
     client: RealClient
 
     def append(self, asked: Request | Post) -> None:

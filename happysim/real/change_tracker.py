@@ -83,7 +83,7 @@ class _Opaque:
         self.frozen = frozen
 
 
-class Changes:
+class ChangeTracker:
     """Tracks changes to the fields of one node, whose `vars()` are `values`.
 
     Each change of a `durable` field is appended to `edits`, until the caller clears that. Fields in
@@ -100,7 +100,7 @@ class Changes:
         self._unstable: dict[str, None] = {}
         self._name, self._is_durable = "", False
         self.edits: list[Edit] = []
-        self._look(durable, is_durable=True, where="")
+        self._check_fields(durable, is_durable=True, where="")
         self.edits.clear()
 
     def whole(self) -> dict[str, Frozen]:
@@ -109,21 +109,21 @@ class Changes:
 
     def sync(self, where: str) -> None:
         """Add the changes of durable fields to `edits`. `where` names the handler for errors."""
-        self._look(self._durable, True, where)
+        self._check_fields(self._durable, True, where)
 
     def end_step(self, where: str) -> None:
         """Do `sync`, and replace the built-in sets that the handler stored by `StableSet`s."""
-        self._look(self._volatile, False, where)
+        self._check_fields(self._volatile, False, where)
         self.sync(where)
         if self._unstable:
             names = list(self._unstable)
             for name in names:
                 self._values[name] = stable(self._values[name])
-            self._look([name for name in names if name not in self._durable], False, where)
-            self._look([name for name in names if name in self._durable], True, where)
+            self._check_fields([name for name in names if name not in self._durable], False, where)
+            self._check_fields([name for name in names if name in self._durable], True, where)
             self._unstable.clear()
 
-    def _look(self, names: Iterable[str], is_durable: bool, where: str) -> None:
+    def _check_fields(self, names: Iterable[str], is_durable: bool, where: str) -> None:
         values, seen = self._values, self._seen
         self._is_durable = is_durable
         for name in names:

@@ -31,8 +31,8 @@ LINE_BYTES_MAX = 1 << 26
 _PROTOCOL = "happysim/1"
 # If more messages are queued for one receiver, the oldest are dropped.
 _WAITING_MAX = 10_000
-_GREETING_SECONDS = 10.0
-_REDIAL_SECONDS = (0.01, 0.5)
+_HANDSHAKE_SECONDS = 10.0
+_RECONNECT_SECONDS = (0.01, 0.5)
 
 
 @dataclass
@@ -79,16 +79,16 @@ class Link:
         self._wiring, self._source, self._target, self._take = wiring, source, target, take
         self._waiting: deque[bytes] = deque(maxlen=_WAITING_MAX)
         self._has_news, self.was_tried = asyncio.Event(), asyncio.Event()
-        self._pause = _REDIAL_SECONDS[0]
+        self._pause = _RECONNECT_SECONDS[0]
         # The last connection error, or "" while connected.
         self._last_error = ""
-        self.task = asyncio.create_task(self._keep())
+        self.task = asyncio.create_task(self._stay_connected())
 
     def send(self, line: bytes) -> None:
         self._waiting.append(line)
         self._has_news.set()
 
-    async def _keep(self) -> None:
+    async def _stay_connected(self) -> None:
         while True:
             try:
                 await self._connect()
@@ -100,18 +100,18 @@ class Link:
                 self._last_error = trouble
             self.was_tried.set()
             await asyncio.sleep(self._pause)
-            self._pause = min(2 * self._pause, _REDIAL_SECONDS[1])
+            self._pause = min(2 * self._pause, _RECONNECT_SECONDS[1])
 
     async def _connect(self) -> None:
         address, tls = self._wiring.addresses[self._target], self._wiring.tls[1]
-        async with asyncio.timeout(_GREETING_SECONDS):
+        async with asyncio.timeout(_HANDSHAKE_SECONDS):
             reader, writer = await asyncio.open_connection(*address, ssl=tls, limit=LINE_BYTES_MAX)
         try:
             writer.write(json.dumps([_PROTOCOL, self._source, self._target]).encode() + b"\n")
-            async with asyncio.timeout(_GREETING_SECONDS):
+            async with asyncio.timeout(_HANDSHAKE_SECONDS):
                 if await reader.readuntil() != b"\n":
                     raise ValueError("the server at that address is not a node")
-            self._last_error, self._pause = "", _REDIAL_SECONDS[0]
+            self._last_error, self._pause = "", _RECONNECT_SECONDS[0]
             self.was_tried.set()
             writing = asyncio.create_task(self._write(writer))
             try:
@@ -186,8 +186,8 @@ class Listener:
         sender = ""
         try:
             with suppress(OSError, EOFError):  # the other side has gone
-                async with asyncio.timeout(_GREETING_SECONDS):
-                    sender = self._greeted(await reader.readuntil())
+                async with asyncio.timeout(_HANDSHAKE_SECONDS):
+                    sender = self._parse_handshake(await reader.readuntil())
                 await self.is_open.wait()
                 if sender in self._writers:
                     self._writers[sender].transport.abort()
@@ -204,7 +204,7 @@ class Listener:
             if self._writers.get(sender) is writer:
                 del self._writers[sender]
 
-    def _greeted(self, line: bytes) -> str:
+    def _parse_handshake(self, line: bytes) -> str:
         match json.loads(line):
             case [protocol, str(sender), target] if (protocol, target) == (_PROTOCOL, self._name):
                 return sender

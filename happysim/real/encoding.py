@@ -78,7 +78,7 @@ class Encoding:
         if type(frozen) is bytes:
             return {"bytes": base64.b64encode(frozen).decode()}
         if type(frozen) is Snapshot:
-            return {"object": self._tree_written(frozen.tree)}
+            return {"object": self._encode_tree(frozen.tree)}
         return {"class": self._note(frozen)} if isinstance(frozen, type) else frozen
 
     def _note(self, kind: type) -> str:
@@ -89,14 +89,14 @@ class Encoding:
         self._names[kind] = name
         return name
 
-    def _tree_written(self, part: Tree) -> Any:
+    def _encode_tree(self, part: Tree) -> Any:
         if type(part) is tuple:
             if part[0] not in _TAGS_OF_DATA:
                 raise SpawnError(
                     f"a sent or durable object holds something other than data ({part[0]}); "
                     "send or store its data instead"
                 )
-            return list(map(self._tree_written, part))
+            return list(map(self._encode_tree, part))
         if type(part) is not Constant:
             return self.written(part)
         if isinstance(part.value, enum.Enum):
@@ -136,13 +136,13 @@ class Encoding:
             case {"class": str(name)}:
                 return self._class(name)
             case {"object": root}:
-                return Snapshot(self._tree_read(root))
+                return Snapshot(self._decode_tree(root))
         raise ValueError(f"{data!r:.60} is not a value")
 
-    def _tree_read(self, data: Any) -> Tree:
+    def _decode_tree(self, data: Any) -> Tree:
         match data:
             case [str(tag), *rest] if tag in _TAGS_OF_DATA:
-                return tag, *map(self._tree_read, rest)
+                return tag, *map(self._decode_tree, rest)
             case {"constant": str(name)} if name in self._listed:
                 return Constant(self._listed[name], self._listed[name].__name__)
             case {"constant": name}:

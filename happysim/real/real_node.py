@@ -21,7 +21,7 @@ from happysim.model.commands import outcome_observer
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.timer import DataTimer, name_of
-from happysim.real.change_tracker import Changes
+from happysim.real.change_tracker import ChangeTracker
 from happysim.real.command_outcomes import FIELDS, CommandOutcomes
 from happysim.real.connections import Link, Listener, Wiring
 from happysim.real.errors import SpawnError
@@ -69,7 +69,7 @@ class RealNode:
         self.listener = Listener(context.wiring, self.name, self._deliver)
         self.is_up = False
 
-    def _restore(self, process: NodeProcess) -> Changes:
+    def _restore(self, process: NodeProcess) -> ChangeTracker:
         """Load the node's fields, rewrite its file in the current format, and start tracking."""
         names, durable = self._kind.happysim_fields, process.disk.names
         fields = dict(zip(names, process.made_with, strict=True))
@@ -80,7 +80,7 @@ class RealNode:
         vars(self.node).update({name: thaw(each) for name, each in fields.items()}, name=self.name)
         hints = hints_of(self._kind)
         with_sets = [name for name in names if promise_of(hints.get(name, Any)) >= STABLE]
-        changes = Changes(vars(self.node), durable, with_sets)
+        changes = ChangeTracker(vars(self.node), durable, with_sets)
         if self._storage is not None:
             self._storage.rewrite(changes.whole() | self._outcomes.fields())
         return changes
@@ -156,7 +156,7 @@ class RealNode:
             self._changes.end_step(where)
             self._write()
             self._send(host)
-            self._plan(host)
+            self._schedule_timers_and_actions(host)
         except Exception as error:
             self.is_up = False  # nothing of a failed step is stored
             self.stop()
@@ -192,7 +192,7 @@ class RealNode:
                 self._links[to] = Link(wiring, self.name, to)
             self._links[to].send(wiring.line(message))
 
-    def _plan(self, host: RealHost) -> None:
+    def _schedule_timers_and_actions(self, host: RealHost) -> None:
         """Apply the handler's timer changes, and schedule or cancel actions by their guards."""
         for timer in list(self._timers):
             if timer not in host._timers or timer in host._delays:

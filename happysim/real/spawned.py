@@ -13,7 +13,7 @@ from happysim.model.commands import SessionExpired
 from happysim.model.script import Script, ScriptFunction, call
 from happysim.model.site import Site
 from happysim.real import client_slots
-from happysim.real.async_requests import Awaiting
+from happysim.real.async_requests import AsyncRequests
 from happysim.real.connections import Wiring
 from happysim.real.errors import SpawnError
 from happysim.real.real_client import RealClient
@@ -64,7 +64,7 @@ class Spawned:
         except BaseException:
             await self._stop()
             raise
-        self._awaiting = Awaiting(self)
+        self._awaiting = AsyncRequests(self)
         SPAWNED.setdefault(asyncio.get_running_loop(), []).append(self._awaiting)
         return self
 

@@ -65,12 +65,12 @@ class Storage:
         self._room = 0
         self._renames: list[str] = []
         self._node: Layouts = {}
-        with self._explained():
+        with self._translating_errors():
             make_folder(path.absolute().parent)
             self._check_files()
             self._file = sqlite3.connect(path, timeout=0, isolation_level=None)
         try:
-            with self._explained():
+            with self._translating_errors():
                 self._stored = self._load()
         except BaseException:
             self.close()
@@ -181,7 +181,7 @@ class Storage:
         layouts |= self._node
         edits = [Edit((name,), None, None, (value,)) for name, value in fields.items()]
         data = self._encoded(edits, layouts)
-        with self._explained():
+        with self._translating_errors():
             if self._last == MIGRATING and not self._commit_path.exists():
                 create_commit(self._commit_path, MIGRATING)
         self._commit(
@@ -220,7 +220,7 @@ class Storage:
 
     def _commit(self, commit: Commit, data: bytes, *statements: str) -> None:
         run = self._file.execute
-        with self._explained(), self._file:
+        with self._translating_errors(), self._file:
             run("BEGIN")
             for each in statements:
                 run(each)
@@ -237,7 +237,7 @@ class Storage:
         self._room = room
 
     @contextmanager
-    def _explained(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         """Convert SQLite and OS errors in the block to `SpawnError` or `DiskFull`."""
         try:
             yield

@@ -15,7 +15,7 @@ from happysim.content.freeze import freeze, thaw
 from happysim.content.prng import Random
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.real import change_tracker, memory_addresses
-from happysim.real.change_tracker import Changes, Edit
+from happysim.real.change_tracker import ChangeTracker, Edit
 from properties.support.sizes import sized
 
 
@@ -43,7 +43,7 @@ class Followed:
 
     def __init__(self, value: Any) -> None:
         self.values = {"field": value}
-        self.changes = Changes(self.values, ["field"])
+        self.changes = ChangeTracker(self.values, ["field"])
         self.stored = self.changes.whole()["field"]
 
     def step(self) -> list[Edit]:
@@ -170,7 +170,7 @@ def test_edits_of_a_log_and_a_snapshot_are_proportional_to_the_change(monkeypatc
 
 def test_new_sets_iterate_as_in_a_search_in_any_field() -> None:
     values: dict[str, Any] = {"kept": {}, "lost": ()}
-    followed = Changes(values, ["kept"], ["kept", "lost"])
+    followed = ChangeTracker(values, ["kept"], ["kept", "lost"])
     values["kept"]["key"], values["lost"] = {"b", "a"}, (Box(frozenset("ab")),)
     followed.end_step("handler")
     assert (type(values["kept"]["key"]), type(values["lost"][0].value)) == (

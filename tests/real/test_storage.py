@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from happysim import DiskFull, Kind, Put, SpawnError, adopt
 from happysim.content.freeze import freeze, thaw
 from happysim.real import commit_file, storage
-from happysim.real.change_tracker import Changes
+from happysim.real.change_tracker import ChangeTracker
 from happysim.real.encoding import Encoding
 from happysim.real.storage import Storage
 
@@ -40,7 +40,7 @@ class Fields:
         self.files = files
         stored = files.read("Node", "ab")
         self.values = {name: thaw(stored.get(name)) for name in "ab"}
-        self.changes = Changes(self.values, "ab")
+        self.changes = ChangeTracker(self.values, "ab")
         files.rewrite(self.changes.whole())
 
     def write(self, **values):

@@ -10,21 +10,21 @@ from typing import Any
 
 from happysim.content.plain_text import plain
 from happysim.front.web.html_page import filled, write_page
-from happysim.histories.check.minimize import WrongPart
+from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.files import FileHistory
 from happysim.histories.render.labels import beginning, brief, span_of
 from happysim.histories.render.lanes import marks
 
 
 def save_history_page(
-    found: FileHistory, verdict: str, part: WrongPart | None, path: Path, *, title: str
+    found: FileHistory, verdict: str, part: MinimalViolation | None, path: Path, *, title: str
 ) -> None:
     """Write the history `found` to `path` as HTML. Raises `UsageError` if that fails."""
     write_page(path, filled("history.html", history_data(found, verdict, part, title)))
 
 
 def history_data(
-    found: FileHistory, verdict: str, part: WrongPart | None, title: str
+    found: FileHistory, verdict: str, part: MinimalViolation | None, title: str
 ) -> dict[str, Any]:
     """Return the page's data. A call is its lane, start, end or null, text, mark and location."""
     names = {} if part is None else marks(part, "×")  # noqa: RUF001

@@ -57,7 +57,7 @@ def operations_of(found: Recording, own: Operations | None) -> tuple[list[Any], 
     names = mapped(plain_operation, found.names)
     others = [row for row, name in enumerate(names) if name not in known]
     standard = zip(*_standard(found.only(others), also=[*known]), strict=True)
-    silent = _without_results(found, names)
+    silent = _echoing_operations(found, names)
     operations, results = [], []
     for row, name in enumerate(names):
         if name in known:
@@ -191,7 +191,7 @@ def _succeeded(found: Recording, row: int, has_flags: bool) -> bool:
     )
 
 
-def _without_results(found: Recording, names: Sequence[str]) -> set[str]:
+def _echoing_operations(found: Recording, names: Sequence[str]) -> set[str]:
     """Return the operation `names` whose every result only echoes the argument, as in Jepsen."""
     silent = set(names)
     for name, value, result, end in zip(

@@ -32,7 +32,7 @@ SPAN = ("invoked", "returned", "duration")
 _UNITS_APART = 1000
 
 
-def calls_of_wholes(records: Records, numbers: Numbers) -> tuple[Recording, Sequence[int]]:
+def calls_of_rows(records: Records, numbers: Numbers) -> tuple[Recording, Sequence[int]]:
     """Read `records` that have one row per call, with its start and end time.
 
     Returns the calls, and the row of each in `records`. Rows of the nemesis become faults.

@@ -32,7 +32,7 @@ from happysim.worlds.client_history.history import History
 _BUDGET, _BUDGET_OF_ONE = 100_000, 5_000
 
 
-class TooMuch(Exception):
+class BudgetExceeded(Exception):
     """Minimizing a counterexample has exceeded its budget."""
 
 
@@ -100,10 +100,10 @@ class FreeCalls:
         """Check whether the calls with indexes `held` are linearizable, with the others optional.
 
         Returns the verdict and a linearization, or the longest partial one if there is none. Raises
-        `TooMuch` if the budget runs out.
+        `BudgetExceeded` if the budget runs out.
         """
         events = [(str(at), *self.calls[at][1:]) for at in held]
-        for at in self._helpful(held):
+        for at in self._useful_free_calls(held):
             call = self.calls[at]
             free = _Free(call.operation, call.result, call.returned is not None)
             # Free calls begin before the held ones, in their recorded order, which is tried first.
@@ -112,7 +112,7 @@ class FreeCalls:
         found = linearize(History.timed(events), self._with_free, budget)
         self._left -= found.configurations
         if found.unknown:
-            raise TooMuch
+            raise BudgetExceeded
         return found.holds, tuple(int(call.client) for call in found.order)
 
     def can_join(self, at: int, order: Sequence[int]) -> bool:
@@ -120,7 +120,8 @@ class FreeCalls:
         first = max((n for n, each in enumerate(order, 1) if self.is_before(each, at)), default=0)
         last = next((n for n, each in enumerate(order) if self.is_before(at, each)), len(order))
         return any(
-            self._is_right([*order[:place], at, *order[place:]]) for place in range(first, last + 1)
+            self._gives_recorded_results([*order[:place], at, *order[place:]])
+            for place in range(first, last + 1)
         )
 
     def is_before(self, one: int, other: int) -> bool:
@@ -128,7 +129,7 @@ class FreeCalls:
         returned = self.calls[one].returned
         return returned is not None and returned < self.calls[other].invoked
 
-    def _is_right(self, order: Sequence[int]) -> bool:
+    def _gives_recorded_results(self, order: Sequence[int]) -> bool:
         """Return whether each call gives its recorded result if they run in `order`."""
         state = freeze(self.object.initial)
         for at in order:
@@ -139,7 +140,7 @@ class FreeCalls:
             state = freeze(following)
         return True
 
-    def _helpful(self, held: Collection[int]) -> Iterator[int]:
+    def _useful_free_calls(self, held: Collection[int]) -> Iterator[int]:
         """Yield the calls outside `held` that may write a value which a call in `held` needs."""
         if self._writers is None or any(self.calls[at].result is False for at in held):
             read = [self.calls[at].result for at in held if self.calls[at].returned is not None]

@@ -64,7 +64,7 @@ def with_owners(found: FileHistory) -> FileHistory:
     return FileHistory(calls, made, found.results)
 
 
-def without_foreign_refusals(found: FileHistory) -> FileHistory:
+def without_releases_by_others(found: FileHistory) -> FileHistory:
     """Return `found` without the failed releases by clients that did not hold the lock.
 
     Such a release fails whether the lock is free or taken, so it constrains nothing.

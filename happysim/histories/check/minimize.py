@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from happysim.content.freeze import Frozen, freeze
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.check.free_calls import FreeCalls, TooMuch
+from happysim.histories.check.free_calls import BudgetExceeded, FreeCalls
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import Answered, NondeterministicObject, Subsets
@@ -30,7 +30,7 @@ from happysim.worlds.client_history.history import History
 _CALLS_MAX, _TRIED_MAX = 40, 500
 
 
-class WrongPart(NamedTuple):
+class MinimalViolation(NamedTuple):
     """A small set of calls that proves non-linearizability, as indexes into the checked calls.
 
     `order` is their longest partial linearization, which may include other calls. `last` is the
@@ -46,15 +46,15 @@ class WrongPart(NamedTuple):
     marked: tuple[int, ...] = ()
 
 
-def smallest_part(
+def minimize_violation(
     calls: Sequence[TimedCall],
     object: SequentialObject,
     found: Linearization,
     limits: Limits | None = None,
-) -> WrongPart:
+) -> MinimalViolation:
     """Minimize `calls`, which `found` shows to be non-linearizable. Raises `LimitReached`."""
     object, limits = as_object(object), limits or Limits()
-    numbers, cut = _first_wrong(calls, object, found, limits)
+    numbers, cut = _shortest_failing_prefix(calls, object, found, limits)
     _, last = max((each.returned, at) for at, each in enumerate(cut) if each.returned is not None)
     if isinstance(object, NondeterministicObject):
         object = Subsets(object)
@@ -63,15 +63,15 @@ def smallest_part(
             cut[at] = call._replace(operation=answered)
     free = FreeCalls(cut, object)
     try:
-        held, order = _grown(free, last, limits)
-    except TooMuch:
-        return WrongPart(tuple(numbers), (), numbers[last], False)
+        held, order = _grow_until_failing(free, last, limits)
+    except BudgetExceeded:
+        return MinimalViolation(tuple(numbers), (), numbers[last], False)
     for at in sorted(held - {last}):
-        with suppress(TooMuch):
+        with suppress(BudgetExceeded):
             holds, shorter = free.order(held - {at})
             if not holds:
                 held, order = held - {at}, shorter
-    return WrongPart(
+    return MinimalViolation(
         tuple(numbers[at] for at in sorted(held)),
         tuple(numbers[at] for at in order),
         numbers[last],
@@ -79,7 +79,9 @@ def smallest_part(
     )
 
 
-def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[int, ...]]:
+def _grow_until_failing(
+    free: FreeCalls, last: int, limits: Limits
+) -> tuple[set[int], tuple[int, ...]]:
     """Add calls to `{last}` until the set is not linearizable; return it and its longest order."""
     held = {last}
     while len(held) < _CALLS_MAX:
@@ -87,11 +89,11 @@ def _grown(free: FreeCalls, last: int, limits: Limits) -> tuple[set[int], tuple[
         holds, order = free.order(held)
         if not holds:
             return held, order
-        held.add(_next(free, held, order))
-    raise TooMuch
+        held.add(_next_call_to_add(free, held, order))
+    raise BudgetExceeded
 
 
-def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
+def _next_call_to_add(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
     """Choose the next call to add to `held`: one that contradicts their linearization `order`."""
     for number, at in enumerate(order):
         for later in order[number + 1 :]:
@@ -104,32 +106,36 @@ def _next(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
         if not free.can_join(at, order):
             return at
     if not others:
-        raise TooMuch
+        raise BudgetExceeded
     return others[0]
 
 
 # -- the first return that no order explains -------------------------------------------------------
 
 
-def _first_wrong(
+def _shortest_failing_prefix(
     calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits
 ) -> tuple[list[int], list[TimedCall]]:
     """Return the shortest non-linearizable prefix of the calls on one key of `object`.
 
     The result is the indexes of those calls in `calls`, and the calls themselves.
     """
-    numbers = _broken_part(calls, object, found, limits)
+    numbers = _calls_on_failing_key(calls, object, found, limits)
     part = [calls[at] for at in numbers]
     returns = sorted(call.returned for call in part if call.returned is not None)
 
     def is_broken(number: int) -> bool:
         return _is_broken(_until(part, returns[number]), object, limits)
 
-    end = returns[_first(is_broken, bisect_left(returns, _stuck_at(part, found)), len(returns) - 1)]
+    end = returns[
+        _galloping_search(
+            is_broken, bisect_left(returns, _first_missing_return(part, found)), len(returns) - 1
+        )
+    ]
     return [at for at in numbers if calls[at].invoked <= end], _until(part, end)
 
 
-def _broken_part(
+def _calls_on_failing_key(
     calls: Sequence[TimedCall], object: SequentialObject, found: Linearization, limits: Limits
 ) -> list[int]:
     parts: dict[Frozen, list[int]] = {}
@@ -163,7 +169,7 @@ def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:
     ]
 
 
-def _stuck_at(calls: Sequence[TimedCall], found: Linearization) -> int:
+def _first_missing_return(calls: Sequence[TimedCall], found: Linearization) -> int:
     """Return the earliest return time of the `calls` missing from the partial order `found.order`.
 
     The violation is often at that return, so the search for the shortest failing prefix starts
@@ -178,7 +184,7 @@ def _stuck_at(calls: Sequence[TimedCall], found: Linearization) -> int:
     return min(left)
 
 
-def _first(holds: Callable[[int], bool], guess: int, last: int) -> int:
+def _galloping_search(holds: Callable[[int], bool], guess: int, last: int) -> int:
     """Return the least n in [0, `last`] with `holds(n)`, by galloping search from `guess`.
 
     `holds` must be monotonic, and true for `last`.

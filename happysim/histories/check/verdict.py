@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.histories.check.minimize import WrongPart, smallest_part
+from happysim.histories.check.minimize import MinimalViolation, minimize_violation
 from happysim.histories.files import FileHistory
 from happysim.spec.linearizability import Linearization, Outcome, linearize
 from happysim.spec.linearizability.limits import Limits
@@ -20,7 +20,7 @@ COARSE = (
 )
 
 
-def judge(
+def check_linearizability(
     found: FileHistory,
     object: SequentialObject,
     budget: int | None = None,
@@ -37,7 +37,7 @@ def judge(
     verdict = linearize(found.history, object, **limits)
     if not (verdict.holds and found.unplaced.is_coarse):
         return verdict
-    orders = (found.one_by_one(backwards=each) for each in (False, True))
+    orders = (found.with_ties_broken(backwards=each) for each in (False, True))
     if all(linearize(each, object, **limits).holds for each in orders):
         return verdict
     return Linearization(Outcome.UNKNOWN, (), COARSE, verdict.configurations)
@@ -52,13 +52,13 @@ def limits_for(
     return {"budget": budget, "seconds": seconds, "memory_mib": memory_mib}
 
 
-def wrong_part(
+def minimal_violation(
     found: FileHistory,
     object: SequentialObject,
     verdict: Linearization,
     limits: Limits | None = None,
-) -> WrongPart:
-    """Return the minimal violation in a history that `judge` has found non-linearizable.
+) -> MinimalViolation:
+    """Return the minimal violation in a history that `check_linearizability` has found non-linearizable.
 
     Raises `LimitReached`.
     """
@@ -67,5 +67,5 @@ def wrong_part(
         if violation := violation_in(events, object, rows):
             places = found.places(events)
             wrong = tuple(places[row] for row in violation.calls)
-            return WrongPart(tuple(sorted(wrong)), wrong[:-1], wrong[-1], True)
-    return smallest_part(found.calls, object, verdict, limits)
+            return MinimalViolation(tuple(sorted(wrong)), wrong[:-1], wrong[-1], True)
+    return minimize_violation(found.calls, object, verdict, limits)

@@ -91,7 +91,7 @@ def says_absent(cell: Any) -> bool:
     )
 
 
-def doubt_failures(records: Records) -> None:
+def mark_unanswered_failures(records: Records) -> None:
     """Change the status `failed` to an unspecified error if the call only got no response.
 
     After a timeout or a lost connection, the call may still have taken effect. Changes `records`.
@@ -105,7 +105,7 @@ def doubt_failures(records: Records) -> None:
     records.columns |= {"kind": kinds, "error": errors}
 
 
-def read_absences(records: Records, reading: Reading, reads: list[bool]) -> tuple[str, ...]:
+def rewrite_not_found(records: Records, reading: Reading, reads: list[bool]) -> tuple[str, ...]:
     """Rewrite "not found" errors and results of reads in `records` to successful reads of nil.
 
     `reads` says which rows are reads. Returns the ambiguous texts that were left alone but may also

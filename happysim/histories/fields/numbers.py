@@ -83,10 +83,10 @@ class Numbers:
             if self.decimal == "." and not has_commas:
                 return
             is_pair = _SWAP.search(name or "") and column is records.columns.get("value")
-            if not is_pair and self._look_at(line, text := plain_letters(cell)):
+            if not is_pair and self._infer_decimal_mark(line, text := plain_letters(cell)):
                 yield line, text
 
-    def _look_at(self, line: int, text: str) -> bool:
+    def _infer_decimal_mark(self, line: int, text: str) -> bool:
         """Learn the decimal mark from `text`. Return whether `text` is ambiguous."""
         if len(text) > _LENGTH_MAX or text.isdecimal() or (self.decimal == "." and "," not in text):
             return False

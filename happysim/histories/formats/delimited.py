@@ -37,7 +37,7 @@ def read_table(text: str, named: Collection[str], limits: Limits) -> Table | Non
     if known < 2:
         return None
     table = Table(_FORMATS[separator], [*filter(None, headings)], is_text=True, header_line=line)
-    rows = _Rows(table, headings, separator, KeptColumns(named))
+    rows = _DelimitedReader(table, headings, separator, KeptColumns(named))
     start = 0
     for _ in range(line):
         start = text.find("\n", start) + 1 or len(text)
@@ -85,7 +85,7 @@ def _cell(text: str) -> str:
     return text if text.isascii() else unicodedata.normalize("NFC", text).strip("\u00a0\ufeff ")
 
 
-class _Rows:
+class _DelimitedReader:
     """Adds the rows below a header to a table."""
 
     def __init__(

@@ -27,14 +27,14 @@ _LONG = 1 << 20  # characters
 _BYTES_A_CHARACTER = 12  # of parsed short numbers, as a list and as a tuple
 
 
-class _Twice(ValueError):
+class _DuplicateKey(ValueError):
     """A key occurs twice in one JSON object."""
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     made = dict(pairs)
     if len(made) != len(pairs):
-        raise _Twice(next(name for name, _ in pairs if made.pop(name, pairs) is pairs))
+        raise _DuplicateKey(next(name for name, _ in pairs if made.pop(name, pairs) is pairs))
     return made
 
 
@@ -86,7 +86,7 @@ class Json(Syntax):
                         made[name] = _immutable(each, 2)
                 return made, end
             return _immutable(made, 1) if type(made) in _CONTAINERS else made, end
-        except _Twice as error:
+        except _DuplicateKey as error:
             raise FileError.at(line_at(text, at), f"the key {str(error)!r} occurs twice") from None
         except json.JSONDecodeError as error:
             what = f"invalid JSON in column {error.colno}: {error.msg}"

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from happysim.content.painted_text import Span, clip, painted
-from happysim.histories.check.minimize import WrongPart
+from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.files import FileHistory
 from happysim.histories.render.labels import brief, span_of, time_at
 
@@ -39,7 +39,7 @@ _ASCII = _Glyphs("|", "-", "|", ".", "#", "x", "->", "...")
 
 def lanes(
     found: FileHistory,
-    part: WrongPart,
+    part: MinimalViolation,
     *,
     width: int = 100,
     color: bool = False,
@@ -47,14 +47,14 @@ def lanes(
 ) -> str:
     """Draw the violation `part`, followed by a line for each of its calls."""
     return painted(
-        _Picture(found, part, width, _ASCII if ascii else _UNICODE).rows(),
+        _Lanes(found, part, width, _ASCII if ascii else _UNICODE).rows(),
         width,
         color=color,
         ascii=ascii,
     )
 
 
-def marks(part: WrongPart, wrong: str) -> dict[int, str]:
+def marks(part: MinimalViolation, wrong: str) -> dict[int, str]:
     """Return the label of each call in the counterexample `part`, by index.
 
     That is its position in the partial linearization, or `wrong` if it does not fit, or a dot.
@@ -66,10 +66,12 @@ def marks(part: WrongPart, wrong: str) -> dict[int, str]:
     return made | {at: str(number) for number, at in enumerate(order, 1)}
 
 
-class _Picture:
+class _Lanes:
     """Lays out a counterexample as a text timeline, giving each event a screen column."""
 
-    def __init__(self, found: FileHistory, part: WrongPart, width: int, glyphs: _Glyphs) -> None:
+    def __init__(
+        self, found: FileHistory, part: MinimalViolation, width: int, glyphs: _Glyphs
+    ) -> None:
         self.found, self.part, self.glyphs = found, part, glyphs
         self.marks = marks(part, glyphs.wrong)
         # If there are too many calls, show the last ones, which include the wrong one.

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
-from happysim.spec.consistency.models import Contract, Finding, contract_of, overlapping
-from happysim.spec.consistency.read_sources import Sources, obstacle
+from happysim.spec.consistency.models import ConsistencyModel, Finding, contract_of, overlapping
+from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
 from happysim.spec.consistency.sequential import check_sequential
 from happysim.spec.consistency.sessions import check_sessions
 from happysim.spec.linearizability import events_in, witness_within
@@ -131,24 +131,28 @@ def consistency(
     return Consistency("\n".join(_lines(events, promised, found, limits)), found, history)
 
 
-def _check_fit(events: Events, object: SequentialObject, contract: Contract) -> None:
-    if contract.guarantees and (what := obstacle(events, object)):
+def _check_fit(events: Events, object: SequentialObject, contract: ConsistencyModel) -> None:
+    if contract.guarantees and (what := why_no_sessions(events, object)):
         raise HistoryError(
             "session guarantees apply to the reads and writes of a Register or a KeyValue, not "
             f"to {what}; check 'sequential' instead"
         )
 
 
-def _check(events: Events, object: SequentialObject, contract: Contract, limits: Limits) -> Finding:
+def _check(
+    events: Events, object: SequentialObject, contract: ConsistencyModel, limits: Limits
+) -> Finding:
     order = witness_within(events, object, limits, _TRIES_A_CALL * len(events.clients))
     if not contract.guarantees:
         return check_sequential(events, object, limits) if order is None else Finding(True, order)
     if order is None:
-        return check_sessions(Sources(events, object, limits), contract.guarantees)
+        return check_sessions(ReadSources(events, object, limits), contract.guarantees)
     return Finding(True, [at for at in order if not isinstance(events.operations[at], Read | Get)])
 
 
-def _lines(events: Events, contract: Contract, found: Finding, limits: Limits) -> Iterator[str]:
+def _lines(
+    events: Events, contract: ConsistencyModel, found: Finding, limits: Limits
+) -> Iterator[str]:
     if found.holds is None:
         got = f"the longest order found has {len(found.order)} of {len(events.clients)} calls"
         hint = "the check is fastest if no value is written twice"

@@ -165,7 +165,7 @@ class Interleaving:
         while length < len(self._trail):
             length = len(self._trail)
             for rows in self._lanes.values():
-                while rows and (after := self._after_harmless(rows[-1])) is not None:
+                while rows and (after := self._state_if_safe_now(rows[-1])) is not None:
                     self._place(rows[-1], after)
         if length - self._used.bit_count() > self._most:
             self.longest[self._shared :] = self._trail[self._shared :]
@@ -189,7 +189,7 @@ class Interleaving:
                 return False
         return True
 
-    def _after_harmless(self, row: int) -> int | None:
+    def _state_if_safe_now(self, row: int) -> int | None:
         """Return the state after call `row` if placing it now loses no solution; else None."""
         entry, needs = self._by_row[row], self._needs
         state = self._states[entry.part]

@@ -13,7 +13,7 @@ MONOTONIC_WRITES, WRITES_FOLLOW_READS = "monotonic writes", "writes follow reads
 GUARANTEES = READ_YOUR_WRITES, MONOTONIC_READS, MONOTONIC_WRITES, WRITES_FOLLOW_READS
 
 
-class Contract(NamedTuple):
+class ConsistencyModel(NamedTuple):
     """A consistency model: some session guarantees, or sequential consistency if there are none."""
 
     guarantees: tuple[str, ...]
@@ -31,16 +31,16 @@ class Contract(NamedTuple):
         return f"{'satisfies' if holds else 'violates'} {self.name}"
 
 
-def contract_of(text: str) -> Contract:
+def contract_of(text: str) -> ConsistencyModel:
     """Parse a model's name, or a comma-separated list of guarantees. Raises `HistoryError`."""
     plain = str(text).lower().replace("-", " ").replace("_", " ").replace(" and ", ",")
     names = {each.strip() for each in plain.split(",")}
     if names <= {"sequential", "sequential consistency", "sequentially consistent"}:
-        return Contract(())
+        return ConsistencyModel(())
     if names <= {"session", "session guarantees"}:
-        return Contract(GUARANTEES)
+        return ConsistencyModel(GUARANTEES)
     if names <= {*GUARANTEES}:
-        return Contract(tuple(each for each in GUARANTEES if each in names))
+        return ConsistencyModel(tuple(each for each in GUARANTEES if each in names))
     raise HistoryError(
         f"{text!r} is not a consistency model for calls; use sequential, session, or some of "
         f"{', '.join(each.replace(' ', '-') for each in GUARANTEES)}, separated by commas"

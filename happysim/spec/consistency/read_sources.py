@@ -34,7 +34,7 @@ def spend(limits: Limits, work: int) -> None:
     limits.entered += work
 
 
-def obstacle(events: Events, object: SequentialObject) -> str:
+def why_no_sessions(events: Events, object: SequentialObject) -> str:
     """Describe why session guarantees do not apply to `events` and `object`; "" if they do.
 
     They apply only to plain reads and writes of a built-in register or map.
@@ -49,7 +49,7 @@ def obstacle(events: Events, object: SequentialObject) -> str:
     return ""
 
 
-class Sources:
+class ReadSources:
     """Finds the writes that could have produced the result of each read in `events`.
 
     `reads` and `writes` list the rows of completed reads and of writes. `keys` has each row's key.

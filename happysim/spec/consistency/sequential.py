@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator
 
 from happysim.spec.consistency.interleaving import Entries, Interleaving, Value
 from happysim.spec.consistency.models import Finding, Reason
-from happysim.spec.consistency.read_sources import Sources, obstacle
-from happysim.spec.consistency.sessions import against_sequential
+from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
+from happysim.spec.consistency.sessions import refute_by_sessions
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import SequentialObject
 from happysim.worlds.client_history.events import Events
@@ -33,8 +33,8 @@ def check_sequential(events: Events, object: SequentialObject, limits: Limits) -
         for calls in few.around(search.longest):
             if few.are_refuted(calls, turn // len(_WIDTHS)):
                 return few.refutation(calls)
-        if turn == first and not limits.over() and not obstacle(events, object):
-            found = against_sequential(Sources(events, object, limits))
+        if turn == first and not limits.over() and not why_no_sessions(events, object):
+            found = refute_by_sessions(ReadSources(events, object, limits))
             if not found.holds:
                 return found
         if search.holds is False:

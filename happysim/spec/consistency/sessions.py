@@ -16,15 +16,15 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from happysim.spec.consistency.models import GUARANTEES, Finding, Reason
-from happysim.spec.consistency.read_sources import Source, Sources, spend
+from happysim.spec.consistency.read_sources import ReadSources, Source, spend
 from happysim.spec.consistency.write_order import WriteOrder
 
 _OTHERS = Reason("Other writes have the same values, but they lead to a conflict too.")
 
 
-def check_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
+def check_sessions(sources: ReadSources, guarantees: Sequence[str]) -> Finding:
     """Check whether the calls satisfy all `guarantees` at once. Raises `LimitReached`."""
-    found, seen, unsure = _of_sure_reads(sources, guarantees, sees_future=False)
+    found, seen, unsure = _check_unambiguous_reads(sources, guarantees, sees_future=False)
     if not found.holds or not unsure:
         return found
     seen |= unsure
@@ -50,13 +50,13 @@ def check_sessions(sources: Sources, guarantees: Sequence[str]) -> Finding:
     return found
 
 
-def against_sequential(sources: Sources) -> Finding:
+def refute_by_sessions(sources: ReadSources) -> Finding:
     """Check the session guarantees, as a fast test that can refute sequential consistency."""
-    return _of_sure_reads(sources, GUARANTEES, sees_future=True)[0]
+    return _check_unambiguous_reads(sources, GUARANTEES, sees_future=True)[0]
 
 
-def _of_sure_reads(
-    sources: Sources, guarantees: Sequence[str], *, sees_future: bool
+def _check_unambiguous_reads(
+    sources: ReadSources, guarantees: Sequence[str], *, sees_future: bool
 ) -> tuple[Finding, dict[int, Source], dict[int, Source]]:
     """Check `guarantees` on only the reads whose result identifies the writes that they saw.
 

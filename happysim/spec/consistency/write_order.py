@@ -28,7 +28,7 @@ from happysim.spec.consistency.models import (
     Reason,
     sessions_of,
 )
-from happysim.spec.consistency.read_sources import INITIAL, Source, Sources, spend
+from happysim.spec.consistency.read_sources import INITIAL, ReadSources, Source, spend
 
 # For each guarantee: whether it constrains reads, whether it uses the log of seen writes, and its
 # text.
@@ -75,7 +75,7 @@ class WriteOrder:
     """
 
     def __init__(
-        self, sources: Sources, seen: Mapping[int, Source], guarantees: Sequence[str]
+        self, sources: ReadSources, seen: Mapping[int, Source], guarantees: Sequence[str]
     ) -> None:
         self.sources, self.seen, self.guarantees = sources, seen, guarantees
         events = sources.events

@@ -40,7 +40,7 @@ from typing import TYPE_CHECKING, Any
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.explanation import progress, refutation, violation_text
 from happysim.spec.linearizability.limits import Limits
-from happysim.spec.linearizability.partition import Part, parts_of
+from happysim.spec.linearizability.partition import Partition, parts_of
 from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.spec.nondeterministic import determinized
@@ -225,7 +225,7 @@ def witness_within(
     return [*_merged(parts)()] if all(part.done for part in parts) else None
 
 
-def _first_turns(parts: Iterable[Part], limits: Limits) -> list[Part]:
+def _first_turns(parts: Iterable[Partition], limits: Limits) -> list[Partition]:
     """Search each per-key partition briefly; return `parts` up to the first that is refuted."""
     made = []
     for part in parts:
@@ -236,7 +236,7 @@ def _first_turns(parts: Iterable[Part], limits: Limits) -> list[Part]:
     return made
 
 
-def _search(parts: Sequence[Part], limits: Limits) -> None:
+def _search(parts: Sequence[Partition], limits: Limits) -> None:
     """Search the partitions in turns until one is refuted, all are done, or a limit is hit."""
     turn = 2 * _FIRST_TURN
     unfinished = [part for part in parts if not part.done]
@@ -251,7 +251,7 @@ def _search(parts: Sequence[Part], limits: Limits) -> None:
         turn *= 2
 
 
-def _merged(parts: Sequence[Part]) -> Callable[[], Iterable[int]]:
+def _merged(parts: Sequence[Partition]) -> Callable[[], Iterable[int]]:
     """Return a function that merges the per-key linearizations of `parts` into one order."""
     # Of the next calls of all parts, the one invoked first can always come next: if a call left
     # over had returned by then, the next call of its part would have been invoked earlier still.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from happysim.spec.linearizability.calls import DeadEnd, answer
-from happysim.spec.linearizability.partition import Part
+from happysim.spec.linearizability.partition import Partition
 from happysim.spec.linearizability.violation import Violation
 from happysim.worlds.client_history.events import Events
 
@@ -13,7 +13,7 @@ _SHOWN = 6  # calls of an order that are shown, from its end
 _WIDTH = 120  # characters of a call or state that are shown
 
 
-def refutation(part: Part) -> str:
+def refutation(part: Partition) -> str:
     """Explain why the partition `part` has no valid order."""
     if part.search.refuted:
         return _explained(part, "; the longest found has")
@@ -24,7 +24,7 @@ def refutation(part: Part) -> str:
     )
 
 
-def violation_text(part: Part, violation: Violation) -> str:
+def violation_text(part: Partition, violation: Violation) -> str:
     """Explain a `violation` that was found in `part` without a search."""
     rows = violation.calls
     lines = [call_text(part.events, row) for row in rows[-_SHOWN:]]
@@ -32,7 +32,7 @@ def violation_text(part: Part, violation: Violation) -> str:
     return "\n  ".join([title, *["..."] * (len(rows) > _SHOWN), *lines])
 
 
-def progress(part: Part) -> str:
+def progress(part: Partition) -> str:
     """Describe how far the search of `part` got."""
     placed = part.count(part.longest())
     return f"the longest order found has {placed} of {len(part.completed)} completed calls" + _of(
@@ -40,11 +40,11 @@ def progress(part: Part) -> str:
     )
 
 
-def _of(part: Part) -> str:
+def _of(part: Partition) -> str:
     return f" on key {part.key!r}" if part.key is not None else ""
 
 
-def _explained(part: Part, found: str, whole: Part | None = None) -> str:
+def _explained(part: Partition, found: str, whole: Partition | None = None) -> str:
     end = DeadEnd(*part.search.dead_end())
     placed = bytearray(len(part.completed))
     for at in end.trail:
@@ -70,7 +70,7 @@ def _explained(part: Part, found: str, whole: Part | None = None) -> str:
     return "\n".join(text)
 
 
-def _ready(part: Part, end: DeadEnd, placed: bytearray) -> tuple[list[int], list[int]]:
+def _ready(part: Partition, end: DeadEnd, placed: bytearray) -> tuple[list[int], list[int]]:
     """Return the completed and the open calls that real-time order allows after `end`."""
     calls = part.calls
     first = placed.index(False)
@@ -93,7 +93,9 @@ def _ready(part: Part, end: DeadEnd, placed: bytearray) -> tuple[list[int], list
     return ready, opened
 
 
-def _candidates(part: Part, end: DeadEnd, ready: list[int], opened: list[int]) -> Iterator[str]:
+def _candidates(
+    part: Partition, end: DeadEnd, ready: list[int], opened: list[int]
+) -> Iterator[str]:
     """Yield a line for each call that could come next, with the reason why it fails."""
     calls, evaluator = part.calls, part.evaluator
     for at in ready:

@@ -48,13 +48,13 @@ class Frontiers:
 
     def __init__(self, object: SequentialObject) -> None:
         self.object = object
-        self._automaton: _Automaton | None = None
+        self._automaton: _FrontierAutomaton | None = None
 
     def fit(self, history: History) -> bool:
         """Return True if `history` is linearizable, and False if it is not or is too large."""
         automaton = self._automaton
         if automaton is None or automaton.kept > _KEPT_MAX:
-            automaton = self._automaton = _Automaton(self.object)
+            automaton = self._automaton = _FrontierAutomaton(self.object)
         first, records = history.origin
         at = automaton.of(first) if first.lanes else automaton.first
         edges = automaton.edges
@@ -66,7 +66,7 @@ class Frontiers:
         return at != _NONE
 
 
-class _Automaton:
+class _FrontierAutomaton:
     """A lazily built automaton that reads the events of a history and checks linearizability.
 
     Each state, a frontier, is the open calls and every way in which the calls so far can be

@@ -25,12 +25,14 @@ _SLICE = 4096  # configurations between two checks of limits and interrupts
 _EXPLAINED = 50_000
 
 
-def parts_of(events: Events, object: SequentialObject, ends: Ends | None = None) -> Iterator[Part]:
+def parts_of(
+    events: Events, object: SequentialObject, ends: Ends | None = None
+) -> Iterator[Partition]:
     """Partition `events` by `object.key`, and lazily yield a search for each key."""
-    return (Part(object, key, events, rows, ends) for key, rows in rows_by_key(events, object))
+    return (Partition(object, key, events, rows, ends) for key, rows in rows_by_key(events, object))
 
 
-class Part:
+class Partition:
     """The linearizability search for the calls on one key (P-compositionality).
 
     `completed` has the history's rows of the calls that returned, in order of return, and `opened`
@@ -100,9 +102,9 @@ class Part:
         """Return how many completed calls the longest partial linearization so far lacks."""
         return len(self.completed) - self.count(self.longest())
 
-    def of(self, calls: Sequence[int]) -> Part:
+    def of(self, calls: Sequence[int]) -> Partition:
         """Run a new search on only `calls`, a non-linearizable subset, to explain the violation."""
-        made = Part(self.object, self.key, self.events, sorted(self.rows(calls)))
+        made = Partition(self.object, self.key, self.events, sorted(self.rows(calls)))
         made.advance(_EXPLAINED, Limits(None, None, None))
         return made
 

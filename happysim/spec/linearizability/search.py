@@ -98,7 +98,7 @@ class OrderSearch:
             if here.first == self.lineup.count:
                 self.done = True
                 return
-            fits, observed, wrong = self._look(here)
+            fits, observed, wrong = self._classify_candidates(here)
             if not observed:
                 break
             for call in observed:
@@ -114,7 +114,9 @@ class OrderSearch:
             choices.reverse()
             self._stack.append((here, choices, len(self.trail)))
 
-    def _look(self, here: Configuration) -> tuple[list[Choice], list[int], list[int]]:
+    def _classify_candidates(
+        self, here: Configuration
+    ) -> tuple[list[Choice], list[int], list[int]]:
         """Apply each call that may come next to the state in `here`, and classify it by result.
 
         Returns the matching calls with their next states, the matching read-only calls, and the
@@ -166,7 +168,7 @@ class OrderSearch:
         helps = None
         opened = lineup.open_ready[here.first]
         if self._are_values and self._entered * opened > calls.helps_after:
-            helps = self._values_that_help(here, wrong)
+            helps = self._enabling_values(here, wrong)
         for call in range(opened):
             if here.used >> call & 1 or (calls.ends and lineup.is_too_late(here, call)):
                 continue
@@ -179,7 +181,7 @@ class OrderSearch:
                 choices.append((~call, after))
         return choices
 
-    def _values_that_help(self, here: Configuration, wrong: list[int]) -> set[int]:
+    def _enabling_values(self, here: Configuration, wrong: list[int]) -> set[int]:
         """Return the register values that would fix a `wrong` result or let an open CAS succeed.
 
         The set contains `TO_ANY` if any value but the current one would do.

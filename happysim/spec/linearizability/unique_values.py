@@ -140,5 +140,5 @@ def unique_values(calls: Calls) -> tuple[list[int], list[int]] | None:
                 if value in writers or value == calls.initial:
                     return None
                 writers[value] = call
-    judged = _UniqueValues(calls, writers)
-    return [*judged.wrong], [] if judged.wrong else judged.order()
+    result = _UniqueValues(calls, writers)
+    return [*result.wrong], [] if result.wrong else result.order()

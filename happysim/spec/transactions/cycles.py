@@ -42,7 +42,7 @@ class Times:
             self.by_end = sorted(range(len(transactions)), key=self.ended.__getitem__)
 
 
-class Graph:
+class CycleFinder:
     """The dependency graph of transactions, for topological sorting and finding cycles.
 
     Transactions are its first nodes. The others are junctions, each of which replaces the edges

@@ -26,7 +26,7 @@ _SHARE = 10  # the total budget is one retry for this many transactions
 Readers = dict[int, list[int]]  # by the writer of the version that they read
 
 
-class _Copy:
+class _Database:
     """A simulated single-copy database on which transactions run serially, with undo.
 
     A version is identified by the transaction that wrote it.
@@ -91,7 +91,7 @@ class _Copy:
             self.now[key], self.place[key], self.waiting[key] = now, place, waiting
 
 
-class _Run:
+class _OrderGuesser:
     """Greedily builds a serial order of transactions that respects real time, with backtracking."""
 
     def __init__(self, seen: Observed) -> None:
@@ -106,7 +106,7 @@ class _Run:
             else each.returned
             for at, each in enumerate(given)
         ]
-        self.copy = _Copy(seen, [self._timely_readers(versions) for versions in seen.versions])
+        self.copy = _Database(seen, [self._timely_readers(versions) for versions in seen.versions])
         self.by_start = sorted(range(self.count), key=self.began.__getitem__)
         self.by_end = sorted(range(self.count), key=self.ended.__getitem__)
         self.rank = [0] * self.count
@@ -215,6 +215,6 @@ class _Run:
 def guessed_positions(seen: Observed, limits: Limits) -> list[int]:
     """Return the position of each transaction in a plausible serial order."""
     places = [0] * len(seen.transactions)
-    for place, each in enumerate(_Run(seen).all(limits)):
+    for place, each in enumerate(_OrderGuesser(seen).all(limits)):
         places[each] = place
     return places

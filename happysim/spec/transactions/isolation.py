@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.transactions.anomaly import Anomaly
-from happysim.spec.transactions.cycles import Graph, Step, Times
+from happysim.spec.transactions.cycles import CycleFinder, Step, Times
 from happysim.spec.transactions.dependencies import Choice, Dependencies
 from happysim.spec.transactions.explanation import explained
 from happysim.spec.transactions.guessed_order import guessed_positions
@@ -197,7 +197,7 @@ def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) ->
     limits.check()
     times = Times(seen.transactions, level.order is Order.REAL)
     is_snapshot = level.rules is Rules.SNAPSHOT
-    graph = Graph(known.edges, times, is_snapshot)
+    graph = CycleFinder(known.edges, times, is_snapshot)
     order, left = graph.topological_sort()
     limits.check()
     if left:
@@ -214,9 +214,12 @@ def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) ->
                 return _Found(False)
             budget -= 1
         choices = waiting.pop()
-        if choices and Graph(known.with_order(choices), times, is_snapshot).topological_sort()[1]:
+        if (
+            choices
+            and CycleFinder(known.with_order(choices), times, is_snapshot).topological_sort()[1]
+        ):
             continue
-        graph = Graph(known.with_order(choices, places), times, is_snapshot)
+        graph = CycleFinder(known.with_order(choices, places), times, is_snapshot)
         order, left = graph.topological_sort()
         if not left:
             return _Found(True, tuple(order))

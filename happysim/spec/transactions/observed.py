@@ -67,7 +67,7 @@ class _Key:
         self.seen: set[Frozen] = set()  # values whose position in the version order is known
 
 
-class _Held:
+class _TransactionView:
     """What one transaction has read from and written to one key so far, to check its reads."""
 
     __slots__ = ("found", "is_known", "own", "since")
@@ -150,12 +150,12 @@ class Observed:
             mine[at] = value
 
     def _note_reads(self, number: int, transaction: Transaction) -> None:
-        all_held: dict[Frozen, _Held] = {}
+        all_held: dict[Frozen, _TransactionView] = {}
         for kind, name, value in transaction.operations:
             at = content(name)
             held = all_held.get(at)
             if held is None:
-                held = all_held[at] = _Held()
+                held = all_held[at] = _TransactionView()
             if kind != READ:
                 held.own.append(content(value))
             elif self._keys[at].kind == APPEND:
@@ -163,7 +163,7 @@ class Observed:
             else:
                 self._note_register(number, self._keys[at], value, held)
 
-    def _note_list(self, number: int, key: _Key, value: Any, held: _Held) -> None:
+    def _note_list(self, number: int, key: _Key, value: Any, held: _TransactionView) -> None:
         if value is not None and not isinstance(value, list | tuple):
             raise HistoryError(
                 f"{self.names[number]} read {value!r:.60} from {shown(key.name)}, which others "
@@ -184,7 +184,7 @@ class Observed:
         held.found, held.is_known, held.since = found, True, len(held.own)
         key.reads.append((number, found, size))
 
-    def _note_register(self, number: int, key: _Key, value: Any, held: _Held) -> None:
+    def _note_register(self, number: int, key: _Key, value: Any, held: _TransactionView) -> None:
         # A key without a kind was never written, so it may also be read as an empty list.
         found = None if not key.kind and value in ([], ()) else content(value)
         if self._dirty:

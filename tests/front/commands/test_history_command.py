@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from happysim.front.web.history_page import history_data
-from happysim.histories.check.minimize import smallest_part
+from happysim.histories.check.minimize import minimize_violation
 from happysim.histories.files import history_of
 from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability import Linearization, linearize
@@ -211,7 +211,7 @@ def test_faults_and_open_calls_are_in_the_picture_in_ascii_too() -> None:
         ]
     )
     found = history_of(log)
-    part = smallest_part(found.calls, Register(), linearize(found.history, Register()))
+    part = minimize_violation(found.calls, Register(), linearize(found.history, Register()))
     assert lanes(found, part, ascii=True).split("\n")[:4] == [
         "start-partition              #",
         "0                |1 write 1|",

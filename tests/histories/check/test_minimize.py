@@ -11,7 +11,7 @@ import pytest
 
 from happysim.histories.calls.operations import TimedCall
 from happysim.histories.check.free_calls import FreeCalls
-from happysim.histories.check.minimize import _first, smallest_part
+from happysim.histories.check.minimize import _first, minimize_violation
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
@@ -29,7 +29,7 @@ def one_after_another(*calls: tuple[Any, Any]) -> list[TimedCall]:
 def part_of(calls: Sequence[TimedCall], object: Any) -> list[int]:
     """Return the calls of the minimized violation."""
     found = linearize(History.timed(calls), object)
-    part = smallest_part(calls, object, found)
+    part = minimize_violation(calls, object, found)
     assert part.is_smallest
     assert part.last in part.calls
     assert set(part.calls) - set(part.order)
@@ -116,7 +116,7 @@ def test_parts_are_wrong_and_minimal_by_brute_force() -> None:
         if not found.broken:
             continue
         broken += 1
-        part = smallest_part(calls, Register(), found)
+        part = minimize_violation(calls, Register(), found)
         end = calls[part.last].returned
         until = [call for call in calls if end is not None and call.invoked <= end]
         kept = [until.index(calls[at]) for at in part.calls]
@@ -132,7 +132,7 @@ def test_a_violation_that_is_too_costly_to_minimize_is_a_prefix(
 ) -> None:
     monkeypatch.setattr("happysim.histories.check.free_calls._BUDGET", 0)
     calls = one_after_another(*WRITES[:3], (Read(), 1), *WRITES[3:9])
-    part = smallest_part(calls, Register(), linearize(History.timed(calls), Register()))
+    part = minimize_violation(calls, Register(), linearize(History.timed(calls), Register()))
     assert not part.is_smallest
     assert part.calls == (0, 1, 2, 3)
     assert part.last == 3

@@ -28,9 +28,9 @@ from happysim import (
 from happysim.content.prng import Random
 from happysim.spec.consistency.interleaving import Entries
 from happysim.spec.consistency.models import GUARANTEES
-from happysim.spec.consistency.read_sources import Sources, obstacle
+from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
 from happysim.spec.consistency.sequential import SubsetChecker
-from happysim.spec.consistency.sessions import against_sequential
+from happysim.spec.consistency.sessions import refute_by_sessions
 from happysim.spec.linearizability.limits import Limits
 from tests.support.histories import KINDS, Kind, Timed, same, some_calls
 
@@ -204,7 +204,10 @@ def _check_shortcuts(random: Random, events: Any, object: Any) -> None:
     few, rows = SubsetChecker(Entries(events, object), limits), range(len(events.clients))
     for some in (rows, {row for row in rows if random.below(2)}):
         assert not few.are_refuted(some), (events, some)
-    assert obstacle(events, object) or against_sequential(Sources(events, object, limits)).holds
+    assert (
+        why_no_sessions(events, object)
+        or refute_by_sessions(ReadSources(events, object, limits)).holds
+    )
 
 
 def _choice(random: Random) -> tuple[str, bool]:

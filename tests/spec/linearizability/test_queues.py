@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from happysim.histories.calls.operations import TimedCall
-from happysim.histories.check.verdict import judge, wrong_part
+from happysim.histories.check.verdict import check_linearizability, minimal_violation
 from happysim.histories.files import history_of
 from happysim.spec.linearizability import linearize
 from happysim.spec.queue_and_lock import Dequeue, Enqueue, Queue
@@ -55,7 +55,10 @@ def test_a_pattern_refutes_a_history_that_is_too_hard_for_the_search() -> None:
     rows += ["b,dequeue,7,10,12,ok", "c,dequeue,7,11,13,ok"]
     found = history_of("\n".join(["client,op,value,start,end,status", *rows, ""]))
     assert linearize(found.history, SearchedQueue(), 2_000).unknown
-    verdict, by_library = judge(found, Queue()), linearize(found.history, Queue(), 2_000)
+    verdict, by_library = (
+        check_linearizability(found, Queue()),
+        linearize(found.history, Queue(), 2_000),
+    )
     assert verdict.broken
     assert by_library.explanation == verdict.explanation
     assert by_library.explanation.splitlines() == [
@@ -63,7 +66,7 @@ def test_a_pattern_refutes_a_history_that_is_too_hard_for_the_search() -> None:
         "  b[0] Dequeue(key=None) -> 7",
         "  c[0] Dequeue(key=None) -> 7",
     ]
-    assert wrong_part(found, Queue(), verdict).calls == (30, 31)
+    assert minimal_violation(found, Queue(), verdict).calls == (30, 31)
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,13 @@ from functools import partial
 
 from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
-from happysim.histories.check.minimize import WrongPart
-from happysim.histories.check.verdict import COARSE, judge, limits_for, wrong_part
+from happysim.histories.check.minimize import MinimalViolation
+from happysim.histories.check.verdict import (
+    COARSE,
+    check_linearizability,
+    limits_for,
+    minimal_violation,
+)
 from happysim.histories.files import FileHistory
 from happysim.histories.recording import FileError
 from happysim.spec.consistency.checker import Consistency, consistency
@@ -28,7 +33,9 @@ def judge_calls(
 ) -> HistoryResult:
     """Check the calls of a file against the consistency model of the options."""
     if options.contract is None or options.contract.lower() in LINEARIZABLE:
-        verdict = judge(found, object, options.budget, limits.seconds_left, limits.memory_mib)
+        verdict = check_linearizability(
+            found, object, options.budget, limits.seconds_left, limits.memory_mib
+        )
         made = HistoryResult(verdict.holds or None, verdict.explanation, "", LINEARIZABLE[0])
         if verdict.broken:
             prove = partial(_minimized, found, object, verdict, limits)
@@ -42,7 +49,7 @@ def _minimized(
     found: FileHistory, object: SequentialObject, verdict: Linearization, limits: Limits
 ) -> Proof:
     try:
-        part = wrong_part(found, object, verdict, limits)
+        part = minimal_violation(found, object, verdict, limits)
     except LimitReached:
         return Proof(f"{verdict.explanation}\nThe limits did not allow minimizing this.")
     count = len(part.calls)
@@ -78,7 +85,7 @@ def _judge_contract(
         prove = partial(_reasons, found, verdict)
         return HistoryResult(False, contract.verdict(False), "", contract.name, prove=prove)
     if verdict.holds and found.unplaced.is_coarse:
-        orders = (found.one_by_one(backwards=each) for each in (False, True))
+        orders = (found.with_ties_broken(backwards=each) for each in (False, True))
         if not all(check(each).holds for each in orders):
             return HistoryResult(None, COARSE, "", contract.name)
     return HistoryResult(verdict.finding.holds, verdict.explanation, "", contract.name)
@@ -94,4 +101,4 @@ def _reasons(found: FileHistory, verdict: Consistency) -> Proof:
         for reason in finding.reasons
     ]
     why = "\n".join(each[0].upper() + each[1:] for each in reasons)
-    return Proof(why, calls, WrongPart(calls, order, wrong[-1], True, wrong))
+    return Proof(why, calls, MinimalViolation(calls, order, wrong[-1], True, wrong))

@@ -21,7 +21,7 @@ from happysim.histories.check.locks import (
     OWNED_LOCK,
     OwnedLock,
     with_owners,
-    without_foreign_refusals,
+    without_releases_by_others,
 )
 from happysim.histories.check.models import MODELS, model_name, model_of, without_nil_reads
 from happysim.histories.check.register_transactions import Registers, calls_of_registers
@@ -79,7 +79,7 @@ def judge_contents(
         name = model_name(name, found)
         object = model_of(name, found, options.initial)
         if name == "lock":
-            found = without_foreign_refusals(found)
+            found = without_releases_by_others(found)
         elif options.delete_results == "existed" and isinstance(object, KeyValue):
             found, object = with_removals(found, object)
     limits.check()

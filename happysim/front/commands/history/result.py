@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from happysim.histories.check.minimize import WrongPart
+from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.files import FileHistory
 
 
@@ -18,7 +18,7 @@ class Proof(NamedTuple):
 
     why: str
     rows: tuple[int, ...] = ()
-    part: WrongPart | None = None
+    part: MinimalViolation | None = None
 
 
 @dataclass

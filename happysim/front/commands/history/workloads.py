@@ -9,7 +9,7 @@ from happysim.front.commands.history.consistency import LINEARIZABLE, judge_call
 from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.fetch_and_add import FetchingCounter, adds_of
-from happysim.histories.check.minimize import WrongPart
+from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.check.workloads import check_workload
 from happysim.histories.check.workloads.finding import Finding, Settings
 from happysim.histories.files import FileHistory
@@ -56,4 +56,4 @@ def judge_workload(
 def _proof(found: Recording, finding: Finding) -> Proof:
     # The picture does not have the calls that failed.
     calls = tuple(row - found.outcomes[:row].count(FAIL) for row in finding.rows)
-    return Proof(finding.why, calls, WrongPart(calls, (), calls[-1], True, calls[-1:]))
+    return Proof(finding.why, calls, MinimalViolation(calls, (), calls[-1], True, calls[-1:]))
