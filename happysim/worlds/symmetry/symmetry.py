@@ -21,7 +21,8 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.describe import describe
-from happysim.content.freeze import Frozen, freeze, pairs_in_order, thaw
+from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.content.freezers import pairs_in_order
 from happysim.content.names import Name, holds_name
 from happysim.errors import ScenarioError
 from happysim.model.disk import Image
