@@ -58,7 +58,7 @@ def minimal_violation(
     verdict: Linearization,
     limits: Limits | None = None,
 ) -> MinimalViolation:
-    """Return the minimal violation in a history that `check_linearizability` has found non-linearizable.
+    """Return a few calls that prove the failing `verdict` of `check_linearizability`.
 
     Raises `LimitReached`.
     """
