@@ -11,7 +11,7 @@ import pytest
 
 from happysim.histories.calls.operations import TimedCall
 from happysim.histories.check.free_calls import FreeCalls
-from happysim.histories.check.minimize import _first, minimize_violation
+from happysim.histories.check.minimize import _galloping_search, minimize_violation
 from happysim.spec.linearizability import linearize
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
@@ -72,7 +72,9 @@ def test_the_minimized_violation_has_the_expected_calls(name: str) -> None:
 def test_the_first_wrong_return_is_found_from_any_guess() -> None:
     for last, first, guess in product(range(9), repeat=3):
         if first <= last:
-            assert _first(lambda number, first=first: number >= first, guess, last) == first
+            assert (
+                _galloping_search(lambda number, first=first: number >= first, guess, last) == first
+            )
 
 
 def has_order(calls: Sequence[TimedCall], held: Sequence[int]) -> bool:
