@@ -43,6 +43,7 @@ _MOVES = {
     ("programs", "programs.schedulers.simulation"): "timed>timed_program channel",
     ("programs", "programs.schedulers.runs"): "once>single_run",
     ("worlds", "worlds.client_history"): "events history",
+    ("programs.schedulers", "programs.schedulers.search"): "timeline",
     ("worlds", "worlds.views"): "view",
     ("sim", "sim.runtime"): (
         "agenda>event_queue clock timers route streams>random_streams values stable_fields "

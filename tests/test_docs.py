@@ -29,6 +29,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from happysim import Faults, Host
+from happysim._moved import new_paths
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.preload import unsupported
@@ -43,7 +44,9 @@ SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 # Turns off progress output, because it depends on the speed of the machine.
 PATIENT_PYTEST = """
 import math, sys, pytest
+from happysim._moved import new_paths
 from happysim.front import pytest_plugin
+from happysim._moved import new_paths
 from happysim.front.reporting import progress, search_listener
 search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
 sys.exit(pytest.main())
@@ -281,11 +284,14 @@ def test_the_files_that_comments_and_pages_name_exist() -> None:
     parts = [path.relative_to(ROOT).parts for path in [*files, *ROOT.glob("*.md")]]
     there = {"/".join(each[at:]) for each in parts for at in range(len(each))}
     sources = [path for path in files if ROOT / "happysim" in path.parents]
+    # A comment in Rust may name a module by an old path that still imports.
+    moved = {f"{name.replace('.', '/')}.py" for name in new_paths()}
     gone = [
         f"{path.relative_to(ROOT)} names {name}"
         for path in [*PAGES, *sources]
         if path.suffix in (".py", ".rs", ".md")
         for name in named_files(path) - there
+        if path.suffix != ".rs" or name not in moved
     ]
     assert not gone, "\n".join([*sorted(gone), "name the file that took its place"])
 
