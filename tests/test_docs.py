@@ -44,9 +44,7 @@ SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 # Turns off progress output, because it depends on the speed of the machine.
 PATIENT_PYTEST = """
 import math, sys, pytest
-from happysim._moved import new_paths
 from happysim.front import pytest_plugin
-from happysim._moved import new_paths
 from happysim.front.reporting import progress, search_listener
 search_listener.PATIENCE = progress._FIRST_SECONDS = pytest_plugin._LONG = math.inf
 sys.exit(pytest.main())
