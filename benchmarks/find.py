@@ -33,7 +33,7 @@ from statistics import median
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from benchmarks.deep_bugs import BUGS
-from benchmarks.evidence.table import table
+from benchmarks.harness.table import table
 from happysim import (
     Policy,
     Property,

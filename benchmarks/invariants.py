@@ -13,7 +13,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.evidence.table import table
+from benchmarks.harness.table import table
 from happysim import Property, RaftNode, World, always, bfs, explore
 from happysim.invariants import single_leader_per_term
 from properties.raft.safety import elections, elections_and_a_crash, four_servers

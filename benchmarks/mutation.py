@@ -3,12 +3,12 @@
 Changes one operator, constant or statement of a protocol's source at a time, and runs scenarios and
 tests until one fails. A mutant that none of them catches has survived: either the change makes no
 difference, or a property is missing. `--sample` and `--seed` draw a sample from each file. The bugs
-listed in benchmarks/mistakes.toml are always included.
+listed in benchmarks/listed_bugs.toml are always included.
 
 Each finished trial is saved in `--state`, and the next run resumes from there. A caught mutant is
 not retried until its source changes, and a survivor not until a check changes. Exits with 1 if a
 survivor has no reason in benchmarks/survivors.toml. docs/verification.md has the results, and
-evidence/bench.py describes a trial.
+harness/mutant_runner.py describes a trial.
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.evidence.bench import Bench, Candidate
-from benchmarks.evidence.mistakes import mistakes
-from benchmarks.evidence.state import State, Trial, digest
-from benchmarks.evidence.table import table
+from benchmarks.harness.listed_bugs import mistakes
+from benchmarks.harness.mutant_runner import Bench, Candidate
+from benchmarks.harness.state import State, Trial, digest
+from benchmarks.harness.table import table
 from happysim.front.commands.mutate.mutants import mutants, sample
 from properties.support.files import correct_files
 
 ROOT = Path(__file__).resolve().parents[1]
 PROTOCOLS = ROOT / "happysim" / "protocols"
 REASONS = ROOT / "benchmarks" / "survivors.toml"
-MISTAKES = ROOT / "benchmarks" / "mistakes.toml"
+MISTAKES = ROOT / "benchmarks" / "listed_bugs.toml"
 TESTS = ("tests/protocols/**/test_*.py", "tests/sim/test_timeout_check.py")
 # The time limit for a mutant that has a listed reason to survive.
 EXPLAINED_SECONDS = 0.25

@@ -16,7 +16,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from benchmarks.timed import models, plain
+from benchmarks.simulation_peers import models, plain
 from happysim import Simulation
 from happysim.spec.property import Property
 from properties.raft import safety as raft
@@ -24,7 +24,7 @@ from properties.raft import under_load as raft_under_load
 
 HAS_SIMPY = importlib.util.find_spec("simpy") is not None
 if HAS_SIMPY:
-    from benchmarks.timed import simpy_models
+    from benchmarks.simulation_peers import simpy_models
 
 Run = Callable[[], tuple[int, int]]  # handler calls, and messages handled
 SAFETY: tuple[Property, ...] = (

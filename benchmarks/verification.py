@@ -23,7 +23,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.evidence.table import table
+from benchmarks.harness.table import table
 from happysim import Property, Scenario, explore
 from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.reporting.results import ResultStatus, result_of

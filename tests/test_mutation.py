@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from benchmarks import mutation
-from benchmarks.evidence.bench import Bench, Candidate, alone
-from benchmarks.evidence.mistakes import Mistake, mistakes
-from benchmarks.evidence.state import State, Trial, digest, marks_of
-from benchmarks.evidence.trial import functions_of, load, swap
+from benchmarks.harness.listed_bugs import Mistake, mistakes
+from benchmarks.harness.mutant_runner import Bench, Candidate, alone
+from benchmarks.harness.state import State, Trial, digest, marks_of
+from benchmarks.harness.trial import functions_of, load, swap
 from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
 from happysim.front.commands.mutate.mutants import Mutant, mutants, sample
 
