@@ -1,6 +1,6 @@
 """Measures search speed against a search without caches, and against other model checkers.
 
-    python benchmarks/explore.py            everything: about five minutes
+    python benchmarks/explore.py            everything; the naive search is slow
     python benchmarks/explore.py --quick    smaller models, once each: seconds
     python benchmarks/explore.py raft uniform
 
@@ -62,7 +62,7 @@ def row(name: str, worlds: int, steps: int | None, seconds: float, ratio: str = 
 
 def head(title: str) -> None:
     print(f"\n{title}")
-    print(f"  {'':34} {'worlds':>10} {'CPU s':>9} {'worlds/s':>11} {'steps/s':>12}")
+    print(f"  {'':34} {'states':>10} {'CPU s':>9} {'states/s':>11} {'steps/s':>12}")
 
 
 def kernels() -> list[str]:
@@ -135,7 +135,7 @@ def raft_section(options: argparse.Namespace) -> None:
     )
     for limit in (300_000, 1_000_000):
         against_naive(
-            f"the same, and one crash: the first {limit:,} worlds",
+            f"the same, and one crash: the first {limit:,} states",
             elections_with_a_crash,
             quick,
             worlds=limit,
@@ -236,7 +236,7 @@ def two_phase_section(options: argparse.Namespace) -> None:
             absent = said.decode(errors="replace").strip().splitlines()[-1]
     runner = sys.executable if absent or python is None else python
     shown = subprocess.run([runner, "-V"], check=True, capture_output=True, text=True).stdout
-    head(f"Two-phase commit, {managers} managers, one property judged; {shown.strip()}")
+    head(f"Two-phase commit, {managers} managers, one property checked; {shown.strip()}")
     ours = [f"happysim on {name}" for name in kernels()]
     others = [] if absent else [name + form for form in ("", "_packed") for name in PEERS]
     timings: dict[str, list[float]] = {name: [] for name in (*ours, *others)}

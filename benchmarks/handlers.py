@@ -52,7 +52,7 @@ HANDLER_HEAVY = (
 
 def handlers() -> None:
     """Print a row for each search."""
-    columns = "worlds", "steps", "misses", "cpu s", "us/miss", "share", "bytes"
+    columns = "states", "steps", "misses", "cpu s", "us/miss", "share", "bytes"
     print(f"{'Raft':<24}" + "".join(f"{each:>11}" for each in columns))
     for name, prop, most in HANDLER_HEAVY:
         began = time.process_time()
@@ -60,8 +60,8 @@ def handlers() -> None:
             report, size = measured(prop, bfs(), worlds_max=most)
         cpu, misses = time.process_time() - began, report.handler_calls
         each, share = sum(spent) / misses * 1e6, sum(spent) / cpu
-        told = f"{report.worlds:>11,}{report.steps:>11,}{misses:>11,}{cpu:>11.2f}"
-        print(f"{name:<24}{told}{each:>11.1f}{share:>11.0%}{size:>11.1f}", flush=True)
+        text = f"{report.worlds:>11,}{report.steps:>11,}{misses:>11,}{cpu:>11.2f}"
+        print(f"{name:<24}{text}{each:>11.1f}{share:>11.0%}{size:>11.1f}", flush=True)
 
 
 @contextmanager

@@ -214,7 +214,7 @@ def for_peer(case: Case, seconds: float) -> str:
     return json.dumps({"Initial": str(first), "Calls": lines, "Seconds": seconds})
 
 
-def judged_by_peer(peer: str, group: str, folder: Path | None, seconds: float) -> str:
+def checked_by_peer(peer: str, group: str, folder: Path | None, seconds: float) -> str:
     """Format the peer's seconds, peak memory and number of timeouts for `group`."""
     cases = [*cases_of(group, folder)]
     given = "\n".join(for_peer(case, seconds) for case in cases)
@@ -300,7 +300,7 @@ def compare_files(count: int, baseline: Path | None) -> None:
 
 def main(folder: Path | None, seconds: float, texts: list[str]) -> None:
     """Print a line for each group."""
-    print(f"{'group':<32}{'calls read':>12}{'judged':>10}{'MiB':>6}{'Porcupine':>12}{'MiB':>9}")
+    print(f"{'group':<32}{'calls read':>12}{'checked':>10}{'MiB':>6}{'Porcupine':>12}{'MiB':>9}")
     groups = [*GROUPS, *(recorded(folder) if folder else ())]
     groups = [group for text in texts or [""] for group in groups if text in group]
     with tempfile.TemporaryDirectory() as place:
@@ -312,7 +312,7 @@ def main(folder: Path | None, seconds: float, texts: list[str]) -> None:
             done = subprocess.run(command, capture_output=True, text=True, check=True)
             own = json.loads(done.stdout)
             line = f"{group:<32}{own['making']:>12.4f}{own['judging']:>10.4f}{own['mib']:>6.0f}"
-            theirs = judged_by_peer(peer, group, folder, seconds) if peer else f"  {why_not}"
+            theirs = checked_by_peer(peer, group, folder, seconds) if peer else f"  {why_not}"
             print(line + theirs, flush=True)
 
 

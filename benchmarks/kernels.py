@@ -67,7 +67,7 @@ def cases_of(full: bool) -> list[str]:
     return [case for case in CASES if case not in BEYOND and (full or case not in FULL)]
 
 
-def judged(case: str) -> Property:
+def property_of(case: str) -> Property:
     """Return the property that is checked in `case`."""
     example, count, servers, _ = CASES[case]
     if example == "2pc":
@@ -78,7 +78,7 @@ def judged(case: str) -> Property:
 
 def one(case: str) -> None:
     """Search `case` in this process, and print its times."""
-    prop = judged(case)
+    prop = property_of(case)
     began, began_at = time.process_time(), time.perf_counter()
     report = explore(prop.scenario, prop, by=bfs())
     taken, passed = time.process_time() - began, time.perf_counter() - began_at
@@ -103,10 +103,10 @@ def best(command: list[str], processors: int, runs: int, **environment: str) -> 
             text=True,
             check=True,
         )
-        told = {"seconds": time.perf_counter() - began, "cpu": children_cpu() - before}
+        result = {"seconds": time.perf_counter() - began, "cpu": children_cpu() - before}
         last = done.stdout.strip().rsplit("\n", 1)[-1]
-        found.append(told | (json.loads(last) if last.startswith("{") else {}))
-        if told["cpu"] > SECONDS_REPEATED_MAX:
+        found.append(result | (json.loads(last) if last.startswith("{") else {}))
+        if result["cpu"] > SECONDS_REPEATED_MAX:
             break
     return {what: min(float(each[what]) for each in found) for what in found[0]}
 
@@ -136,13 +136,13 @@ def build_peer(folder: Path) -> dict[str, str]:
     if cargo is None:
         return {}
     try:
-        told = subprocess.run(
+        result = subprocess.run(
             [cargo, "metadata", "--format-version", "1"],
             cwd=folder,
             capture_output=True,
             check=True,
         )
-        packages = json.loads(told.stdout)["packages"]
+        packages = json.loads(result.stdout)["packages"]
         peer = next(each for each in packages if each["name"] == PEER)
         (folder / "src/bin").mkdir()
         for example in EXAMPLES:
@@ -195,20 +195,20 @@ def rows_of(case: str, peers: dict[str, str]) -> list[tuple[str, int, float, flo
     runs = 1 if case in FULL + BEYOND else RUNS
     rows = []
     if case in QUICK:
-        told = best(me, 1, 1, **environment, **{VARIABLE: "reference"})
-        rows.append(("reference", 1, told["cpu"], told["seconds"]))
+        result = best(me, 1, 1, **environment, **{VARIABLE: "reference"})
+        rows.append(("reference", 1, result["cpu"], result["seconds"]))
     for cpus in (1, 2):
-        told = best(me, cpus, runs, **environment, **{VARIABLE: "native"})
-        rows.append(("native", cpus, told["cpu"], told["seconds"]))
+        result = best(me, cpus, runs, **environment, **{VARIABLE: "native"})
+        rows.append(("native", cpus, result["cpu"], result["seconds"]))
         for order in ORDERS if peers else ():
             theirs = [peers[f"{example}-{order}"], "check", count]
             try:
-                told = best(theirs, cpus, runs, SERVERS=str(servers))
+                result = best(theirs, cpus, runs, SERVERS=str(servers))
             except subprocess.CalledProcessError as error:
                 # The peer is killed if it runs out of memory.
                 print(f"{case}: {PEER} {order} on {cpus} ended with {error.returncode}")
                 continue
-            rows.append((f"{PEER} {order}", cpus, told["cpu"], told["seconds"]))
+            rows.append((f"{PEER} {order}", cpus, result["cpu"], result["seconds"]))
     return rows
 
 
@@ -217,8 +217,8 @@ def compared(cases: list[str], peers: dict[str, str]) -> None:
     # By number of CPUs: each case's model, the peer's seconds, and ours.
     pairs: dict[int, list[tuple[str, float, float]]] = {1: [], 2: []}
     print(
-        f"{'case':<15}{'kernel':<16}{'cpus':>5}{'cpu s':>9}{'passed':>9}"
-        f"{'worlds/s':>12}{'ratio':>7}"
+        f"{'case':<15}{'kernel':<16}{'cpus':>5}{'cpu s':>9}{'wall s':>9}"
+        f"{'states/s':>12}{'ratio':>7}"
     )
     for case in cases:
         rows = rows_of(case, peers)
@@ -238,14 +238,14 @@ def compared(cases: list[str], peers: dict[str, str]) -> None:
                 pairs[cpus].append((case.split()[0], min(theirs), ours[by]))
     for cpus, found in pairs.items():
         if found:
-            told = {"by size": [theirs / ours for _, theirs, ours in found]}
+            result = {"by size": [theirs / ours for _, theirs, ours in found]}
             models = dict.fromkeys(model for model, _, _ in found)
-            told["by model, all its sizes together"] = [
+            result["by model, all its sizes together"] = [
                 sum(theirs for each, theirs, _ in found if each == model)
                 / sum(ours for each, _, ours in found if each == model)
                 for model in models
             ]
-            for how, ratios in told.items():
+            for how, ratios in result.items():
                 mean = math.exp(sum(map(math.log, ratios)) / len(ratios))
                 shown = ", ".join(f"{ratio:.1f}" for ratio in ratios)
                 print(
@@ -259,7 +259,9 @@ def main(cases: list[str], quick: bool) -> None:
         compared(cases, {} if quick else build_peer(Path(folder)))
     for case in cases:
         for memory in get_args(Memory) if case not in FULL + BEYOND else ():
-            print(f"{case}, {memory}: {measured(judged(case), bfs(memory))[1]:.1f} bytes a world")
+            print(
+                f"{case}, {memory}: {measured(property_of(case), bfs(memory))[1]:.1f} bytes a state"
+            )
 
 
 if __name__ == "__main__":

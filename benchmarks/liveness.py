@@ -59,7 +59,7 @@ def measure(row: str, count: int) -> str:
     seconds = time.process_time() - began
     unit = 2**20 if sys.platform == "darwin" else 2**10
     mib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / unit
-    counts = f"{report.worlds:>10,} worlds {report.steps:>11,} steps"
+    counts = f"{report.worlds:>10,} states {report.steps:>11,} steps"
     return f"{row:<15}{counts} {seconds:6.2f} s {mib:5.0f} MiB  {type(report[prop]).__name__}"
 
 

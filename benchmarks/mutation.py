@@ -23,8 +23,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.harness.listed_bugs import mistakes
-from benchmarks.harness.mutant_runner import Bench, Candidate
+from benchmarks.harness.listed_bugs import listed_bugs
+from benchmarks.harness.mutant_runner import Candidate, MutantRunner
 from benchmarks.harness.state import State, Trial, digest
 from benchmarks.harness.table import table
 from happysim.front.commands.mutate.mutants import mutants, sample
@@ -33,7 +33,7 @@ from properties.support.files import correct_files
 ROOT = Path(__file__).resolve().parents[1]
 PROTOCOLS = ROOT / "happysim" / "protocols"
 REASONS = ROOT / "benchmarks" / "survivors.toml"
-MISTAKES = ROOT / "benchmarks" / "listed_bugs.toml"
+LISTED_BUGS = ROOT / "benchmarks" / "listed_bugs.toml"
 TESTS = ("tests/protocols/**/test_*.py", "tests/sim/test_timeout_check.py")
 # The time limit for a mutant that has a listed reason to survive.
 EXPLAINED_SECONDS = 0.25
@@ -61,7 +61,7 @@ def lines_of(commit: str) -> set[str]:
 
 def chosen(options: argparse.Namespace) -> list[Candidate]:
     """Return the mutants that `options` select."""
-    found, explained, listed = [], reasons(), mistakes(MISTAKES, ROOT)
+    found, explained, listed = [], reasons(), listed_bugs(LISTED_BUGS, ROOT)
     for file in options.files:
         source = (ROOT / file).read_text()
         every, lines = mutants(source, options.assignments), source.splitlines()
@@ -105,7 +105,7 @@ def parser() -> argparse.ArgumentParser:
     made = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     add = made.add_argument
     add("files", nargs="*", help="default: all of happysim/protocols/")
-    add("--sample", type=int, default=40, help="mutants of a file (default 40; 0: mistakes alone)")
+    add("--sample", type=int, default=40, help="mutants of a file (default 40; 0: listed bugs)")
     add("--seed", type=int, default=1, help="of the sample (default 1)")
     add("--since", type=lines_of, metavar="COMMIT", help="and all mutants of lines written since")
     add("--assignments", action="store_true", help="leave out assignments to fields, too")
@@ -128,14 +128,17 @@ def main() -> int:
     state = State(options.state, "properties" if options.properties else "all")
     paths = [path.as_posix() for path in correct_files()]
     paths += [] if options.properties else files(*TESTS)
-    bench, candidates = Bench(ROOT, PROTOCOLS, paths, state, options.processes), chosen(options)
+    runner, candidates = (
+        MutantRunner(ROOT, PROTOCOLS, paths, state, options.processes),
+        chosen(options),
+    )
     left = []
     for each in candidates:
         last = None if options.again else state.trial(each.file, each.mutant.name)
-        if not is_known(each, last, bench.digest, options.survivors):
+        if not is_known(each, last, runner.digest, options.survivors):
             left.append(each)
     if left:
-        bench.run(left)
+        runner.run(left)
     counted, wanting = report(candidates, state)
     print(counted, f"{len(left):,} of them were tried in this run.", *wanting, sep="\n\n")
     if wanting:

@@ -65,13 +65,13 @@ def main(managers: int = 8, workers: int = 2) -> None:
         there = explore(prop.scenario, prop, by=bfs(executor=client, disk=folder), progress=measure)
         spent = [after - each for after, each in zip(clocks(), before, strict=True)]
     assert (there.worlds, there.steps, there.depth) == (here.worlds, here.steps, here.depth)
-    print(f"{here.worlds:,} worlds, {here.steps:,} steps, {workers} workers")
+    print(f"{here.worlds:,} states, {here.steps:,} steps, {workers} workers")
     names = ("one process", "tasks of workers", "coordinator", "Dask itself")
     for name, seconds in zip(names, (alone, *spent), strict=True):
         each = 1e6 * seconds / here.worlds
         print(f"{name:<26}{seconds:>7.1f} s{each:>7.2f} us a world{seconds / alone:>6.1f} x")
     for name, size in sizes.items():
-        print(f"{name:<26}{size / here.worlds:>7.0f} bytes a world")
+        print(f"{name:<26}{size / here.worlds:>7.0f} bytes a state")
 
 
 if __name__ == "__main__":

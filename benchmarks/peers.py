@@ -109,9 +109,9 @@ def ours(managers: int, memory: str = "exact") -> dict[str, Any]:
     }
 
 
-def taken(told: dict[str, Any], cpus: int) -> float:
+def taken(result: dict[str, Any], cpus: int) -> float:
     """Return CPU seconds for one CPU, and wall-clock seconds for more."""
-    return float(told["cpu" if cpus == 1 else "seconds"])
+    return float(result["cpu" if cpus == 1 else "seconds"])
 
 
 def happysim(managers: int) -> Iterator[Row]:
@@ -120,8 +120,8 @@ def happysim(managers: int) -> Iterator[Row]:
         for cpus in (1, 2) if name == "native" else (1,):
             if name == "reference" and managers > 7:
                 continue
-            told = best(me, cpus, 3, PYTHONPATH=str(ROOT), **{VARIABLE: name})
-            yield f"happysim, {name}", cpus, taken(told, cpus), ""
+            result = best(me, cpus, 3, PYTHONPATH=str(ROOT), **{VARIABLE: name})
+            yield f"happysim, {name}", cpus, taken(result, cpus), ""
 
 
 def stateright(managers: int, built: dict[str, str]) -> Iterator[Row]:
@@ -129,8 +129,8 @@ def stateright(managers: int, built: dict[str, str]) -> Iterator[Row]:
         yield "Stateright", 1, None, "needs cargo, and its crates"
     for name in ("2pc-bfs", "2pc-dfs") if built else ():
         for cpus in (1, 2):
-            told = best([built[name], "check", str(managers)], cpus, 3)
-            yield f"Stateright, {name[4:]}", cpus, taken(told, cpus), ""
+            result = best([built[name], "check", str(managers)], cpus, 3)
+            yield f"Stateright, {name[4:]}", cpus, taken(result, cpus), ""
 
 
 def promela(managers: int) -> str:
@@ -183,10 +183,10 @@ def spin(managers: int) -> Iterator[Row]:
         # Give its hash table about as many slots as there are states.
         places = f"-w{max(20, STATES[managers].bit_length())}"
         command = [str(Path(folder) / "pan"), "-m1000000", places]
-        told = subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
-        found = re.search(r"(\d+) states, stored", told.stdout)
-        assert found is not None, told.stdout
-        assert int(found[1]) == STATES[managers], told.stdout
+        result = subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
+        found = re.search(r"(\d+) states, stored", result.stdout)
+        assert found is not None, result.stdout
+        assert int(found[1]) == STATES[managers], result.stdout
         yield "SPIN, depth first", 1, best(command, 1, 3)["cpu"], ""
 
 
@@ -205,10 +205,10 @@ def tlc(managers: int, jar: Path | None) -> Iterator[Row]:
             command = ["java", "-XX:+UseParallelGC", "-cp", str(jar), "tlc2.TLC", "-deadlock"]
             command += ["-workers", str(cpus), "-metadir", folder, "-config", str(config)]
             command += [str(Path(folder) / "two_phase.tla")]
-            told = subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
-            found = re.search(r"([\d,]+) distinct states found, 0 states left", told.stdout)
-            assert found is not None, told.stdout
-            assert int(found[1].replace(",", "")) == STATES[managers], told.stdout
+            result = subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
+            found = re.search(r"([\d,]+) distinct states found, 0 states left", result.stdout)
+            assert found is not None, result.stdout
+            assert int(found[1].replace(",", "")) == STATES[managers], result.stdout
             yield "TLC", cpus, best(command, cpus, 1)["seconds"], ""
 
 
@@ -244,8 +244,8 @@ def beside_peers(managers: int, python: str, jar: Path | None, full: bool) -> No
                 print(f"{name:<24}absent: {needs}")
                 continue
             ahead = seconds / ours.setdefault(cpus, seconds)
-            told = f"{cpus:>5}{seconds:>9.3f}{states / seconds:>12,.0f}{ahead:>7.1f}"
-            print(f"{name:<24}{told}", flush=True)
+            result = f"{cpus:>5}{seconds:>9.3f}{states / seconds:>12,.0f}{ahead:>7.1f}"
+            print(f"{name:<24}{result}", flush=True)
         print()
         compared(cases_of(full), built)
     if full:
@@ -255,7 +255,7 @@ def beside_peers(managers: int, python: str, jar: Path | None, full: bool) -> No
 
 def second_thread() -> None:
     """Print the speed-up from a second CPU, on searches with much and with little Python time."""
-    print(f"{'search':<12}{'worlds':>12}{'1 thread':>10}{'2 threads':>11}{'gain':>6}")
+    print(f"{'search':<12}{'states':>12}{'1 thread':>10}{'2 threads':>11}{'gain':>6}")
     for number in (9, 10, -7):
         name, states, _ = model(number)
         me = [sys.executable, str(Path(__file__).resolve()), "--one", str(number)]
@@ -266,8 +266,8 @@ def second_thread() -> None:
 def scaling(most: int, memories: Sequence[str]) -> None:
     """Print states per second and bytes per state, by size and memory mode."""
     print(
-        f"{'search':<12}{'worlds':>12}  {'memory':<28}{'cpus':>4}{'seconds':>9}{'of CPU':>8}"
-        f"{'worlds/s':>12}{'bytes':>7}{'peak MiB':>10}"
+        f"{'search':<12}{'states':>12}  {'memory':<28}{'cpus':>4}{'seconds':>9}{'of CPU':>8}"
+        f"{'states/s':>12}{'bytes':>7}{'peak MiB':>10}"
     )
     for number in (*(each for each in STATES if each >= 5), -DIALS):
         name, states, _ = model(number)
@@ -276,11 +276,11 @@ def scaling(most: int, memories: Sequence[str]) -> None:
         for memory in memories:
             for cpus in (1, 2):
                 me = [sys.executable, str(Path(__file__).resolve()), "--one", str(number), memory]
-                told = best(me, cpus, 1, PYTHONPATH=str(ROOT))
-                seconds, speed = told["seconds"], states / told["seconds"]
+                result = best(me, cpus, 1, PYTHONPATH=str(ROOT))
+                seconds, speed = result["seconds"], states / result["seconds"]
                 print(
                     f"{name:<12}{states:>12,}  {memory:<28}{cpus:>4}{seconds:>9.1f}"
-                    f"{told['processor']:>8.1f}{speed:>12,.0f}{told['bytes']:>7.1f}{told['peak']:>10,.0f}",
+                    f"{result['processor']:>8.1f}{speed:>12,.0f}{result['bytes']:>7.1f}{result['peak']:>10,.0f}",
                     flush=True,
                 )
 
@@ -299,8 +299,8 @@ def main() -> None:
         parser.add_argument("--python", default=sys.executable)
         parser.add_argument("--tlc", type=Path, metavar="JAR")
         parser.add_argument("--full", action="store_true")
-        told = parser.parse_args()
-        beside_peers(told.managers, told.python, told.tlc, told.full)
+        result = parser.parse_args()
+        beside_peers(result.managers, result.python, result.tlc, result.full)
 
 
 if __name__ == "__main__":

@@ -155,7 +155,7 @@ def searched(main, fixed, options, by=None):
 
     gc.collect()
     took, (verdict, report) = timed(until_raised, case, by=by, max_worlds=options.max_worlds)
-    return verdict, f"{str(verdict).partition(':')[0]}, {report.worlds:,} worlds, {took:.2f} s"
+    return verdict, f"{str(verdict).partition(':')[0]}, {report.worlds:,} states, {took:.2f} s"
 
 
 def find(case, options):

@@ -97,7 +97,7 @@ def of_kernels(models: dict[str, Model]) -> None:
     names = [*(["native"] if kernel().name == "native" else []), "reference"]
     print("Without dead messages: bfs(reduce=True)\n")
     print(
-        f"  {'':30} {'worlds':>9} {'steps':>10}   {'worlds':>8} {'steps':>9} {'x fewer':>8}", end=""
+        f"  {'':30} {'states':>9} {'steps':>10}   {'states':>8} {'steps':>9} {'x fewer':>8}", end=""
     )
     print("".join(f"   CPU s, {name}" for name in names))
     for title, model in models.items():
@@ -127,7 +127,7 @@ def single_leader_per_term(world: World) -> bool:
 def of_symmetry(quick: bool) -> None:
     """Print the table for symmetry reduction."""
     print("\nInterchangeable nodes: World.of(symmetric=...)\n")
-    print(f"  {'':36} {'worlds':>10} {'CPU s':>7} {'orbits':>8} {'CPU s':>7}")
+    print(f"  {'':36} {'states':>10} {'CPU s':>7} {'orbits':>8} {'CPU s':>7}")
     rows: list[tuple[str, Any, dict[str, Any], Any, Any]] = [
         (f"two-phase commit, {n} managers", two_phase.messages, {"managers": n}, agree, None)
         for n in ((5, 6) if quick else (7, 8, 9))
@@ -136,10 +136,10 @@ def of_symmetry(quick: bool) -> None:
         title = f"Raft, {size} servers, {terms} terms, {crashes} crashes"
         given = {"size": size, "faults": Faults(crashes=crashes)}
         rows.append((title, raft.cluster, given, single_leader_per_term, raft.max_term(terms)))
-    for title, function, given, judged, within in rows:
+    for title, function, given, invariant, within in rows:
         shown = []
         for symmetric in (False, True):
-            prop = always(function, **given, symmetric=symmetric)(judged)
+            prop = always(function, **given, symmetric=symmetric)(invariant)
             gc.collect()
             began = time.process_time()
             report = explore(prop.scenario, prop, by=bfs(), within=within)

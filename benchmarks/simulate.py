@@ -123,9 +123,9 @@ def main() -> None:
     hour = 60.0 if quick else 3600.0
     beats = {"an election every 1.5 to 3 s": models.steady, "150 to 300 ms": models.quick}
     hours = {
-        f"{name}{told}": ours(world, hour, properties=judged)
+        f"{name}{text}": ours(world, hour, properties=monitors)
         for name, world in beats.items()
-        for told, judged in (("", ()), (", judged", MONITORS))
+        for text, monitors in (("", ()), (", with monitors", MONITORS))
     }
     table(f"{hour:.0f} s of five servers and two clients", measured(hours, 1), next(iter(hours)))
 

@@ -141,9 +141,9 @@ def refute(file: str, prop: Property, seconds: float) -> None:
     began = time.process_time()
     found = explore(prop.scenario, prop, by=bfs(), within=within, seconds=seconds)[prop]
     searching = time.process_time() - began
-    told = solved.reason if isinstance(solved, Unknown) else length(solved)
-    told += ", searched" if any("found by a search" in note for note in solved.notes) else ""
-    row = f"{told:26}{solving:<9.1f}{length(found):14}{searching:.1f}"
+    text = solved.reason if isinstance(solved, Unknown) else length(solved)
+    text += ", searched" if any("found by a search" in note for note in solved.notes) else ""
+    row = f"{text:26}{solving:<9.1f}{length(found):14}{searching:.1f}"
     print(f"{file + '::' + prop.name:64}{row}", flush=True)
 
 
@@ -154,7 +154,7 @@ def length(verdict: Verdict) -> str:
 
 
 def main(seconds: float, word: str = "") -> None:
-    row("model", "verdict", "smt()", *CLOCKS, "worlds", "seconds")
+    row("model", "verdict", "smt()", *CLOCKS, "states", "seconds")
     solvers = [smt(seconds=600), *(smt(clock=each, seconds=600, search=False) for each in CLOCKS)]
     for name, model, within in (model for model in MODELS if word in model.name):
         times = []

@@ -31,7 +31,7 @@ from happysim.search.check import group_by_scenario
 from properties.support.files import all_files
 
 ROOT = Path(__file__).resolve().parents[1]
-HEAD = ("scenario", "faults, network", "bounds", "worlds", "depth", "seconds", "verdicts")
+HEAD = ("scenario", "faults, network", "bounds", "states", "depth", "seconds", "verdicts")
 Row = tuple[str, ...]
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from benchmarks import mutation
-from benchmarks.harness.listed_bugs import Mistake, mistakes
-from benchmarks.harness.mutant_runner import Bench, Candidate, alone
+from benchmarks.harness.listed_bugs import ListedBug, listed_bugs
+from benchmarks.harness.mutant_runner import Candidate, MutantRunner, alone
 from benchmarks.harness.state import State, Trial, digest, marks_of
 from benchmarks.harness.trial import functions_of, load, swap
 from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
@@ -202,7 +202,9 @@ TWICE = mutants(PROTOCOL)[-1]
 
 def tried(project: Path, *wanted: Mutant) -> dict[str, Trial]:
     state = State(project / "state")
-    Bench(project, project, PATHS, state, 1).run([Candidate(FILE, each, 60.0) for each in wanted])
+    MutantRunner(project, project, PATHS, state, 1).run(
+        [Candidate(FILE, each, 60.0) for each in wanted]
+    )
     return state.trials[FILE]
 
 
@@ -214,7 +216,7 @@ SURVIVORS = {"Counter: 0 -> -1 (no. 2)", "Counter: 0 -> 1 (no. 2)", "Counter: 0 
 def test_a_trial_reports_which_check_caught_a_mutant_and_which_mutants_survive(
     project: Path,
 ) -> None:
-    endless = Mistake(
+    endless = ListedBug(
         "", "return a + a", "while True: pass", 0, 0, TWICE.lines, False, title="loop"
     )
     trials = tried(project, *mutants(PROTOCOL), endless)
@@ -297,17 +299,17 @@ def test_every_reason_is_about_an_existing_mutant_and_admits_no_harm() -> None:
 
 
 def test_every_planted_bug_can_be_applied() -> None:
-    for file, listed in mistakes(mutation.MISTAKES, ROOT).items():
+    for file, listed in listed_bugs(mutation.LISTED_BUGS, ROOT).items():
         source = (ROOT / file).read_text()
-        for mistake in listed:
-            assert compile(mistake.source(source), file, "exec")
+        for bug in listed:
+            assert compile(bug.source(source), file, "exec")
 
 
 @pytest.mark.parametrize("text", ["a * a", "count"])
 def test_a_planted_bug_names_a_text_that_occurs_once(project: Path, text: str) -> None:
     (project / "listed.toml").write_text(f'["{FILE}"]\nwrong = ["{text}", "0"]')
     with pytest.raises(ValueError, match="give a text that it has once"):
-        mistakes(project / "listed.toml", project)
+        listed_bugs(project / "listed.toml", project)
 
 
 def test_a_survivor_is_tried_again_only_when_its_checks_change() -> None:

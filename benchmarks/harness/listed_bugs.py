@@ -10,7 +10,7 @@ from happysim.front.commands.mutate.mutants import Mutant
 
 
 @dataclass(frozen=True)
-class Mistake(Mutant):
+class ListedBug(Mutant):
     """A mutant that replaces any text by another, described by its `title`."""
 
     title: str = ""
@@ -18,16 +18,16 @@ class Mistake(Mutant):
     @property
     def name(self) -> str:
         """The description of the bug."""
-        return f"mistake: {self.title}"
+        return f"listed bug: {self.title}"
 
     def source(self, original: str) -> str:
         """Return the `original` source with the replacement applied."""
         return original.replace(self.before, self.after)
 
 
-def mistakes(listed: Path, root: Path) -> dict[str, list[Mistake]]:
+def listed_bugs(listed: Path, root: Path) -> dict[str, list[ListedBug]]:
     """Read the mutants in `listed`, by file. Raises `ValueError` unless each text occurs once."""
-    found: dict[str, list[Mistake]] = {}
+    found: dict[str, list[ListedBug]] = {}
     for file, changes in tomllib.loads(listed.read_text()).items():
         source = (root / file).read_bytes()
         for title, (before, after) in changes.items():
@@ -39,6 +39,6 @@ def mistakes(listed: Path, root: Path) -> dict[str, list[Mistake]]:
             start = source.index(text)
             line = source.count(b"\n", 0, start) + 1
             lines = range(line, line + before.count("\n") + 1)
-            made = Mistake("", before, after, start, start + len(text), lines, False, title=title)
+            made = ListedBug("", before, after, start, start + len(text), lines, False, title=title)
             found.setdefault(file, []).append(made)
     return found

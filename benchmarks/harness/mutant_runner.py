@@ -43,7 +43,7 @@ class Candidate:
     is_explained: bool = False
 
 
-class Bench:
+class MutantRunner:
     """Runs the checks in `paths` on mutants of the files `below`, and records them in `state`."""
 
     checks: Checks
@@ -214,8 +214,8 @@ class Bench:
         file, mutant = candidate.file, candidate.mutant
         source = digest(self.root / file)
         self.state.add_trial(Trial(file, mutant.name, mutant.line, by, how, source, self.digest))
-        told = by or ("survived, as it may" if candidate.is_explained else "SURVIVED")
-        print(f"{file}:{mutant.line}: {mutant.name}: {told}{how and ': '}{how}", flush=True)
+        text = by or ("survived, as it may" if candidate.is_explained else "SURVIVED")
+        print(f"{file}:{mutant.line}: {mutant.name}: {text}{how and ': '}{how}", flush=True)
 
 
 def _import_engine() -> None:

@@ -1,4 +1,4 @@
-// Judges histories with Porcupine: a line of JSON is one history, and so is a line of what it prints.
+// Checks histories with Porcupine: it reads one history, and prints one result, per line of JSON.
 package main
 
 import (

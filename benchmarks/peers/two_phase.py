@@ -253,12 +253,12 @@ def happysim(managers: int) -> Run:
     from tests.oracles.models.two_phase import managers_agree, messages  # noqa: PLC0415
 
     scenario = Scenario(messages, (("managers", managers),))
-    judged = managers_agree.over(scenario)
+    invariant = managers_agree.over(scenario)
 
     def run() -> int:
-        report = explore(scenario, judged, by=bfs())
+        report = explore(scenario, invariant, by=bfs())
         assert report.complete
-        assert report[judged].holds
+        assert report[invariant].holds
         return report.worlds
 
     return run
