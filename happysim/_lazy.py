@@ -1,7 +1,7 @@
 """Lazy exports: a public name is imported when it is first used.
 
 The pytest plugin is loaded into every pytest run, so importing the package must be cheap. This uses
-module `__getattr__` (PEP 562), and reads each name's home from the stub file (PEP 484).
+module `__getattr__` (PEP 562), and reads the module of each name from the stub file (PEP 484).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""For abstract models in the style of TLA+: refinement, and dicts without an order."""
+"""Tools for abstract models in the style of TLA+: refinement checks and unordered dicts."""
 
 from happysim.content.unordered_dict import UnorderedDict
 from happysim.spec.refinement import refines

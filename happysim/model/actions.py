@@ -46,7 +46,7 @@ def arguments_of(action: str) -> list[Any]:
 
 
 def chose_too_late(where: str) -> ProtocolError:
-    """Return the error for an action that turns out to be disabled after it has had an effect."""
+    """Return the error for an action that finds nothing to choose from after a side effect."""
     return ProtocolError(
         f"{where}: nothing to choose from, after a message, a timer or a sync that only a search "
         "can take back; call host.choose before those, or use @action(over=...)"
@@ -55,7 +55,7 @@ def chose_too_late(where: str) -> ProtocolError:
 
 @dataclass(frozen=True)
 class Action:
-    """What `@action` declares.
+    """The declaration of a guarded action, as the `@action` decorator records it.
 
     Attributes:
         name: The name of the method.
@@ -79,7 +79,7 @@ class Action:
         return self.when is not None or self.over is not None
 
     def named(self, name: str) -> Action:
-        """Return this declaration for a method that its class has under `name`."""
+        """Return a copy renamed to `name`, for a method that a class stores under another name."""
         if name == self.name:
             return self
         steps = _bound(name, [row for _, row in self.constant])
@@ -103,7 +103,10 @@ class Action:
         return _bound(self.name, [row for row in rows if not when or when(node, *row)])
 
     def enabled_rows(self, node: Any) -> list[tuple[Any, ...]]:
-        """Return the arguments of the steps of `enabled`, but with duplicates, and not copied."""
+        """Return the argument tuple of each step that is enabled for `node`.
+
+        This is a faster `enabled`: it neither removes duplicates nor copies the arguments.
+        """
         when = self.when
         if when is not None and not self.when_takes_values:
             if not when(node):
@@ -180,8 +183,8 @@ def _accepts(function: Callable[..., object], count: int) -> bool:
 
 
 def _rows(values: Any, arity: int) -> list[tuple[Any, ...]]:
-    """Return the arguments for each of `values`. Those of a set come in canonical order."""
-    is_list = type(values) is list  # A search by fields spends its time here.
+    """Turn the `values` of `over=` into tuples of `arity` arguments. A set is sorted first."""
+    is_list = type(values) is list  # This is a hot path of `search/by_field`.
     if not is_list and (isinstance(values, str | bytes) or not isinstance(values, Iterable)):
         raise TypeError(f"over= gave {values!r:.60}; give a collection of values, such as a list")
     if arity == 1:
@@ -197,7 +200,7 @@ def _rows(values: Any, arity: int) -> list[tuple[Any, ...]]:
 
 
 def _bound(name: str, rows: Iterable[tuple[Any, ...]]) -> tuple[str, ...]:
-    """Return one step for each distinct row."""
+    """Return a `BoundAction` of the action `name` for each distinct argument tuple in `rows`."""
     steps: dict[str, BoundAction] = {}
     for row in rows:
         step = BoundAction(name, tuple([freeze(each, "a value of over=") for each in row]))

@@ -35,7 +35,11 @@ _BY_CALL = (
 
 
 class _Call(NamedTuple):
-    """A recorded call: its function and arguments (None if uncopyable), its clock and its draws."""
+    """A recorded call on an adopted object, which can be replayed to rebuild that object.
+
+    `given` holds the function and its arguments, or is None if they cannot be copied. `outside` is
+    the virtual clock and randomness before the call, and `drawn` has its random draws.
+    """
 
     given: Snapshot | None
     outside: Outside
@@ -98,7 +102,10 @@ class _Held:
         return self.given_out(self.run((self.object,), function, arguments, keywords))
 
     def given_out(self, value: Any) -> Any:
-        """Return `value`. Raises `ProtocolError` if changes to it could not be tracked."""
+        """Return `value`, a result that the adopted object hands to a handler.
+
+        Raises `ProtocolError` if it is opaque, because changes to it could not be recorded.
+        """
         may_be_opaque = self.snapshot.is_opaque or self.calls
         if may_be_opaque and _is_opaque(value) and (now := self.now()).is_opaque:
             raise ProtocolError(
@@ -260,7 +267,7 @@ class Saved(NamedTuple):
         return held.run((held.object,), function, (), {})  # type: ignore[no-any-return]
 
     def after(self, seconds: int, function: Callable[..., _T], *given: Any) -> tuple[Saved, _T]:
-        """Return the object after `function(object, *given)`, and the function's result.
+        """Call `function(object, *given)` on a copy, and return the new state and the result.
 
         The object's clock shows `seconds` during the call, and is then set back.
         """

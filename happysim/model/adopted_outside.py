@@ -24,7 +24,10 @@ PID_ASSUMED = "all adopted objects had the same process id"
 
 
 class Outside(NamedTuple):
-    """The virtual environment of an object: its clock, and its number of fixed draws."""
+    """The virtual clock and randomness of an adopted object, kept from one call to the next.
+
+    `draws` counts the random draws that got one fixed outcome instead of being explored.
+    """
 
     now_ns: int = 0
     draws: int = 0
@@ -53,7 +56,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     @property
     def outside(self) -> Outside:
-        """The state to start the next call with."""
+        """The virtual clock and randomness that the object's next call starts with."""
         return Outside(self.now_ns, self.draws, Snapshot.of(self.seeded) if self.seeded else None)
 
     @cached_property
@@ -105,7 +108,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         return self.below(1 << 64)
 
     def seed(self, a: Any = None, version: int = 2) -> None:
-        """Without a seed any outcome is possible, so draws remain choices."""
+        """Emulate `random.seed`. If `a` is None, later draws stay nondeterministic choices."""
         self.seeded = None
         if a is not None:
             super().seed(a, version)

@@ -1,4 +1,4 @@
-"""Requests in a coroutine: `await call(node, message)`, in a `program` or beside `spawn`."""
+"""Makes client requests awaitable: `await call(node, message)`, in a `program` or under `spawn`."""
 
 from __future__ import annotations
 

@@ -141,7 +141,10 @@ class DeviantHost:
             node.sent_before = (*node.sent_before, (to, message))
 
     def _choose(self, ways: dict[str, tuple[str, Any]]) -> Any:
-        """Choose one of `ways`, which maps trace texts to (budget, value), and pay its budget."""
+        """Pick one of `ways` nondeterministically, decrement its budget, and return its value.
+
+        `ways` maps the text for the trace to a pair of the budget's name and the value.
+        """
         budget, what = ways[self._host.choose(list(ways))]
         if budget:
             left = getattr(self._node, f"{budget}_left")
@@ -149,7 +152,7 @@ class DeviantHost:
         return what
 
     def _instead(self, others: list[Any]) -> dict[str, tuple[str, Any]]:
-        """Return the alternatives to an honest send: a message in a tuple, or None for none."""
+        """Return the alternatives to an honest send: one of the altered `others`, or silence."""
         node = self._node
         ways: dict[str, tuple[str, Any]] = {}
         if node.equivocates_left:

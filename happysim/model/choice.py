@@ -67,7 +67,8 @@ class Kind(enum.StrEnum):
 
 
 # The budgets of `Faults`, in order, each with the kind of choice that uses it. If a kind has
-# several, every such choice uses the first, and one with an additional fault uses that budget too.
+# several, every choice of that kind uses the first. A choice with an additional fault, such as a
+# torn write, also uses the budget of that fault.
 BUDGETS = {
     "drops": Kind.DROP,
     "duplicates": Kind.DUPLICATE,

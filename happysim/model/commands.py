@@ -86,7 +86,7 @@ class CommandRejected(Exception):
 
 
 def attempt(function: Callable[..., _T], *arguments: Any) -> _T | Rejected:
-    """Call `function` with `arguments` for a client, and return an exception as `Rejected`."""
+    """Return `function(*arguments)`, or a `Rejected` answer for the client if that raises."""
     try:
         return function(*arguments)
     except _NOT_REJECTIONS:

@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from happysim.model.disk import budget_of
 
-# The number of the stop at the end of a handler. Syncs count from 1.
+# The value of `CrashPoint.sync` for a crash at a handler's return. Syncs count from 1.
 RETURN = 0
 PATTERN = (
     r"at (?:sync (?P<sync>[1-9]\d*)|return)"
@@ -82,7 +82,8 @@ class CrashPoint(NamedTuple):
 class Stop(NamedTuple):
     """A handler's progress at a sync or at its return, and the disks that a crash may leave.
 
-    `has_effects` is true if it had done something visible other than its `sends` first sends.
+    `sends` counts the messages sent so far. `has_effects` is true if the handler has had any other
+    visible effect, such as an entry in the history.
     """
 
     sends: int
@@ -91,10 +92,10 @@ class Stop(NamedTuple):
 
 
 class HandlerRun(NamedTuple):
-    """One run of a handler of the node `name`. `stops` are its syncs, then its return.
+    """One run of a handler of the node `name`, from which its crash points are computed.
 
-    `before` has the disks that a crash before the handler may leave. `receivers` has one name for
-    each send.
+    `stops` are its syncs, then its return. `before` has the disks that a crash before the handler
+    may leave. `receivers` has one name for each send.
     """
 
     name: str
@@ -104,7 +105,11 @@ class HandlerRun(NamedTuple):
     is_ordered: bool
 
     def new_crashes(self, partial: bool, omissions: Omissions) -> list[CrashPoint]:
-        """Return the crashes with a new outcome, in the order of the handler."""
+        """Return the crash points that lead to a distinct state, in execution order.
+
+        If `partial` is true, a crash may also suppress sends. `omissions` enumerates the sets of
+        sends to suppress.
+        """
         found: list[CrashPoint] = []
         before = {(left, budget_of(text)) for text, left in self.before.items()}
         later: set[tuple[Hashable, str]] = set()
@@ -156,7 +161,7 @@ class HandlerRun(NamedTuple):
 
 
 def all_omissions(links: Sequence[Sequence[int]]) -> Iterator[tuple[int, ...]]:
-    """Yield every way to leave out a suffix of each link's sends."""
+    """Yield each set of sends that a crash can suppress: a suffix of each of `links`."""
     suffixes = [[link[at:] for at in range(len(link), -1, -1)] for link in links]
     return (tuple(sorted(chain(*each))) for each in product(*suffixes))
 

@@ -139,7 +139,7 @@ def is_list(value: Frozen) -> bool:
 
 
 def addresses(names: Sequence[str], values: Sequence[Frozen]) -> list[str]:
-    """Return the addresses of all records, in order."""
+    """Return the record addresses, such as `log[3]`, of the fields `names` with these `values`."""
     found = []
     for name, value in zip(names, values, strict=True):
         if is_list(value):
@@ -252,7 +252,7 @@ def tears(names: Sequence[str], unsynced: tuple[Image, ...], now: Image) -> Iter
 
 
 def lies(synced: tuple[Image, ...]) -> Iterator[DiskFault]:
-    """Yield each way in which a crash may lose synced writes."""
+    """Yield a lost-fsync fault for each number of `synced` images that a crash may roll back."""
     for losing in range(1, len(synced)):
         yield DiskFault("lies", losing)
 

@@ -18,7 +18,7 @@ class ExternalControl(Protocol):
         """Test the cached steps and the state keys on a new process. Raises `RunsDiffer`."""
 
     def recording(self) -> AbstractContextManager[dict[str, list[Any]]]:
-        """Collect the exchanges of each handler run, by the text of its picks."""
+        """Record the exchanges with the child process in each handler run, keyed by its choices."""
 
     def confirm(self, exchanges: Sequence[Any]) -> None:
         """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""
@@ -31,7 +31,7 @@ class RunningChild(Protocol):
         """Kill the process and its descendants."""
 
     def repeat(self) -> None:
-        """Repeat its inputs since `start` on a new process. Raises `RunsDiffer`."""
+        """Replay the inputs since `start` on a new process. Raise `RunsDiffer` if it diverges."""
 
 
 class _ThisThread(threading.local):
@@ -63,7 +63,11 @@ def children_stopped() -> Iterator[None]:
 
 @contextmanager
 def one_scenario(permit: Callable[[tuple[str, ...]], None] | None = None) -> Iterator[None]:
-    """Let equal external nodes share their steps, as the initial states of a scenario must."""
+    """Let equal external nodes created in this block share one class and one step cache.
+
+    The initial states of one scenario must share them. `permit` is called with each command before
+    `external` accepts it.
+    """
     outer = THIS_THREAD.classes, THIS_THREAD.permit
     THIS_THREAD.classes, THIS_THREAD.permit = {}, permit or THIS_THREAD.permit
     try:

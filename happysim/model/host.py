@@ -23,7 +23,7 @@ from happysim.model.timer import DataTimer, named
 
 _T = TypeVar("_T")
 Delay = float | tuple[float, float]
-# The reading that a handler gets from a full disk, in place of a time.
+# Marks a sync that found the disk full, in the list of a handler's recorded clock readings.
 FULL = "full"
 
 
@@ -516,12 +516,12 @@ class Chance:
         )
 
 
-# An option that the text of a choice leaves out. So a step can gain other outcomes, and the one
-# that saved traces have keeps its text.
+# An option that is omitted from the text of a choice. If a step gains new outcomes, its original
+# outcome uses this option, and so keeps the text that saved traces have.
 UNNAMED = "\0unnamed"
 
 
 def picks_text(options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> str:
-    """Return the chosen `options` as text, which is empty if there were no choices."""
+    """Format the results of a handler's `choose` calls. `picks` indexes each of `options`."""
     picked = (each[pick] for each, pick in zip(options, picks, strict=True))
     return ", ".join(describe(each) for each in picked if each != UNNAMED)

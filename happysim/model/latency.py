@@ -128,7 +128,7 @@ class Latency:
 
     @cached_property
     def _buckets(self) -> list[tuple[float, float, int, float]]:
-        """The piece at the start of each of `_BUCKETS` equal parts of [0, 1)."""
+        """A lookup table of the linear piece at the start of each `1 / _BUCKETS` of [0, 1)."""
         found: list[tuple[float, float, int, float]] = []
         for piece in self._pieces[1:]:
             found += [piece] * (ceil(piece[1] * _BUCKETS) - len(found))

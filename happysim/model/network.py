@@ -24,14 +24,18 @@ Rank = Mapping[int, Any]
 
 
 class CausalClock(NamedTuple):
-    """The message counters of a process on a causal network."""
+    """The vector clock of a process on a causal network: counts of sent and received messages."""
 
     sent: tuple[int, ...]
     received: tuple[int, ...]
 
 
 class Stamp(NamedTuple):
-    """A message's position on its link, from 1, and `CausalClock.sent` after its sending step."""
+    """The vector timestamp of a message on a causal network.
+
+    `number` is its position on its link, from 1. `sent` is the sender's `CausalClock.sent` after
+    the step that sent it.
+    """
 
     number: int
     sent: tuple[int, ...]

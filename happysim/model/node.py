@@ -103,7 +103,7 @@ def _marked_field(mark: str, default: Any, factory: Any) -> Any:
 
 
 def optional() -> Any:
-    """Declare a keyword-only field that defaults to None, and is left out of texts while it is.
+    """Declare a keyword-only field that defaults to None, and is not printed while it is None.
 
     A class can gain such a field without changing the digests in saved traces and checkpoints.
     """

@@ -107,7 +107,10 @@ def as_notes(texts: Iterable[str], kind: NoteKind) -> tuple[Note, ...]:
 
 
 def joined(gaps: Iterable[str]) -> str:
-    """Join the nonempty `gaps`. The result is a `SAMPLED` note if all of them are."""
+    """Join `gaps`, the descriptions of unexplored behavior, into one sorted text.
+
+    Empty ones are skipped. The result is a `SAMPLED` note if all the others are.
+    """
     found = sorted(filter(None, gaps))
     text = "; ".join(found)
     is_sampled = found and all(kind_of(each) is NoteKind.SAMPLED for each in found)

@@ -11,8 +11,9 @@ from happysim.model.choice import Choice
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 
-# One outcome of a step of programs: the text of its picks; the frozen fields after it, or the
-# exception; its records for the history; and the seconds until the next step, if one follows.
+# One outcome of a step of programs: the text of its nondeterministic choices; the frozen fields
+# after it, or the exception; its records for the history; and the seconds until the next step, if
+# one follows.
 Branched = tuple[str, tuple[Any, ...] | Exception, Sequence[tuple[str, str, Any]], float | None]
 # By the names of a program and of its state: each expression that was read, with its value as text.
 ValuesRead = dict[tuple[str, str], dict[str, str]]
@@ -36,7 +37,7 @@ class WrongMerge(HappysimError):
 
 
 class ProgramControl(Protocol):
-    """All programs of one world."""
+    """The operations that a search performs on the programs (asyncio processes) of one world."""
 
     @property
     def has_servers(self) -> bool:
@@ -51,15 +52,16 @@ class ProgramControl(Protocol):
         """The paths of the globals that programs have changed so far, such as `app.state.sold`."""
 
     def sampling(self, number: int) -> AbstractContextManager[None]:
-        """Give large draws the values of sample `number`, which is at least 1."""
+        """Use sample `number`, from 1, for random draws that have too many outcomes to explore."""
 
     def following(self, choosing: str) -> AbstractContextManager[None]:
-        """Give a step the one outcome that `choosing`, the text of its picks, describes."""
+        """Restrict a step to the one outcome whose choices match the text `choosing`."""
 
     def narrowed(self) -> AbstractContextManager[set[PickKind]]:
-        """Give each draw and clock read one value, let nothing overlap, and collect what that hit.
+        """Reduce branching: fix each random draw and clock read, and let no events overlap.
 
-        The steps are incomplete, so they must be cached in tables of their own.
+        The context yields the kinds of choice that were cut off. The steps lack outcomes, so they
+        must be cached in separate tables.
         """
 
     def drawing(
@@ -73,23 +75,23 @@ class ProgramControl(Protocol):
     def running(
         self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
     ) -> AbstractContextManager[GuidedRun]:
-        """Start a run on live instances, whose states are not fingerprinted and end with it.
+        """Start one random run of the programs, which neither hashes nor keeps their states.
 
         Args:
-            guide: Makes its choices.
+            guide: The scheduler that makes the run's choices.
             sample: As for `sampling`, or 0.
             stabilizes: Whether to look for objects that need stable hashes, which is slow.
             shows_tasks: Whether its states have the `tasks` that a property may read.
         """
 
     def repeating(self, decisions: Decisions) -> GuidedRun:
-        """Start a run of the state search that repeats a run of `running`."""
+        """Replay the `decisions` of a random run, this time with the hashed states of a search."""
 
     def learned(self) -> object:
-        """Return what the steps so far add to the notes of a verdict, for another process."""
+        """Return the data for verdict notes gathered so far, for `learn` in another process."""
 
     def learn(self, learned: Any) -> None:
-        """Add what the programs of another process have `learned`."""
+        """Merge the result of `learned` in another process into the data for verdict notes."""
 
     def confirming(self) -> AbstractContextManager[None]:
         """Record the steps of one run, and on exit repeat them on new instances.
@@ -101,23 +103,29 @@ class ProgramControl(Protocol):
         """Collect the values that properties read of the programs."""
 
     def audit(self) -> None:
-        """Continue a sample of the merged states by both paths. Raises `WrongMerge`."""
+        """Test state hashing: reach some merged states by both paths, and compare what follows.
+
+        Raises `WrongMerge` if the two instances behave differently.
+        """
 
     def keep_apart(self, reasons: Mapping[str, str]) -> None:
-        """Identify the states of the programs that are keys of `reasons` by their input history."""
+        """Stop merging the states of the programs named in `reasons`, which says why for each.
+
+        Their states are then identified by the history of their inputs, and not by a hash.
+        """
 
     def why_unmerged(self) -> str:
         """Return the reason why equal states were not merged, or "" if there is none."""
 
     def close(self) -> None:
-        """Discard the paused runs."""
+        """Discard the suspended program instances."""
 
     def step_of(self, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
-        """Describe `choice`, which is enabled.
+        """Return the `ProgramStep` that describes the enabled `choice`.
 
         `node` and `moved` are the views of its node before and after it, if there are any.
         `message` is what it delivers to a program in a simulation.
         """
 
     def observing(self) -> AbstractContextManager[Observation]:
-        """Start to repeat a run on new instances, to learn what each task and thread does."""
+        """Start a replay on new instances that records the activity of tasks and threads."""

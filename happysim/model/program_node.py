@@ -1,4 +1,4 @@
-"""`ProgramNode`: what the engine may ask of a node that runs unmodified programs."""
+"""`ProgramNode`: the engine's interface to a node that runs unmodified programs."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class ProgramNode:
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:
-        """Return the bounds within which the behaviour of the programs was varied."""
+        """Return the assumptions under which the programs were explored, such as latency bounds."""
         return ()
 
     @classmethod

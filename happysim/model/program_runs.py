@@ -21,7 +21,7 @@ class OfferKind(enum.Enum):
 
 
 class Offer(NamedTuple):
-    """Something that may happen next.
+    """An enabled event of a program, which the scheduler of a random run may choose next.
 
     Attributes:
         kind: See `OfferKind`.
@@ -40,7 +40,7 @@ class Offer(NamedTuple):
 
 
 class PickKind(enum.Enum):
-    """The kind of decision that a pick inside a step makes."""
+    """The kind of a nondeterministic choice that is made inside one step of a program."""
 
     # Whether other events may come before the program is idle again: no or yes.
     OVERLAP = enum.auto()
@@ -56,17 +56,17 @@ class PickKind(enum.Enum):
 
 
 class Guide(Protocol):
-    """Makes the choices of one run."""
+    """The scheduler of one random run of programs, which resolves all nondeterminism."""
 
     def event(self, offers: Sequence[Offer]) -> int:
         """Return the index of the offer that happens next."""
 
     def pick(self, kind: PickKind, count: int, site: Hashable) -> int:
-        """Return a number in `range(count)`. `site` is the line of a preemption."""
+        """Resolve a choice of `kind` to a number below `count`. `site` is a preemption's line."""
 
 
 class Decisions(NamedTuple):
-    """The choices of a run, in terms that do not depend on fingerprints."""
+    """The recorded choices of a random run of programs, independent of state hashes."""
 
     sample: int
     events: list[Hashable]
@@ -75,7 +75,7 @@ class Decisions(NamedTuple):
 
 
 class GuidedRun(Protocol):
-    """One run of the programs of a world."""
+    """One run of a world's programs, driven by a `Guide` or by recorded `Decisions`."""
 
     @property
     def decisions(self) -> Decisions:
@@ -83,7 +83,7 @@ class GuidedRun(Protocol):
 
     @property
     def is_over(self) -> bool:
-        """True if a repetition has no decision left, or cannot follow the next one."""
+        """True if a replay has no recorded decision left, or cannot follow the next one."""
 
     def stepping(self) -> AbstractContextManager[object]:
-        """Give a step the one outcome that this run takes. It must not be cached."""
+        """Restrict the next step to the one outcome that this run takes. Do not cache that step."""

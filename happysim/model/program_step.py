@@ -43,7 +43,7 @@ class StepKind(enum.Enum):
 
 
 class ProgramStep(NamedTuple):
-    """An event at a `program`, or at none if it concerns the whole network.
+    """One step of a program as data, for reports. `program` is empty for a network-wide event.
 
     Attributes:
         detail: The event as text, without the names of `program` and `peer`.
@@ -52,7 +52,7 @@ class ProgramStep(NamedTuple):
         commands: Each command of a request to a server, in full.
         reply: What a server answered in this step.
         line: The line of the user's code that sent the request.
-        picks: The random draws and other decisions in it, without those that are the usual ones.
+        picks: The random draws and other decisions in it, except those with the default outcome.
     """
 
     kind: StepKind
@@ -67,7 +67,10 @@ class ProgramStep(NamedTuple):
 
 
 def picks_of(choice: Choice, options: tuple[str, ...]) -> tuple[Any, ...]:
-    """Decode the event and the draws of `choice`, which omits the only one of `options`."""
+    """Parse `choice.choosing` into the event that was chosen, followed by the random draws.
+
+    If `options` has only one event, the text omits it, so it is added here.
+    """
     picks: tuple[Any, ...] = literal_eval(f"({choice.choosing},)") if choice.choosing else ()
     return (*options, *picks) if len(options) == 1 else picks
 
@@ -82,11 +85,11 @@ class Role(enum.Enum):
 
 @dataclass(eq=False)
 class Actor:
-    """A task, thread or callback in the life of a program that followed so many `restarts`.
+    """A task, thread or callback of a program, after the given number of `restarts`.
 
     `number` orders tasks by their creation, and is 0 for the main thread. `name` is the one that
     the program has given it, if any. `arguments` are those of its `function` that are plain data.
-    `is_own` if that function is the user's, and `is_internal` if it is a framework's.
+    `is_own` is true if that function is the user's, and `is_internal` if it is a framework's.
     """
 
     program: str
@@ -101,7 +104,7 @@ class Actor:
 
 
 class Site(NamedTuple):
-    """A stack in short: the user's innermost line, and the library's lines below it.
+    """An abbreviated call stack: the innermost line of user code, and the library lines it called.
 
     `library` is outermost first, and ends above the driver. If the user's code calls the driver
     itself, those are the driver's lines, and `is_command` says that they only carry out a command.
@@ -157,7 +160,7 @@ class Slice(NamedTuple):
 
     `outcome` is the value that it returned, or the class of its exception. `holder` holds the lock
     that it waits for. `edits` are of the user's data, and `library_edits` of the library's objects
-    that it leads to, each with the path of its attribute.
+    that this data refers to, each with the path of its attribute.
     """
 
     actor: Actor
@@ -171,9 +174,10 @@ class Slice(NamedTuple):
 
 
 class Cause(NamedTuple):
-    """The actor that a step cancels or resumes, or that has set its timer, and where.
+    """The task or thread that a step wakes or cancels, or whose timer fires, with its call site.
 
-    A timer has a delay in `seconds`, as text. `was_woken` if a cancelled task was about to run.
+    A timer has a delay in `seconds`, as text. `was_woken` is true if a cancelled task was about to
+    run.
     """
 
     actor: Actor
@@ -191,10 +195,10 @@ class Activity(NamedTuple):
 
 
 class Observation(Protocol):
-    """A repetition of one run, step by step."""
+    """A step-by-step replay of one run that records the activity of tasks and threads."""
 
     def step(self, take: Callable[[], object], reads_values: bool) -> Activity:
-        """Repeat what the programs do while `take` takes the next step.
+        """Call `take`, which takes the next step, and return the programs' activity in that step.
 
         Raises `HappysimError` if they behave differently, or cannot be observed.
         """

@@ -24,7 +24,9 @@ class QuorumError(HappysimError):
 
 @dataclass(frozen=True)
 class Quorums:
-    """A threshold: the satisfied `parts`, nodes or nested systems, must weigh at least `needed`.
+    """A quorum system: the weights of the satisfied `parts` must add up to at least `needed`.
+
+    Each part is a node's name or a nested system, with its weight.
 
     Create one with the functions of this module, and combine them with `&` (both) and `|` (either).
     """

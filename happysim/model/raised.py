@@ -1,4 +1,4 @@
-"""An exception that escaped from a handler or a program: a violation, not an error of ours."""
+"""Describes an exception that escaped from a handler or a program, which counts as a violation."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 
 class Line(NamedTuple):
-    """One frame of a stack. `is_own` if it runs the user's code."""
+    """One frame of a stack. `is_own` is true if it runs the user's code."""
 
     file: str
     number: int
@@ -55,9 +55,10 @@ class Place(str):
 
 
 class Raised(NamedTuple):
-    """`message` is the exception's class and text, and `where` its place in the user's code.
+    """An exception that escaped from a handler or a program, or a deadlock of a program.
 
-    The `message` of a deadlock says what the program waits for.
+    `message` is the exception's class and text or, for a deadlock, what the program waits for.
+    `where` is its location in the user's code.
     """
 
     handler: str
@@ -72,14 +73,14 @@ class Raised(NamedTuple):
 
     @property
     def reason(self) -> RaisedReason:
-        """The reason of the verdict."""
+        """This failure as the `reason` of a `Broken` verdict."""
         made = RaisedReason(self)
         made.raised = self
         return made
 
 
 class Misused(Raised):
-    """An error of ours that ended a handler. Its message already says where."""
+    """A happysim usage error that ended a handler. Its message already includes the location."""
 
     __slots__ = ()
 
@@ -111,9 +112,9 @@ def is_deadlock(reason: str | None) -> bool:
 
 
 def site_of(reason: str | None) -> str | None:
-    """Return which failure `reason` is, so that a shrinker keeps it and does not find another.
+    """Return a key for the failure in `reason`, so that shrinking preserves the same failure.
 
-    That is the handler that raised, or the whole message for an error of ours. It is None if
+    That is the handler that raised, or the whole message for a usage error. It is None if
     `reason` describes no exception, or was read from a file.
     """
     raised = raised_in(reason)

@@ -251,7 +251,7 @@ class LiveScript:
             )
 
     def start(self) -> Request | Post | Sleep | None:
-        """Run to the first request."""
+        """Run the script up to its first request, and return that request."""
         return self._advance(lambda: next(self._generator))
 
     def answer(self, value: Any) -> Request | Post | Sleep | None:

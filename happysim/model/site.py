@@ -10,7 +10,7 @@ from happysim.model.host_ping import HostPing
 
 
 class Site:
-    """A node's name, peers, possible receivers and timers. All of its hosts share this."""
+    """A node's name, peers, possible receivers and timers, shared by all its `Host` objects."""
 
     def __init__(
         self,

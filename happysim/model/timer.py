@@ -25,7 +25,7 @@ class DataTimer(str):
     data: Frozen
 
     def __new__(cls, name: str, data: Frozen) -> DataTimer:
-        """`data` is frozen."""
+        """Create the timer called `name` that carries the frozen value `data`."""
         if name == ANY_TIMER:
             made: DataTimer = str.__new__(_Undeclared, data)
         else:

@@ -24,7 +24,10 @@ _READINGS_MAX, _DEPTH_MAX = 16, 6
 
 
 class Reading(NamedTuple):
-    """The `value` that `function` returned, and the object its statement `assigned`, if any."""
+    """One real clock reading: the `value` that `function` returned.
+
+    `assigned` is the object that the enclosing statement assigned to a variable, if any.
+    """
 
     function: str
     value: Any
@@ -40,7 +43,11 @@ _LOG: dict[tuple[CodeType, int], deque[tuple[str, Any, Mapping[str, Any]]]] = {}
 
 
 def log(function: str, value: Any, caller: FrameType) -> None:
-    """Record a reading under the statement of a module or class that led to it, if one is near."""
+    """Record that the clock `function` returned `value` to the frame `caller`.
+
+    The reading is filed under the nearest module-level or class-level statement on the stack, or
+    else under the call itself.
+    """
     frame, space = caller, {}
     for _ in range(_DEPTH_MAX):
         if not frame.f_code.co_flags & inspect.CO_OPTIMIZED:
@@ -54,7 +61,7 @@ def log(function: str, value: Any, caller: FrameType) -> None:
 
 
 def readings() -> list[Reading]:
-    """Return the latest readings of each place."""
+    """Return the latest logged clock readings of each call site."""
     made = []
     for place, found in list(_LOG.items()):
         for function, value, space in list(found):

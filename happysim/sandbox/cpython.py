@@ -71,7 +71,10 @@ def dict_of(value: Any) -> Mapping[str, Any]:
 
 
 def empty_slots(value: Any) -> tuple[memoryview, ...]:
-    """Return a live view of each empty slot of `value`, which must stay alive. It holds a 0."""
+    """Return a memory view of each unset slot of `value`, which reads 0 until the slot is set.
+
+    The caller must keep `value` alive for as long as it uses the views.
+    """
     size = type.__getattribute__(type(value), "__basicsize__") - object.__basicsize__
     size -= size % ctypes.sizeof(ctypes.c_size_t)
     memory = (ctypes.c_char * size).from_address(id(value) + object.__basicsize__)
@@ -221,7 +224,7 @@ def mutable(kind: type) -> Iterator[None]:
 
 
 class ClassPatches:
-    """Attributes that classes have only inside `with`, even if they are written in C."""
+    """A context manager that temporarily patches class attributes, even of classes written in C."""
 
     def __init__(self, by_class: Mapping[type, Mapping[str, Any]]) -> None:
         self._depth = 0
@@ -260,7 +263,10 @@ class ClassPatches:
 
 
 def set_hash(kind: type, function: Any) -> None:
-    """Set the `__hash__` of `kind` for good. A class in C keeps its own on an unknown layout."""
+    """Permanently set the `__hash__` of `kind` to `function`.
+
+    A class written in C is left unchanged if its memory layout is not the expected one.
+    """
     if not kind.__flags__ & _IMMUTABLE_TYPE:
         type.__setattr__(kind, "__hash__", function)
         return

@@ -29,11 +29,11 @@ class _Prompt:
     is_open = False
     # How long it has been open in all, in seconds.
     seconds = 0.0
-    # Set by a replay: is asked before each stop, and returns whether to stop.
+    # Set by a replay. It is called at each breakpoint, and returns whether to stop there.
     may_stop: Callable[[], bool] | None = None
     # Whether a replay has taken over the output of the user's code.
     is_replay = False
-    # Set by a live progress line: its context frees the terminal.
+    # Set by a live progress line: a context manager that hides that line during the prompt.
     free_terminal: Callable[[], AbstractContextManager[object]] = nullcontext
 
 

@@ -2,7 +2,8 @@
 
 It runs a handler a second time on the same input, with different results from `id`, `hash` and
 `os.stat`, and compares the outcomes. A handler that reads only its fields, its message and its host
-gives the same one. Calls to the outside are already rejected in the first run (`refusal.py`).
+gives the same one. Calls to the outside are already rejected in the first run
+(`rejecting_sandbox.py`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """References to `time` and `random` functions that were bound before we patched them.
 
 `def wait(clock=time.monotonic)` keeps the real function if its module was imported first. Such a
-reference is replaced by the interceptor for good, which behaves the same outside a check.
+reference is replaced permanently by the interceptor, which behaves the same outside a check.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ _WRAPPERS = (tuple, partial, MethodType, staticmethod, classmethod, property, ty
 
 
 def rebind_from(root: Any) -> None:
-    """Replace early bindings in all that the class or function `root` can reach by name."""
+    """Patch the references to real `time` and `random` functions that `root` can reach.
+
+    `root` is a class or a function. Its code is followed by the names that it uses.
+    """
     if isinstance(root, type | FunctionType):
         _rebind_once(root)
     elif isinstance(root, partial | MethodType):
@@ -45,7 +48,7 @@ _rebind_once = lru_cache(maxsize=1024)(_rebind_all)
 
 
 def _rebind_in(value: Any) -> Iterable[Any]:
-    """Replace the early bindings that `value` holds directly, and return the objects to visit."""
+    """Patch the real functions that `value` holds directly, and return the objects to visit."""
     kind = type(value)
     if kind is FunctionType:
         return _rebind_in_function(value)
@@ -105,7 +108,7 @@ def _replacements(pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
 
 
 def intercept_defaults(function: FunctionType) -> None:
-    """Replace the early bindings among the default arguments of `function`."""
+    """Replace real `time` and `random` functions in the defaults of `function` by interceptors."""
     if function.__defaults__:
         function.__defaults__ = tuple(map(intercepted, function.__defaults__))
     if named := function.__kwdefaults__:

@@ -31,7 +31,7 @@ class CutOff(BaseException):
 
 
 class _Silence:
-    """Drops the errors of finalizers on threads that are cut off, until `end`."""
+    """An unraisable hook that drops the errors of finalizers that were denied the network."""
 
     def __init__(self) -> None:
         self._outer, sys.unraisablehook = sys.unraisablehook, self
@@ -59,7 +59,7 @@ class _Anchor:
 
 class _Finalizers:
     def __init__(self) -> None:
-        # Each cuts compiled code off, and returns the function that undoes this.
+        # Each blocks the network for C extensions, and returns the function that undoes this.
         self.of_compiled_code: list[Callable[[], Callable[[], None]]] = []
         # The identifiers of finished threads of programs.
         self.finished: set[int] = set()
@@ -83,7 +83,7 @@ class _Finalizers:
         self._watched[id(reference)] = reference
 
     def watch_error(self, error: BaseException) -> None:
-        """Watch `error`, whose traceback holds objects of a run for as long as a verdict lives."""
+        """Expect garbage when `error` is collected, because its traceback holds a run's objects."""
         anchor = vars(error)["happysim_anchor"] = _Anchor(error)
         self.watch(anchor)
 
@@ -94,7 +94,7 @@ class _Finalizers:
             self._cut_collector_off()
 
     def on_collection(self, phase: str, details: dict[str, int]) -> None:
-        """Cut the collecting thread off, from the start of a collection to its end."""
+        """Block the network for this thread while it collects garbage. This is a `gc` callback."""
         if phase == "start":
             self._collecting = get_ident()
             if self._has_garbage:
@@ -115,7 +115,7 @@ class _Finalizers:
 
     @contextmanager
     def discarding(self) -> Iterator[None]:
-        """Cut this thread off, and drop the errors of its finalizers."""
+        """Block the network for this thread while it discards a run, and drop finalizer errors."""
         undo = self._cut()
         self._discarding.append(get_ident())
         try:

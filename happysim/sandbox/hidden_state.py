@@ -88,7 +88,7 @@ def _summaries(places: _Places, ownership: Ownership) -> dict[str, Any]:
 
 @lru_cache(maxsize=256)
 def places_of(kind: type, ownership: Ownership) -> _Places:
-    """Return a reader for each variable outside its fields that the code of `kind` names."""
+    """Return a getter for each global, closure variable and class attribute that `kind` uses."""
     found: _Places = {}
     seen: set[Any] = set()
     pending: list[Any] = [kind]
@@ -122,7 +122,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
 
 
 def _is_stateless(function: type | FunctionType) -> bool:
-    """Return whether `function` is stateless: our own (a test checks that), or a dataclass's."""
+    """Return whether `function` is stateless: happysim's (a test checks that) or generated."""
     if isinstance(function, type):
         return False
     file = function.__code__.co_filename

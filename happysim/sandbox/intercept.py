@@ -3,7 +3,7 @@
 `watch` permanently replaces each function in `FUNCTIONS` and `METHODS` with an interceptor, in
 every module that holds it. The interceptor consults its thread's `Sandbox`. If there is none, the
 call is real. Inside `sandboxed`, that sandbox handles the call: a handler's sandbox rejects it
-(`refusal.py`), and others emulate it (`virtual.py`).
+(`rejecting_sandbox.py`), and others emulate it (`virtual_system.py`).
 
 Files, sockets and processes can be opened under many names, so an audit hook covers these. It can
 reject a call but not answer it.
@@ -166,7 +166,7 @@ _LEND_CLOCKS = ("sched", "timeit")
 
 
 def is_exempt(module: object) -> bool:
-    """Return whether early bindings in the module called `module` are left alone."""
+    """Return whether the module called `module` keeps its references to unpatched functions."""
     return str(module).partition(".")[0] in _EXEMPT
 
 

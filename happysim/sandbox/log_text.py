@@ -1,4 +1,4 @@
-"""A log record as a line under a step."""
+"""Formats the log records of user code, to show them under a step of a counterexample."""
 
 from __future__ import annotations
 

@@ -148,7 +148,7 @@ def _title(callers: list[FrameType]) -> str:
 
 @lru_cache(maxsize=4096)
 def is_free_module(name: object) -> bool:
-    """Return whether the module called `name` belongs to a package for which `is_free` holds."""
+    """Return whether the module called `name` is exempt from the sandbox, as `logging` is."""
     return str(name).partition(".")[0] in _FREE
 
 

@@ -50,7 +50,8 @@ _STATELESS = frozenset(
     {"next", "len", "getattr", "setattr", "generator.send", "generator.throw", "generator.close"}
     | {"coroutine.send", "coroutine.throw"}
 )
-# The state of the builtins that these call follows from a statement and its data, which are hashed.
+# Modules whose calls of builtins hide no state: it follows from an SQL statement and its data,
+# which are hashed.
 _COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.shims.postgres.")
 _COLLECTIONS = (list, tuple, set)
 _object_at = _ctypes.PyObj_FromPtr
@@ -62,7 +63,7 @@ class Unreadable(Exception):
 
 
 class _Site(NamedTuple):
-    """An instruction, and how many slots stay alive while it calls something."""
+    """A bytecode instruction, and how many frame slots stay valid while it makes a call."""
 
     name: str
     offset: int
@@ -70,9 +71,10 @@ class _Site(NamedTuple):
 
 
 class StackState(NamedTuple):
-    """The position and the values of each frame.
+    """The state of a paused call stack: the position and the values of each frame.
 
-    `hidden` names a line whose builtin keeps more in C, as `sum(generator)` keeps its total.
+    `hidden` names a line at which a builtin keeps further state in C, as `sum(generator)` keeps its
+    total.
     """
 
     values: list[Any]
@@ -119,7 +121,7 @@ def _place(frames: list[FrameType]) -> str:
 def variables_of(frame: FrameType) -> dict[str, Any]:
     """Return the local variables of a running `frame`.
 
-    Before Python 3.13, to read `f_locals` would make a trace function write old values back.
+    Before Python 3.13, reading `f_locals` would make a trace function write old values back.
     """
     if not is_supported():
         return {}
@@ -236,7 +238,7 @@ def _slot_names(code: CodeType) -> list[str]:
 
 @lru_cache(maxsize=4096)
 def _sites(code: CodeType) -> dict[int, _Site]:
-    """Return the site of each byte offset. A frame may point into an instruction's cache."""
+    """Map each byte offset of `code` to its `_Site`. A frame may point into an inline cache."""
     steps = list(dis.get_instructions(code))
     ends = [*(each.offset for each in steps[1:]), len(code.co_code)]
     places = {each.offset: place for place, each in enumerate(steps)}

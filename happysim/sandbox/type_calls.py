@@ -46,7 +46,7 @@ def redirect_type_calls(roots: Iterable[object]) -> None:
 
 
 def with_redirected_calls(code: CodeType) -> CodeType:
-    """Return `code` with its calls redirected, or the same object if it has none."""
+    """Return `code` with its calls of `type` redirected, or `code` itself if it has none."""
     constants = tuple(
         with_redirected_calls(c) if type(c) is CodeType else c for c in code.co_consts
     )

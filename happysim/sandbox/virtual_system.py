@@ -1,6 +1,6 @@
 """Virtual time and randomness: the emulation of each intercepted call.
 
-Programs and adopted objects both use this table. Each supplies the few primitives of
+Programs and adopted objects both use this module. Each supplies the few primitives of
 `VirtualSystem`. Saved traces hold the values that come out, so these must not change.
 """
 
@@ -72,7 +72,7 @@ class VirtualSystem(ABC):
         return None
 
     def in_seconds(self, time_ns: int, is_wall: bool) -> float:
-        """Convert a reading of the wall clock, or of the monotonic one."""
+        """Convert `time_ns`, a wall clock reading if `is_wall` and else monotonic, to seconds."""
         return time_ns / _NS_PER_S
 
     def seed(self, *given: Any, **named: Any) -> None:
@@ -129,7 +129,7 @@ def _uptime_ns(system: VirtualSystem, caller: FrameType) -> int:
 
 
 def _cpu_ns(system: VirtualSystem, caller: FrameType) -> int:
-    """Computation takes no virtual time."""
+    """Return 0 as the CPU time, because computation takes no virtual time."""
     return 0
 
 

@@ -81,13 +81,13 @@ class Controls:
         self._observe_fault(Kind.CRASH, live, taken.text if taken is not None else "")
 
     def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None:
-        """Internal: let `interrupt` crash a node inside its handlers; None ends that."""
+        """Internal: let `interrupt` crash the node `live` inside its handlers, or stop if None."""
         live.watch(interrupt, self.cluster.delivery == "ordered")
 
     def crash_inside(
         self, live: LiveNode, step: CutShort, run: HandlerRun, point: CrashPoint
     ) -> None:
-        """Internal: crash a watched node at `point` of the handler that it has just run."""
+        """Internal: crash the node `live` at `point` inside the handler that it has just run."""
         kind, source, what, operation = step
         name, held, disk = live.name, live.host.held, live.host.disk
         assert held is not None
@@ -111,7 +111,7 @@ class Controls:
             live.crashing = ""
 
     def crash_at(self, live: LiveNode, step: CutShort, crashing: str) -> bool:
-        """Internal: call `crash_inside` for the point `crashing`; return False if there is none."""
+        """Internal: crash `live` at the point `crashing`. Return False if it is impossible."""
         assert live.host.held is not None
         point, run = CrashPoint.parse(crashing), live.host.held.run(self.disk(live.name), True)
         if point is None or not run.allows(point):
@@ -185,7 +185,7 @@ class Controls:
         return disk
 
     def tell_disk(self, name: str, told: str) -> None:
-        """Record that the disk of node `name` now behaves as the text `told` says."""
+        """Record a disk fault of node `name` in the schedule. `told` describes it."""
         self.note(Kind.DISK, told, name)
 
     def pause(self, name: str) -> None:

@@ -27,7 +27,10 @@ _CRASHES_MAX = 4
 
 
 class DeclaredSwarm:
-    """Makes simulated runs from one world. Raises `ScenarioError` if it cannot be simulated."""
+    """Simulates `world` under random configurations of the faults that it declares.
+
+    Raises `ScenarioError` if the world cannot be simulated.
+    """
 
     def __init__(self, world: World, no_raise: Property, seed: int) -> None:
         self.world, self.no_raise = world, no_raise

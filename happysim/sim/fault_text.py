@@ -55,7 +55,7 @@ _WALL = re.compile(r"wall by (\S+) s")
 
 
 def wall_text(ahead_ns: int) -> str:
-    """Format the text of a choice that puts the wall clock `ahead_ns` ahead of the node's clock."""
+    """Format the fault text for a wall clock that is `ahead_ns` ahead of the monotonic clock."""
     return f"wall by {seconds_text(ahead_ns)} s"
 
 

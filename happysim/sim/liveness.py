@@ -102,7 +102,8 @@ class _Unmet:
         prop.check_in_time()
         self.simulation, self.prop = simulation, prop
         self.said: str | None = ""
-        # If it read only the history, the version it saw. It is skipped until that changes.
+        # If the property read only the history: the version that it saw. It is not evaluated again
+        # until that changes.
         self._known: int | None = None
 
     def is_satisfied(self) -> bool:

@@ -126,12 +126,12 @@ def plans_of(faults: object, until: float = float("inf")) -> tuple[At | Randomly
 
 
 def is_built_in(fault: Fault) -> bool:
-    """Return whether `fault` is one of ours. A user-defined one may depend on the time."""
+    """Return whether happysim defines `fault`. A user-defined fault may depend on the time."""
     return type(fault).__module__.startswith("happysim.")
 
 
 def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
-    """Return whether `plan` may crash a node inside a handler, with a new outcome."""
+    """Return whether `plan` can crash `live` inside a handler, and that could make a difference."""
     fault: Any = plan.fault
     if not getattr(fault, "interrupts", False):
         return False
@@ -197,7 +197,10 @@ class Nemesis:
                 self._plan(gap(), plan, (gap, spell), random)
 
     def _plan(self, wait: int, plan: Randomly, draws: Any, random: Random, rest: int = 0) -> None:
-        """Plan the next fault in `wait` nanoseconds. A crash may come early, after `rest`."""
+        """Schedule the next fault of `plan` in `wait` nanoseconds.
+
+        A crash may be moved earlier, into a handler, but not into the first `rest` nanoseconds.
+        """
         now = self._event_queue.now
         again: Callable[[], None] = partial(self._again, plan, draws, random)
         nodes = [live for live in self._target.nodes if _may_interrupt(plan, live)]
@@ -208,7 +211,10 @@ class Nemesis:
     def _again(
         self, plan: Randomly, draws: Any, random: Random, early: Fault | None = None
     ) -> None:
-        """Begin a fault and plan the next. `early` is a crash that has just happened instead."""
+        """Inject the fault of `plan` that is due, and schedule the next.
+
+        If `early` is given, it is that fault: a crash that has just happened inside a handler.
+        """
         gap, spell = draws
         lasting = None if spell is None else spell()
         if self._stopped:

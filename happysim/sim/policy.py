@@ -38,16 +38,16 @@ class Simulated:
 
     @property
     def has_fixed_runs(self) -> bool:
-        """See `Capabilities`. A subclass may draw its runs, as `Swarm` does."""
+        """True if a replay must repeat these runs; false for a subclass that draws its own."""
         return type(self) is Simulated
 
     def for_replay(self, runs_max: int | None) -> Simulated:
-        """See `Capabilities`."""
+        """Return a copy for replay: at most `runs_max` runs, ending at the first violation."""
         runs = self.runs if runs_max is None else min(runs_max, self.runs)
         return replace(self, runs=runs, keep_going=False, executor=None)
 
     def in_one_process(self) -> Simulated:
-        """See `Capabilities`."""
+        """Return a copy that starts no worker processes."""
         return replace(self, workers=1)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:

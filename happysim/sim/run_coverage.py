@@ -31,13 +31,13 @@ from happysim.worlds.tables.tables import Tables
 
 @dataclass
 class RunCoverage:
-    """What one or more runs covered. It is picklable, so that workers can send it."""
+    """The handler and branch coverage of simulated runs. Workers can pickle it and send it."""
 
     declared: Coverage = field(default_factory=Coverage)
     traced: dict[str, Arcs] = field(default_factory=dict)
 
     def tracing(self, tables: Tables, ownership: Ownership) -> AbstractContextManager[object]:
-        """Record the lines that handlers run meanwhile. What properties call does not count."""
+        """Trace the lines that handlers execute in this context, but not those of properties."""
         entries = {code for _, process in node_classes(tables) for code in _entries(process)}
         if tables.has_programs:
             entries.add(sys.modules["asyncio"].Handle._run.__code__)
@@ -58,7 +58,7 @@ class RunCoverage:
             self.declared |= Coverage(dict(_declared(process, happened)))
 
     def add(self, other: RunCoverage) -> None:
-        """Add what `other` covered."""
+        """Merge the coverage of `other` into this one."""
         self.declared |= other.declared
         for file, arcs in other.traced.items():
             for line, following in arcs.items():
@@ -71,7 +71,7 @@ class RunCoverage:
 
 
 def actions_taken(nodes: Sequence[LiveNode]) -> dict[str, bool]:
-    """Return whether each action of the user's was taken or is due, as in `Report.handlers`."""
+    """Map each user-defined action of `nodes` to whether it was taken or is scheduled."""
     declared = {(live.kind, name): False for live in nodes for name in live.guards}
     for live in nodes:
         due = ((live.kind, action_name(step)) for step in live.actions)
@@ -85,7 +85,7 @@ def actions_taken(nodes: Sequence[LiveNode]) -> dict[str, bool]:
 
 
 def _entries(process: NodeProcess) -> Iterator[CodeType]:
-    """Yield the code of the functions of a node that a simulation calls."""
+    """Yield the code objects of the handlers and guards of `process`."""
     declared = process.kind.happysim_handlers
     names = ("on_start", *declared.messages.values(), *declared.timers.values(), *declared.actions)
     guards = (each for action in declared.actions.values() for each in (action.when, action.over))

@@ -134,7 +134,7 @@ class RunSeries:
 
     @children_stopped()
     def job(self, number: int) -> RunResult:
-        """Make run `number`."""
+        """Simulate run `number`, and return its picklable result."""
         knobs = self.knobs(number)
         scenario = self._scenario(knobs)
         _, world = start_of(scenario, knobs.seed)
@@ -328,7 +328,7 @@ class RunSeries:
         return tuple(found)
 
     def _unused_budget(self) -> str:
-        """Return a fault budget of the scenario that no run has used, if any."""
+        """Return the text of a declared fault budget that no run has used, or ""."""
         if self.stopped or not self.made or self.scenario.loose or is_of_suite(self.scenario):
             return ""
         knobs = self.knobs(0)

@@ -1,4 +1,4 @@
-"""simulate: one run of a scenario in virtual time, from its start to its end."""
+"""`simulate`: one complete run of a scenario in virtual time."""
 
 from __future__ import annotations
 

@@ -379,7 +379,7 @@ class FullyRecorded(Simulation):
     _keeps_losses = True
 
     def keeping_live_state(self) -> list[Property]:
-        """See `StepChecker.keeping_live_state`."""
+        """Return the monitors that keep a reference to live node state instead of a copy."""
         return [] if self._checker is None else self._checker.keeping_live_state()
 
     def coming(self) -> tuple[Choice, ...]:

@@ -1,4 +1,4 @@
-"""Makes one simulated run from its seed, faults and other knobs."""
+"""Executes one simulated run from its configuration: its seed, faults and duration."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ def _simulation(
 def course_of(
     simulation: FullyRecorded, prop: Property, world: World, knobs: Knobs, declared: Plans
 ) -> Course:
-    """Return how a run that violated `prop` would have gone on.
+    """Return how the run that violated `prop` would have continued, for shrinking and replay.
 
     `declared` are the faults that the user gave. The others were drawn by a swarm, which could as
     well have drawn them without `at_work`.

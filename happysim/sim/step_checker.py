@@ -134,7 +134,7 @@ class StepChecker:
         return {**self._evaluations, **{prop: self._steps_watched for _, prop in self._monitors}}
 
     def keeping_live_state(self) -> list[Property]:
-        """Return the monitors that keep a reference where a search would give them a copy."""
+        """Return the monitors that keep a reference to live node state instead of a copy."""
         return [prop for each, prop in self._monitors if _keeps_live_state(each, self._cluster)]
 
     def after(self, kind: Kind, process: Any) -> None:

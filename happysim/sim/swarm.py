@@ -66,7 +66,7 @@ class Swarm(Simulated):
 
     @property
     def drawn_faults(self) -> tuple[Any, ...]:
-        """See `Capabilities`."""
+        """The faults of `menu`, from which each run draws its own."""
         return tuple(fault for _, fault in self.menu)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:

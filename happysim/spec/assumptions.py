@@ -13,7 +13,11 @@ from happysim.worlds.tables.tables import Tables
 def assumption(
     allows: Collection[str], links: Collection[str] = (), *, is_drawn: bool = False
 ) -> str:
-    """Describe the assumptions made for `allows`, ignored `links` and a random scenario."""
+    """Return a note on a verdict's unchecked assumptions, or "" if there are none.
+
+    `allows` are the side effects that handlers may use, and `links` the link behaviours that the
+    search ignored. `is_drawn` is true if the scenario function used randomness.
+    """
     assumed = [f"no handler depends on {' or '.join(allows)}"] if allows else []
     assumed += [f"no link {does} a message" for does in links]
     assumed += ["the scenario's random draws are representative"] * is_drawn

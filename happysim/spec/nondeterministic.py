@@ -59,7 +59,7 @@ def _outcomes(
 
 @dataclass(frozen=True)
 class Answered:
-    """An operation together with its result, if it `is_done`."""
+    """An operation paired with its observed result. `is_done` is false if it never returned."""
 
     operation: Any
     is_done: bool
@@ -82,7 +82,10 @@ def _one_of(contents: Iterable[Frozen]) -> _OneOf:
 
 
 class Subsets(WrappedObject):
-    """The deterministic model for a nondeterministic one. Its operations are `Answered`."""
+    """The subset construction of a nondeterministic model: its state is a set of possible states.
+
+    Its operations are `Answered`, so that each result can narrow that set.
+    """
 
     def __init__(self, object: NondeterministicObject) -> None:
         self.wrapped, self.initial = object, _OneOf((object.initial,))

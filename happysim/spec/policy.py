@@ -47,7 +47,7 @@ class Policy(Protocol):
 
 
 class Announcer(Protocol):
-    """The optional method `found` of a `progress`."""
+    """The optional method `found` of a `progress` callback, which gets each finding at once."""
 
     def __call__(self, prop: Property, verdict: Callable[[], Verdict], /) -> object:
         """Report that `prop` is violated or reached. `verdict` computes its verdict."""

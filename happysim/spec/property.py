@@ -137,7 +137,11 @@ class Property:
         return guarded_truth(sys._getframe(1), problem)
 
     def prepare(self) -> None:
-        """For the engine: call before `function`. Its helpers may be defined after the property."""
+        """For the engine: redirect the `type` calls in `function`, and mark the property as used.
+
+        Call this before `function`. It cannot be done at construction, because helper functions may
+        be defined after the property.
+        """
         if self._prepared_in is not _THIS_PROCESS:
             redirect_type_calls([self.function, self.liveness.when, self.liveness.view])
             self._prepared_in = _THIS_PROCESS
@@ -228,7 +232,7 @@ class Property:
     def meaning_of_error(self, error: BaseException, function: object) -> str | None:
         """For the engine.
 
-        Return what `judge` does if `error` is a failed assertion, which counts as False.
+        Convert a failed assertion `error` to a result of `judge`. It counts as returning False.
 
         Raises `PropertyError` for other errors of `function`, and passes interrupts on.
         """
@@ -269,7 +273,7 @@ class Property:
     def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
         """For the engine.
 
-        Convert `said`, the function's return value in `world`, as `judge` does.
+        Convert `said`, the function's return value in `world`, to None or a failure message.
         """
         if said is None and (self._may_return_none or self._asserts(world)):
             said = True

@@ -65,7 +65,10 @@ class _ByRank:
         return world.ledger, *(seen if tables.network.kind == "ordered" else sorted(seen))
 
     def parts_of(self, tables: Tables, slot: int, cell: int) -> list[_Part]:
-        """Return the shape and counters of a cell's local state, and of each message in it."""
+        """Split a process's state and each message to it into its counters and the rest.
+
+        `slot` is the index of the process, and `cell` the number of its state and inbox.
+        """
         number, inbox = tables.cells[slot].values[cell]
         state, process = tables.states[slot].values[number], tables.processes[slot]
         counters: list[int] = []

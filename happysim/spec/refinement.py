@@ -33,7 +33,8 @@ State = tuple[Fields, ...]
 
 # How many abstract steps, or initial states, a failure lists.
 _SHOWN = 12
-# The cache of abstract steps is emptied at this size, because a simulation has no end of states.
+# The cache of abstract steps is emptied at this size, because a simulation can reach unboundedly
+# many states.
 _CACHED_MAX = 100_000
 
 
@@ -185,7 +186,7 @@ class _AbstractModel:
         )
 
     def state_of(self, mapped: Any) -> State:
-        """Return the state that a mapping has described by one node, or by several."""
+        """Convert `mapped`, the node or nodes that a refinement mapping returned, to a `State`."""
         is_one = isinstance(mapped, Node) or not isinstance(mapped, Iterable)
         given = [mapped] if is_one else [*mapped]
         by_name = {each.name: each for each in given if isinstance(each, Node)}

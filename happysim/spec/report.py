@@ -96,7 +96,8 @@ class Report:
     def stopped_by(self, cause: str) -> Report:
         """For the engine.
 
-        Return the report with `cause` as what stopped the search, in its verdicts too.
+        Return a copy whose `stopped` and `Unknown` verdicts give `cause` as the reason for
+        stopping.
         """
 
         def reworded(verdict: Verdict) -> Verdict:

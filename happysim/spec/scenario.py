@@ -1,4 +1,4 @@
-"""Scenario: an ordinary function that returns a World, and arguments; a trace can name both."""
+"""Scenario: a function that returns the initial state, with its arguments and search bounds."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class _Policy(Protocol):
 
 
 class Turn(float):
-    """The seconds of one time slice of a search without a time limit. It is not a budget."""
+    """A `Bounds.seconds` that is only a time slice of a search without a time limit."""
 
 
 @dataclass(frozen=True)
@@ -128,7 +128,7 @@ class Scenario:
     # A misbehaving handler or property normally ends the search with an error. If this is a dict,
     # it yields a counterexample instead, and the dict maps its reason to the error.
     errors: dict[str, HappysimError] | None = field(default=None, compare=False, repr=False)
-    # How its programs become nodes, if a trace of an earlier version specifies that.
+    # How its programs are mapped to nodes, if a trace from an earlier release specifies that.
     form: str = field(default="", compare=False, repr=False)
     # By program: why its states may not be merged, once a search has found that.
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
@@ -136,7 +136,7 @@ class Scenario:
     pasts: tuple[Past[Any], ...] = field(default=(), compare=False, repr=False)
 
     def keeping(self, pasts: Iterable[Past[Any]]) -> Scenario:
-        """For the engine: return this scenario, or a copy whose states also keep `pasts`."""
+        """For the engine: return a scenario that also tracks the history variables `pasts`."""
         every = tuple(dict.fromkeys((*self.pasts, *pasts)))
         return self if every == self.pasts else replace(self, pasts=every)
 

@@ -19,7 +19,10 @@ STOPPED = {
 
 @dataclass(frozen=True)
 class Stop:
-    """A key of `STOPPED`, the text `before` and `after` its words, and `advice` for the user."""
+    """Why a search stopped early. `cause` is a key of `STOPPED`.
+
+    The message is `before`, the text for `cause`, `after`, and then `advice` for the user.
+    """
 
     cause: str
     before: str = ""
@@ -43,5 +46,8 @@ def stop_in(reason: str) -> Stop | None:
 
 
 def after_runs(result: str, cause: str | None, more: str = "") -> str:
-    """Return the `result` of random runs, then `cause` if that stopped them early, then `more`."""
+    """Return the reason of an `Unknown` verdict after random runs.
+
+    It consists of `result`, the text for `cause` if the runs stopped early, and `more`.
+    """
     return Stop(cause, f"{result}; ", more).reason if cause in STOPPED else result + more

@@ -49,7 +49,7 @@ class Suite:
         return iter(self._members.values())
 
     def note_use(self) -> None:
-        """For the engine: note that the suite was looked into, and so was not just dropped."""
+        """For the engine: mark the suite as used, so that it is not reported as discarded."""
         if self.declaration is not None:
             self.declaration.is_used = True
 
@@ -119,7 +119,7 @@ def members_in(name: str, value: object) -> Iterator[tuple[str, Property, Suite 
 
 
 def is_of_suite(scenario: Scenario) -> bool:
-    """Return whether `scenario` is that of a `Case` of a suite."""
+    """Return whether `scenario` was created by `happysim.suites`, and not written by the user."""
     return scenario.function.__module__ == "happysim.suites"
 
 

@@ -1,4 +1,4 @@
-"""Witness: a state without which an invariant holds vacuously."""
+"""Vacuity detection: a witness is a state that must be reachable for an invariant to be tested."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from happysim.worlds.world import World
 
 
 class Witness(NamedTuple):
-    """`holds` is true in some reachable state, or else a search warns of the `lack`.
+    """A vacuity check: if no reachable state satisfies `holds`, a search warns with `lack`.
 
-    It must also be true in or before each state that violates its invariant, because a search ends
-    only when both are decided.
+    `holds` must also be true in or before each state that violates its invariant, because a search
+    ends only when both are decided.
 
     Attributes:
         holds: A predicate on states.
@@ -32,5 +32,5 @@ def witnesses_of(function: object) -> tuple[Witness, ...]:
 
 
 def in_runs(runs: int) -> str:
-    """Return the words that limit a "never" to a sample of so many `runs`."""
+    """Return a suffix such as " in 3 runs", for a warning that is based on `runs` random runs."""
     return f" in {runs:,} run{'s' * (runs != 1)}"

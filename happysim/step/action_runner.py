@@ -18,12 +18,12 @@ _T = TypeVar("_T")
 
 
 class ActionRunner:
-    """Supplies the fields and the choices of tracked nodes.
+    """Runs an action for each combination of its `choose` results, and logs the fields it reads.
 
     Attributes:
-        state: The number of each field.
-        reads: Receives the column and the number of each field that is read.
-        is_void: Set if a run did not go as it would on an ordinary node with an ordinary host.
+        state: The current value of each field, as its number in the `ValueTable`.
+        reads: Receives the index and the value number of each field that is read.
+        is_void: Set if a run must be discarded, because an ordinary node could behave differently.
     """
 
     def __init__(self, values: ValueTable, columns: dict[str, int]) -> None:
@@ -41,7 +41,7 @@ class ActionRunner:
         return TrackedField(self, self._values.value, name, column)
 
     def choose(self, options: Iterable[_T]) -> _T:
-        """Do what `Host.choose` does, for the current run."""
+        """Implement `Host.choose`: return the one of `options` that the current run explores."""
         indexed, pending = listed(options), self._pending
         if self._at == len(pending):
             places = self._values.distinct(indexed)
@@ -88,7 +88,7 @@ class ActionRunner:
 
 
 def action_runner(values: ValueTable, columns: dict[str, int]) -> ActionRunner:
-    """Return a runner for the fields that have these `columns`. It is native if `values` is."""
+    """Return an `ActionRunner`, native if `values` is. `columns` maps field names to indexes."""
     if isinstance(values, ValueTable):
         return ActionRunner(values, columns)
     runner: ActionRunner = native_part("ActionRunner")(values, columns, listed, NothingToChoose)

@@ -1,6 +1,6 @@
 """Caches the handlers and guards of a node with many local states by the fields that they read.
 
-The tables call a handler once for each local state and event. If a node has a large state, most of
+A search calls a handler once for each local state and event. If a node has a large state, most of
 those calls repeat an earlier one on the few fields that the handler looks at. This cache is a
 decision tree over those fields, as `MemoizedProperty` has for properties. A handler whose cache is
 seldom hit goes back to being called directly.
@@ -56,7 +56,7 @@ class _Trees:
         self.credit, self.hits, self.misses = _CREDIT, 0, 0
 
     def find(self, key: Hashable, fields: tuple[Frozen, ...]) -> Any:
-        """Return the list at the leaf that `fields` lead to, or None, and keep the credit."""
+        """Return the cached result for `key` and `fields`, or None. Count the hit or the miss."""
         node = self.roots.get(key)
         while type(node) is tuple:
             node = node[1].get(fields[node[0]])
@@ -69,11 +69,11 @@ class _Trees:
         return node
 
     def is_compared(self, is_new: bool) -> bool:
-        """Return whether the last miss, or else the last hit, is compared with a direct call."""
+        """Return whether to verify the last lookup, a miss if `is_new`, by an uncached call."""
         return self.misses <= _COMPARED_FIRST if is_new else self.hits & (self.hits - 1) == 0
 
     def add(self, key: Hashable, fields: tuple[Frozen, ...], reads: list[int], leaf: Any) -> None:
-        """Add the `leaf` that `find` has missed. It depends on the fields at `reads`."""
+        """Cache the result `leaf` for `key`. It depends on the `fields` at the indexes `reads`."""
         below = self.roots
         while (node := below.get(key)) is not None:
             index, below = node
@@ -84,9 +84,9 @@ class _Trees:
 
 
 class FieldCache:
-    """Has the `run` and the `events` of a `process` for which `can_cache` holds.
+    """Memoizes `run` and `events` of a `NodeProcess` by the fields that each handler reads.
 
-    `state`, `reads` and `is_void` are what its tracked nodes use; see `TrackedField`.
+    `can_cache` must hold for the process. `state`, `reads` and `is_void` implement `FieldSource`.
     """
 
     def __init__(self, process: NodeProcess) -> None:
@@ -102,7 +102,7 @@ class FieldCache:
         vars(self._tracking).update(_thaw=lambda _: object.__new__(tracked), _freeze=self._freeze)
 
     def run(self, state: NodeState, event: Event) -> list[Outcome]:
-        """See `NodeProcess.run`."""
+        """Return every outcome of `event` in `state`, as `NodeProcess.run` does, but memoized."""
         kind, what = event[:2]
         if kind not in _CACHED_KINDS or state.status != UP or state.full:
             return self._process.run(state, event)
@@ -123,7 +123,7 @@ class FieldCache:
         return outcomes
 
     def events(self, state: NodeState) -> list[Event]:
-        """See `NodeProcess.events`."""
+        """Return the timers and actions that are enabled in `state`, with memoized guards."""
         actions = self._process.kind.happysim_handlers.actions
         if state.status != UP or not actions:
             return list(self._process.events(state))
@@ -147,7 +147,7 @@ class FieldCache:
         return steps
 
     def _tracked(self, call: Callable[..., list[_T]], state: NodeState, of: Any) -> list[_T] | None:
-        """Return the result of `call` on tracked nodes, or None if a direct call is needed."""
+        """Return `call(state, of)` while logging field reads, or None if it cannot be cached."""
         self.state, self.reads, self.is_void = state.fields, {}, False
         try:
             result = call(state, of)
@@ -157,7 +157,7 @@ class FieldCache:
         return None if self.is_void else result
 
     def _freeze(self, node: Any, *_: object) -> tuple[Frozen, ...]:
-        """Do what `freeze_fields` does, but give `_KEPT` for each field that is untouched."""
+        """Freeze the fields of the tracked `node`, with `_KEPT` for each untouched one."""
         values, indexes, fields = fields_of(node), self._indexes, [_KEPT] * len(self._indexes)
         names = tuple(filter(indexes.__contains__, values))
         if len(names) < len(values):
@@ -171,7 +171,7 @@ class FieldCache:
         return tuple(fields)
 
     def _effects(self, outcomes: list[Outcome] | None) -> list[_Effect] | None:
-        """Return the `outcomes` of tracked nodes, apart from their state; None if that fails."""
+        """Convert `outcomes` to lists of field writes, or return None if they cannot be cached."""
         if outcomes is None or any(
             e.raised or e.progress or e.state.status != UP for e in outcomes
         ):
@@ -186,7 +186,10 @@ class FieldCache:
     def _compared(
         self, trees: _Trees, is_new: bool, cached: list[_T], direct: list[_T]
     ) -> list[_T]:
-        """Return `direct`. If a new entry differs from it, drop the cache; if a hit does, raise."""
+        """Compare the `cached` result with the uncached result `direct`, and return `direct`.
+
+        If they differ, disable the cache for a new entry, and raise `DeterminismError` for a hit.
+        """
         if cached != direct:
             if not is_new:
                 raise DeterminismError(

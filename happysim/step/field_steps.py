@@ -1,4 +1,4 @@
-"""Runs the actions of a node on a state that is one number for each field, and logs their reads.
+"""Runs a node's actions on a vector of interned field values, and logs the fields they read.
 
 This is the fast path of `process.py` for an action that only reads and writes fields and calls
 `Host.choose`. For anything else, errors included, it gives up, and the caller takes the ordinary
@@ -30,11 +30,11 @@ Result = tuple[Reads, list[list[int]]]
 
 
 class _Unusual(BaseException):
-    """An action did more than this path covers. A handler's `except Exception` lets it through."""
+    """Aborts an action that the fast path cannot run. `except Exception` does not catch it."""
 
 
 class _ChoosingHost(Host):
-    """A host whose `choose` is that of `runner`. Any other effect ends the run."""
+    """A host that supports only `choose`, through `runner`. Any other effect aborts the run."""
 
     __slots__ = ("_runner", "choose")
 
@@ -52,7 +52,10 @@ class _ChoosingHost(Host):
 
 
 class FieldSteps:
-    """The actions of one node, whose class `can_track` accepts, over the numbers of `values`."""
+    """Runs the actions of one node on states whose fields are numbers in the table `values`.
+
+    `can_track` must hold for the node's class.
+    """
 
     def __init__(self, process: NodeProcess, values: ValueTable) -> None:
         self._process, self._values = process, values
@@ -66,7 +69,7 @@ class FieldSteps:
         self._sandboxed = process._refusal("").run
 
     def run(self, action: Action, state: tuple[int, ...]) -> Result | None:
-        """Return what `action` and its guard read in `state`, and the changes of each outcome.
+        """Run `action` and its guard in `state`. Return the fields read and each outcome's writes.
 
         Return None if only the ordinary path can take this step.
         """
@@ -85,7 +88,7 @@ class FieldSteps:
         return reads, outcomes
 
     def run_again(self, action: Action, state: tuple[int, ...]) -> Result | None:
-        """Do what `run` does, as the second run of a check for determinism."""
+        """Repeat `run` with perturbed `id` and `hash` results, to check for determinism."""
         self._helped.clear()
         return run_shifted(lambda: self.run(action, state))
 
@@ -105,7 +108,7 @@ class FieldSteps:
             raise _Unusual
 
     def _memoized(self, method: Helper) -> Helper:
-        """Return `method`, but with its result reused while the node is as in the current state.
+        """Memoize the helper `method` for as long as the node's fields are unchanged.
 
         An action runs from its start for each option, so `host.choose(self.options())` would
         otherwise compute the options once for each of them, and once more in the guard.
@@ -125,7 +128,10 @@ class FieldSteps:
         return call
 
     def _call_helper(self, method: Helper, node: Any, fields: dict[str, Any]) -> Any:
-        """Call `method`. If it wrote nothing, keep a result that is constant or a new flat list."""
+        """Call the helper `method` on `node`, and cache its result if that is safe.
+
+        It is safe if the call wrote no field and returned a constant, or a new list of constants.
+        """
         runner = self._runner
         outer = runner.reads
         # Its reads of fields that are already thawed are not logged, so count those as read.

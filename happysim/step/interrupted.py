@@ -15,9 +15,10 @@ from happysim.step.node_disk import NodeDisk
 def interrupted(
     disk: NodeDisk, outcome: Outcome, is_ordered: bool, wanted: str = ""
 ) -> Iterator[tuple[CrashPoint, Outcome]]:
-    """Yield each crash inside the handler of `outcome` that has a new outcome, with that outcome.
+    """Yield each distinct crash point inside the handler behind `outcome`, with its own outcome.
 
-    With `wanted`, yield only the crash of that text, new or not, if it is possible.
+    If `wanted` is the text of a crash point, yield only that one, distinct or not, if it is
+    possible.
     """
     assert outcome.progress is not None
     before, syncs = outcome.progress
@@ -53,7 +54,7 @@ def interrupted(
 
 
 def _syncs_first(disk: NodeDisk, outcome: Outcome) -> bool:
-    """Recognise the usual handler cheaply: it writes, syncs once, and only then sends."""
+    """Return whether the handler wrote, synced once and only then sent: no crash in it is new."""
     assert outcome.progress is not None
     faults, syncs = disk.faults, outcome.progress.syncs
     if len(syncs) != 1 or faults.partial_sends or faults.spoil_disks:

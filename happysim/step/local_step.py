@@ -55,7 +55,7 @@ class NodeState(NamedTuple):
     `unsynced` lists the older disk images that a crash may revert to, and `bad_records` the damaged
     records. `synced` lists the synced images, newest last, for faults that revert further.
     `version` is the number of the upgrade that the node runs, or 0 for its original class. `full`
-    is set if its disk is full. `past` has a value for each `Past` that the tables keep, and appears
+    is set if its disk is full. `past` has the value of each history variable (`Past`), and appears
     in no text or digest. `clock` is maintained by a causal network.
     """
 

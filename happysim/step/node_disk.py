@@ -74,7 +74,7 @@ class NodeDisk:
         )
 
     def crashes(self, state: NodeState) -> Iterator[DiskFault]:
-        """Yield the possible crashes: each number of lost unsynced writes, then tears and lies."""
+        """Yield the crashes possible in `state`: lost unsynced writes, torn writes, lost fsyncs."""
         faults = self.faults
         lost = len(state.unsynced) if faults.unsynced_loss else 0
         yield from (DiskFault("crashes", losing) for losing in range(lost + 1))

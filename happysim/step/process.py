@@ -1,8 +1,8 @@
-"""Processes: how one node or one client script takes one local step, on frozen values.
+"""The transition function of one node: applies an event to its frozen local state.
 
 The state of a process is a tuple of frozen values. `run` applies an event to it and computes every
 outcome, one for each combination of results of `host.choose`. This module is independent of worlds:
-`tables` numbers and caches its results.
+`Tables` interns and caches its results.
 """
 
 from __future__ import annotations
@@ -69,7 +69,10 @@ _DISABLED = Outcome(None)
 
 @dataclass
 class NodeProcess:
-    """One node: its class, the initial values of its fields, its site and the faults to inject."""
+    """The transition function of one node: `events` lists its steps, and `run` takes one.
+
+    `kind` is the node's class, and `made_with` holds the initial values of its fields.
+    """
 
     name: str
     kind: type[Node]
@@ -166,7 +169,7 @@ class NodeProcess:
         return list(self._enabled(action, state))
 
     def _arguments(self, step: str, state: NodeState) -> list[Any]:
-        """Return the values of an enabled action. A schedule gives `step` as a plain text."""
+        """Return the arguments of the enabled action `step`, which may be a plain string."""
         if type(step) is not BoundAction and step.endswith(")"):
             steps = self._enabled(self.kind.happysim_handlers.actions[action_name(step)], state)
             step = steps[steps.index(step)]
@@ -261,7 +264,7 @@ class NodeProcess:
         return new.disk.tracked(NodeState(DOWN, fields, version=number, full=state.full))
 
     def run(self, state: NodeState, event: Event) -> list[Outcome]:
-        """Return every outcome of `event` in `state`, ordered by the handler's picks."""
+        """Return every outcome of `event` in `state`, one for each sequence of `choose` results."""
         if isinstance(event.what, Version):
             state, event = self.upgraded(state, event.what.number), event._replace(what=None)
         if self.upgrades and self.at(state) is not self:
@@ -444,7 +447,7 @@ class NodeProcess:
 def _disabled(
     host: Host, kind: str, error: HappysimError
 ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
-    """Return the run of an action that had nothing to choose from, or raise `error`."""
+    """Return a disabled run if `error` is an action's `NothingToChoose`; else raise `error`."""
     if kind != "act" or not isinstance(error, NothingToChoose):
         raise error
     return _DISABLED, host._options, tuple(host._picks)
@@ -462,7 +465,7 @@ def _with_data(text: Any, timers: Iterable[str]) -> DataTimer:
 def _other_picks(
     begun: int, options: list[list[Frozen]], used: tuple[int, ...]
 ) -> list[tuple[int, ...]]:
-    """Return the alternatives to the picks `used`, branching at choice `begun` or later."""
+    """Return the unexplored siblings of the `choose` results `used`, from position `begun` on."""
     return [
         (*used[:at], other)
         for at in range(begun, len(options))

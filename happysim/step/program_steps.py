@@ -1,4 +1,4 @@
-"""The outcomes of a step of the node that runs programs, which enumerates its picks itself."""
+"""Local steps of the node that runs programs, which enumerates its own nondeterministic choices."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from happysim.step.local_step import UP, NodeState, Outcome, raised_by
 
 
 def outcomes_of_programs(process: Any, state: NodeState, where: str) -> list[Outcome]:
-    """Return what `NodeProcess.run` would get from the node's handler."""
+    """Return every outcome of the next event of the programs of `process` in `state`."""
     kind, disk, found = process.kind, process.disk, []
     for choosing, fields, records, wait in kind.happysim_branches(process.name, state.fields):
         if isinstance(fields, Exception):

@@ -1,4 +1,4 @@
-"""Repeats the one handler call behind a step, without caches, other branches or a second run."""
+"""Reruns the handler call behind one step exactly once, to debug it or to capture its output."""
 
 from __future__ import annotations
 
@@ -26,9 +26,10 @@ def repeat_handler(
     choosing: str,
     observed: Callable[[], AbstractContextManager[object]],
 ) -> None:
-    """Call the handler for `event` once inside `observed()`, with the picks that `choosing` names.
+    """Call the handler for `event` once inside `observed()`, with the choices in `choosing`.
 
-    To find these picks it is called outside of that block too. Raises `ProtocolError`.
+    The handler is first called outside that context, to find the indexes of these choices. Raises
+    `ProtocolError`.
     """
     if isinstance(event.what, Version):
         with observed():

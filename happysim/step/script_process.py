@@ -43,7 +43,7 @@ class Step(NamedTuple):
 
 @dataclass
 class ScriptProcess:
-    """One client script."""
+    """The transition function of one client script: `events` lists its steps, `run` takes one."""
 
     script: Script
     site: Site

@@ -58,10 +58,11 @@ def _members(kind: type) -> dict[str, Any]:
 
 
 class FieldSource(Protocol):
-    """What tracked nodes read from.
+    """The store that a tracked node loads its fields from, and that logs its reads.
 
     `state` has a key for each field, and `reads` receives the index and the key of each field that
-    is read. `is_void` is set if a run did not go as it would on an ordinary node.
+    is read. `is_void` is set if a run must be discarded, because an ordinary node could behave
+    differently.
     """
 
     state: tuple[Any, ...]
@@ -70,7 +71,10 @@ class FieldSource(Protocol):
 
 
 class TrackedField:
-    """The descriptor of a field. `value` returns a fresh value for its key in `source`."""
+    """A descriptor that loads a field from `source` at its first read, and logs that read.
+
+    `value` converts the field's key in `source.state` to a fresh value.
+    """
 
     def __init__(
         self, source: FieldSource, value: Callable[[Any], Any], name: str, index: int
@@ -92,7 +96,7 @@ class _Tracked(View):
     __slots__ = ()
 
     def __init_subclass__(cls) -> None:
-        """Keep the node class's own hook from running."""
+        """Do nothing, so that `Node.__init_subclass__` does not run for a tracked class."""
 
 
 def tracked_class(
@@ -101,7 +105,7 @@ def tracked_class(
     field: Callable[[str, int], object],
     wrap: Callable[[Helper], Helper] | None = None,
 ) -> Any:
-    """Return a subclass of `kind` for the node called `name`. Instantiate it by `object.__new__`.
+    """Return a subclass of `kind` that logs field reads. Instantiate it with `object.__new__`.
 
     Args:
         kind: A class for which `can_track` holds.

@@ -1,4 +1,4 @@
-"""Random crashes that come early, to fall inside a handler.
+"""Moves some random crashes earlier, so that they hit a node in the middle of a handler.
 
 Handlers take no virtual time, so a crash at a random time would never fall inside one. Instead,
 every other random crash is offered to the handlers that run before it is due. A handler takes it,
@@ -32,7 +32,7 @@ class _Offer:
 
 
 class EarlyCrashes:
-    """The crashes of one run that are planned and may come early."""
+    """The planned crashes of one run that may be moved earlier, into the middle of a handler."""
 
     def __init__(self, target: FaultTarget, random: Random) -> None:
         self._target, self._random = target, random
@@ -41,10 +41,10 @@ class EarlyCrashes:
     def offer(
         self, fault: Fault, nodes: Sequence[LiveNode], since: int, begin: Callable[..., None]
     ) -> Callable[[], None]:
-        """Let a planned crash of one of `nodes` perhaps come early, from the time `since` on.
+        """Let the planned crash `fault` hit a handler of one of `nodes`, from the time `since` on.
 
-        Returns what to call when it is due. `begin` is called once: then, or earlier with the
-        fault that has crashed a node.
+        Half of the crashes stay as planned. Returns the callback for the planned time. `begin` is
+        called once: by that callback, or earlier with the fault that has crashed a node.
         """
         if self._random.below(2):
             return begin
@@ -60,12 +60,12 @@ class EarlyCrashes:
         return when_due
 
     def stop(self) -> None:
-        """Let no more crashes come early."""
+        """Cancel all offers, so that no more crashes are moved into handlers."""
         self._offers = []
         self.watch()
 
     def watch(self) -> None:
-        """Watch the nodes to which a crash is offered now, and no others."""
+        """Install the crash hook on the nodes that may now crash early, and remove it elsewhere."""
         for live in self._target.nodes:
             is_offered = self._offer_to(live) is not None
             if is_offered != (live.interrupt == self._interrupt):
@@ -94,7 +94,7 @@ class EarlyCrashes:
         return False
 
     def _crash(self, fault: Fault, live: LiveNode, step: CutShort) -> Fault | None:
-        """Perhaps crash a node inside the handler that it has just run; return the fault if so."""
+        """Randomly crash `live` inside the handler it has just run. Return the fault, or None."""
         target, random, held, disk = self._target, self._random, live.host.held, live.host.disk
         assert held is not None
         assert disk is not None

@@ -14,7 +14,11 @@ from happysim.model.choice import Choice, Kind
 
 @dataclass
 class FloatingCrash:
-    """`crash` falls inside a step like `step`, after `steps_before` others like it."""
+    """A crash inside a handler, located by counting steps instead of by time.
+
+    `crash` hits a step of the same kind, node, sender and message class as `step`, after
+    `steps_before` earlier such steps.
+    """
 
     step: Choice
     steps_before: int
@@ -23,9 +27,10 @@ class FloatingCrash:
 
     @classmethod
     def of(cls, choices: Sequence[Choice]) -> FloatingCrash | None:
-        """Return the crash of a run, given as by `crashes_apart`, if it is inside a handler.
+        """Return the only crash in `choices` if it is inside a handler, and otherwise None.
 
-        Returns None if the run has several, because moving one could take more nodes down at once.
+        `choices` must come from `crashes_apart`. A run with several crashes gives None, because
+        moving one could take more nodes down at once.
         """
         crashes = [at for at, each in enumerate(choices) if each.kind is Kind.CRASH]
         if len(crashes) != 1 or not choices[crashes[0]].crashing:

@@ -1,7 +1,7 @@
-"""The delays, timer firings and faults of a recorded run, as answers for a guided replay.
+"""An index of a recorded run's latencies, timer firings and faults, for a guided replay.
 
-The new run may differ, because code changed or a fault was removed. So each answer is for the same
-message sent at the same time if there is one, and otherwise for the most similar message.
+The new run may differ, because code changed or a fault was removed. So a lookup uses the same
+message sent at the same time if there is one, and otherwise the most similar message.
 """
 
 from __future__ import annotations
@@ -36,11 +36,12 @@ class Trip:
 
 @dataclass
 class Guide:
-    """The answers taken from a `schedule`. `later` holds the events after its last choice.
+    """Supplies the timings and choices of a recorded `schedule` in place of random draws.
 
-    `trips` holds the messages that are known to have arrived or been lost. `floating` is a crash
-    that is in neither `schedule` nor `later`. `slow_syncs` gives, by node, the range of seconds
-    that a sync takes while its disk is slow, which a schedule does not record.
+    `later` holds the events after its last choice. `trips` holds the messages that are known to
+    have arrived or been lost. `floating` is a crash that is in neither `schedule` nor `later`.
+    `slow_syncs` gives, by node, the range of seconds that a sync takes while its disk is slow,
+    which a schedule does not record.
     """
 
     schedule: Sequence[Choice]
@@ -147,7 +148,7 @@ def _similarity_keys(source: str, target: str, text: str, sort: str) -> tuple[tu
 
 
 def without_waits(trips: Iterable[Trip], schedule: Sequence[Choice]) -> Iterator[Trip]:
-    """Yield `trips` without the time for which a fault delayed them.
+    """Yield `trips` with their network latency only, without the delays that faults added.
 
     A clogged message counts as sent when the clog ended, and one from a slow node when its handler
     finished. A message that waited for its receiver is omitted, because its arrival time is

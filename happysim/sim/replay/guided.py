@@ -86,7 +86,7 @@ class GuidedTimers(Timers):
 
 
 class GuidedHost(LiveHost):
-    """A host that repeats the recorded choices, if they are still among the options."""
+    """A host that replays the recorded results of `choose`, if they are still among the options."""
 
     timers: GuidedTimers
 

@@ -27,7 +27,10 @@ class Impossible(HappysimError):
 
 
 def named_option(text: str, options: Sequence[str]) -> tuple[int | None, str]:
-    """Return the index of the option that `text` starts with, or None, and the remaining text."""
+    """Match the start of `text`, a list of recorded choices, against the texts of `options`.
+
+    Return the index of the longest match, or None, and the remaining text.
+    """
     fits = [at for at, each in enumerate(options) if f"{text}, ".startswith(f"{each}, ")]
     if not text or not fits:
         return None, text

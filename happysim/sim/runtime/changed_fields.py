@@ -25,7 +25,7 @@ from happysim.sim.runtime.values import (
     promise_of,
 )
 
-# What a property may read of a node besides its fields.
+# Pseudo-fields for a node's status and timers, which a property may read too.
 STATUS, TIMERS = "(status)", "(timers)"
 _FLAT = (list, dict, set, frozenset)
 _COPIED = frozenset({list, dict, set, StableSet})

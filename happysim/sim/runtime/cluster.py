@@ -221,7 +221,7 @@ def _start(live: Process, *_: Any) -> None:
 
 
 def optional(call: Callable[[], None], *_: Any) -> None:
-    """Call `call`. Marks an event as a random fault, which does not prevent quiescence."""
+    """Run `call`. The nemesis wraps its events in this, so that they do not prevent quiescence."""
     call()
 
 

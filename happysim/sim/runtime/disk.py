@@ -79,7 +79,7 @@ class LiveDisk:
     def __init__(
         self, process: NodeProcess, values: dict[str, Any], policy: Disk, random: Random
     ) -> None:
-        """`values` are the `vars` of the node."""
+        """Create the disk of a node of `process`. `values` is that node's `__dict__`."""
         self.random = random
         self.losing, self.tearing = int(policy.loses_unsynced), int(policy.tears)
         self.lying = self.full = 0
@@ -204,9 +204,9 @@ class LiveDisk:
         return bool(self.lying or self._lied)
 
     def after_crashes(self, any_fault: bool) -> dict[str, Image]:
-        """Return what a crash may leave, by the text of its fault.
+        """Return the disk image after each possible crash, keyed by the text of its fault.
 
-        Unless `any_fault`, these are only the faults that this disk would draw now.
+        Unless `any_fault` is true, only the faults that are active on this disk are included.
         """
         drawn = {"crashes": self.losing, "tears": self.tearing, "lies": 0}
         faults = [each for each in self.crashes() if any_fault or drawn[each.budget]]

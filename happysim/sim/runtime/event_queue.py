@@ -1,4 +1,4 @@
-"""The event queue, ordered by virtual time.
+"""The event queue of the discrete-event simulation, ordered by virtual time.
 
 Time is a whole number of nanoseconds since the run started. Events with the same time run in the
 order in which they were queued, so a run is the same on every machine.
@@ -55,7 +55,7 @@ class LivelockDetector:
 
 
 class Queue:
-    """A priority queue of entries, ordered by time and then by ticket.
+    """A priority queue of events, ordered by time and then by insertion number (ticket).
 
     The native kernel has a faster implementation with the same order.
     """
@@ -84,7 +84,7 @@ class Queue:
 
 
 class EventQueue:
-    """The event queue: calls to make at virtual times. `now` is the current time."""
+    """Runs scheduled callbacks in order of virtual time. `now` is that time in nanoseconds."""
 
     __slots__ = ("now", "push", "queue", "stopped", "ticket")
 
@@ -108,7 +108,7 @@ class EventQueue:
         self.push((time, self.ticket(), run, first, second, third))
 
     def run_until(self, limit: int) -> None:
-        """Make every call up to and including the time `limit`, unless `stopped` is set."""
+        """Run every event up to and including the time `limit`, or until one sets `stopped`."""
         coming = self.queue.until(limit)
         for self.now, _, run, first, second, third in coming:
             run(first, second, third)
@@ -117,7 +117,7 @@ class EventQueue:
         self.now = max(self.now, limit)
 
     def step(self) -> bool:
-        """Make the next call. Return False if there is none."""
+        """Advance to the next event and run it. Return False if there is none."""
         due = self.next_at
         if due is None:
             return False
@@ -127,7 +127,7 @@ class EventQueue:
 
     @property
     def next_at(self) -> int | None:
-        """The time of the next call, or None."""
+        """The time of the next event, or None."""
         entry = self.queue.first()
         return None if entry is None else entry[0]
 

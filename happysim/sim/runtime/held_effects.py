@@ -13,12 +13,13 @@ from typing import Any
 from happysim.model.crash_point import CrashPoint, HandlerRun, Stop
 from happysim.sim.runtime.disk import LiveDisk
 
-# Effects by what a crash does to them. `VISIBLE` are history records and forged messages.
+# The categories of effects, which a crash treats differently. `VISIBLE` are history records and
+# forged messages.
 SEND, VISIBLE, TIMER = range(3)
 
 
 class HeldEffects:
-    """The effects of the handler that the node `name` is running."""
+    """Buffers the sends, timers and history entries of the running handler of node `name`."""
 
     __slots__ = ("_calls", "_is_ordered", "_name", "_receivers", "_syncs")
 
@@ -43,7 +44,10 @@ class HeldEffects:
         self._syncs.append(len(self._calls))
 
     def may_crash(self, disk: LiveDisk, partial: bool) -> bool:
-        """Return False, cheaply, for most handlers in which no crash has a new outcome."""
+        """Return whether a crash inside this handler might lead to a distinct state.
+
+        This is a cheap filter, so True may be wrong. `partial` allows partial broadcasts.
+        """
         syncs = self._syncs
         if partial and self._receivers:
             return True
@@ -53,7 +57,10 @@ class HeldEffects:
         return acts_first or disk.tearing > 0 or disk.wrote_since_sync
 
     def run(self, disk: LiveDisk, any_fault: bool) -> HandlerRun:
-        """Describe the handler that has just returned. See `LiveDisk.after_crashes`."""
+        """Return the `HandlerRun` of the handler that has just returned, to find its crash points.
+
+        `any_fault` is passed to `LiveDisk.after_crashes`.
+        """
         stops = []
         for sync, end in (*enumerate(self._syncs, 1), (0, len(self._calls))):
             sorts = [sort for sort, _, _ in self._calls[:end]]
@@ -63,13 +70,13 @@ class HeldEffects:
         return HandlerRun(self._name, before, stops, tuple(self._receivers), self._is_ordered)
 
     def release(self) -> None:
-        """Let all effects happen."""
+        """Apply all buffered effects, in their original order."""
         calls, self._calls, self._receivers, self._syncs = self._calls, [], [], []
         for _, call, arguments in calls:
             call(*arguments)
 
     def release_until(self, point: CrashPoint, surviving: Collection[int]) -> None:
-        """Let the effects before `point` happen; of the sends, only those that are `surviving`."""
+        """Apply the effects before the crash `point`, but only the sends indexed by `surviving`."""
         calls = self._calls[: self._syncs[point.sync - 1]] if point.sync else self._calls
         sends = [at for at, (sort, _, _) in enumerate(calls) if sort == SEND]
         lost = {at for index, at in enumerate(sends) if index not in surviving}

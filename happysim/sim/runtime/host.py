@@ -68,7 +68,7 @@ class LiveHost(Host):
         random: Random,
         record: AddToHistory,
     ) -> None:
-        """`routes` are this node's outgoing routes; `route_of` finds the route of any pair."""
+        """Create a host with the outgoing `routes`. `route_of` finds the route of any two names."""
         self._event_queue, self._routes, self._route_of = event_queue, routes, route_of
         self._push, self._ticket = event_queue.push, event_queue.ticket
         self._random, self._record = random, record
@@ -125,7 +125,7 @@ class LiveHost(Host):
         return self._effects, sent, dict(self.timers.deadlines)
 
     def audit(self, wanted: bool) -> None:
-        """Turn on or off the full inspection of sent messages, as a search does it."""
+        """Set whether each sent message is fully validated, as in a search, which is slow."""
         self._checks = {} if wanted else self._known
         self._update_fast_path()
 
@@ -247,7 +247,7 @@ class LiveHost(Host):
     # -- clients ---------------------------------------------------------------------------------
 
     def respond(self, value: Any, to: Operation | None = None) -> None:
-        """Answer a client script."""
+        """Send `value` as the response to the client call `to`, by default the current one."""
         where = self._use("respond")
         target = self._respond_to(to, where)
         check_immutable(value, f"{where}: the answer")
@@ -277,7 +277,7 @@ class LiveHost(Host):
     def set_timer(  # type: ignore[override]
         self, name: str, data: Any = ..., seconds: Any = ...
     ) -> None:
-        """Let the timer `name` fire once, after `seconds` of this node's clock."""
+        """Set the timer `name` to fire once, after `seconds` on this node's clock."""
         if not self.is_open:
             self._use("set_timer")
         timer = name

@@ -1,4 +1,4 @@
-"""Keeps the value of each `Past` in a simulation, as `PastKeeper` does in a search."""
+"""Maintains the history variables (`Past`) in a simulation, as `PastKeeper` does in a search."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from happysim.worlds.past import Past
 
 
 class LivePasts:
-    """Updates `world.past_values`. `before_step` has the values before the last step.
+    """Updates the history variables in `world.past_values` after each step.
 
-    `fields` finds the changes of each node, by slot.
+    `before_step` has their values before the last step. `fields` detects the changes of each node,
+    by its index (slot).
     """
 
     def __init__(
@@ -28,12 +29,15 @@ class LivePasts:
         self._reads: dict[tuple[int, int], set[str]] = {}
 
     def start(self) -> None:
-        """Update the pasts with the initial state."""
+        """Update each node's history variables from the initial state."""
         for slot in self._fields:
             self.update(slot, {STATUS})
 
     def update(self, slot: int, changed: set[str]) -> bool:
-        """Update the pasts of `slot`, whose step `changed` these fields. Return True if any did."""
+        """Update the history variables of node `slot`, and return whether any of them changed.
+
+        `changed` names the fields that the node's last step has changed.
+        """
         world = self._world
         self.before_step = world.past_values
         if not changed:

@@ -28,7 +28,10 @@ NOTHING: tuple[Any, ...] = ()
 
 
 class MessageCheck(NamedTuple):
-    """Makes a message safe to share with `look`, unless `get(message)` is None or `()`."""
+    """Makes a message safe to share between nodes, by validating or copying it with `look`.
+
+    That call is skipped if `get(message)` is None or `()`, because nothing mutable is then left.
+    """
 
     get: Callable[[Any], Any]
     look: Callable[[Any], Any]

@@ -39,7 +39,8 @@ from happysim.step.process import NodeProcess, unknown_message
 Observer = Callable[[Kind, Any, str, Any, Operation | None], None]
 # The same details, without the process, for a step that was interrupted.
 CutShort = tuple[Kind, str, Any, Operation | None]
-# Asked after a handler, before its effects happen. Returns True if it has crashed the node in it.
+# Called after a handler, before its effects are applied. Returns True if it has crashed the node
+# inside that handler.
 Interrupt = Callable[["LiveNode", CutShort], bool]
 # Called before a delivery. Returns False if the node does not handle the message now.
 Gate = Callable[[Route, Any, Operation | None, int], bool]
@@ -48,7 +49,7 @@ _DELIVER, _FIRE = Kind.DELIVER, Kind.FIRE
 
 
 class LiveNode:
-    """One node in virtual time."""
+    """One node of a simulation: runs its handlers, and tracks whether it is up, paused or busy."""
 
     __slots__ = (
         "_audit_at",
@@ -365,7 +366,7 @@ class LiveNode:
         return True
 
     def has_outcome(self, step: str) -> bool:
-        """Return False if the action `step` ends with nothing to choose from, whatever it picks."""
+        """Return False if every branch of the action `step` ends in an empty `Host.choose`."""
         state = NodeState(UP, self.fields(), tuple(sorted(self.timers.deadlines)))
         try:
             return bool(self.process.run(self.process.disk.tracked(state), Event("act", step)))
@@ -390,7 +391,10 @@ class LiveNode:
         return self._livelock_detector.text(self.name, self.calls, self.event_queue.now)
 
     def _audit(self, said: Any) -> None:
-        """Run the checks that a search runs at every step. They are slow, so this is periodic."""
+        """Validate the node's fields, and `said`, its handler's return value.
+
+        A search does this at every step. It is slow, so here it follows calls 1, 2, 4, 8 and so on.
+        """
         where = f"{self.kind.__name__} {self.name}, after {self.calls} handler calls"
         if said is not None:
             raise ProtocolError(
@@ -471,7 +475,7 @@ class LiveNode:
         return self.host.disk
 
     def watch(self, interrupt: Interrupt | None, is_ordered: bool = False) -> None:
-        """Let `interrupt` crash this node inside its handlers; None ends that.
+        """Let `interrupt` crash this node inside its handlers, or stop that if it is None.
 
         A node without a disk borrows one that cannot fail, to track what its handlers sync.
         """

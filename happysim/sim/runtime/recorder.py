@@ -60,7 +60,7 @@ class Recorder:
         readings: tuple[int | str, ...] = ()
         crashing = ""
         if isinstance(process, LiveNode) and kind in OF_HANDLERS:
-            # The host still has what the last handler drew.
+            # The host still holds the last handler's choices and clock readings.
             host, crashing = process.host, process.crashing
             if host.picks or host.readings:
                 picks, readings = tuple(host.picks), tuple(host.readings)
@@ -141,7 +141,7 @@ class Recorder:
         self._queues.pop((route.source, route.target.name), None)
 
     def drop_before(self, source: str, node: str) -> None:
-        """A message arrives on an ordered route: record the losses of those before it."""
+        """Record the lost messages ahead of the one that arrives from `source` at `node`."""
         queue = self._queues.get((source, node))
         while queue:
             lost, step = queue.popleft()

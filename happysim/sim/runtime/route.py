@@ -47,7 +47,7 @@ class Receiver(Protocol):
 
 
 class Log(Protocol):
-    """Records what routes do with messages, for a trace."""
+    """The callbacks by which a route reports lost, duplicated and queued messages to a trace."""
 
     def copied(self, route: Route, message: Any, operation: Operation | None) -> None: ...
     def lost(self, route: Route, message: Any, operation: Operation | None) -> None: ...

@@ -181,7 +181,7 @@ _CHANGED = {
 
 
 class _Field:
-    """One field: its last value, and how to detect its next change.
+    """One field that may hold sets: its last value, and how to detect its next change.
 
     The native library calls `settle`, `settle_all` and `look`, and reads `sort`, `end` and names.
     """
@@ -214,12 +214,12 @@ class _Field:
         return len(seen), seen[-1] if seen else None
 
     def settle_all(self, values: dict[str, Any]) -> None:
-        """Stabilise every part of the field's value, changed or not."""
+        """Replace every built-in set in the field by a `StableSet`, even in unchanged parts."""
         values[self.name] = stable(values[self.name])
         self.look(values)
 
     def look(self, values: dict[str, Any]) -> tuple[Any, Any]:
-        """Stabilise the field's current value, and return the new `held` and `shown`."""
+        """Replace the built-in sets in the field, and return the new `held` and `shown`."""
         before, value = self.sort, values[self.name]
         made = self._look(value)
         if made is not value:
@@ -253,7 +253,7 @@ class _Field:
 
 
 def _make_of(hint: Any) -> Make:
-    """Return a factory of functions, one per node, that stabilise values annotated `hint`."""
+    """Return a factory of per-node functions that replace the sets in a value of type `hint`."""
     if is_log(hint):
         return lambda: _Tail().stabilise
     if is_record(hint):
@@ -264,7 +264,7 @@ def _make_of(hint: Any) -> Make:
 
 
 def _make_of_record(kind: type) -> Make:
-    """Like `_make_of`, for a mutable dataclass: stabilise each field that may hold a set."""
+    """Return a factory of functions that replace the sets in the mutable dataclass `kind`."""
     hints = hints_of(kind)
     found = {name: hints.get(name, Any) for name in field_names(kind)}
     risky = {name: hint for name, hint in found.items() if promise_of(hint) >= STABLE}
@@ -293,7 +293,7 @@ def _make_of_record(kind: type) -> Make:
 
 
 class _LogRecord:
-    """Stabilises a mutable dataclass of which only one field, a log, may hold sets."""
+    """Replaces the built-in sets in a mutable dataclass in which only one list may hold any."""
 
     __slots__ = ("_kind", "get", "name", "tail")
 
@@ -318,7 +318,7 @@ class _LogRecord:
 
 
 class _Dict:
-    """Stabilises a dict, skipping it while it holds the same immutable values."""
+    """Replaces the built-in sets in a dict, unless it still holds the same immutable values."""
 
     __slots__ = ("_keys", "_seen")
 
@@ -345,7 +345,7 @@ class _Dict:
 
 
 class _Tail:
-    """Stabilises a list of immutable entries, such as a log, by scanning only its new tail.
+    """Replaces the built-in sets in a list of immutable entries, scanning only its new tail.
 
     An entry that is replaced in the middle is found by the node's next audit.
     """

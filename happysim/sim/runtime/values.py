@@ -1,4 +1,4 @@
-"""Value semantics for simulated nodes: what a search guarantees, without copying at every step.
+"""Value semantics for simulated nodes, as in a search, but without copying at every step.
 
 A search freezes a node after each handler and thaws it before the next. So sets iterate in a
 canonical order, messages share no mutable state, and values that cannot be frozen are rejected. A
@@ -29,13 +29,16 @@ from happysim.sandbox.cpython import FIELD_ATOMS
 
 _BOXES: tuple[type, ...] = (list, dict, deque, OrderedDict, defaultdict, Counter, bytearray)
 
-# What an annotation guarantees. SHARED: immutable and without sets. PLAIN: without sets. STABLE: a
-# set of SHARED values. ANYTHING: nothing.
+# The guarantees that an annotation can give. SHARED: immutable and without sets. PLAIN: without
+# sets. STABLE: a set of SHARED values. ANYTHING: nothing.
 SHARED, PLAIN, STABLE, ANYTHING = range(4)
 
 
 def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
-    """Return what the annotation `hint` guarantees: SHARED, PLAIN, STABLE or ANYTHING."""
+    """Classify the annotation `hint` by whether its values can be mutable or hold sets.
+
+    The result is SHARED, PLAIN, STABLE or ANYTHING. `within` lists the enclosing dataclasses.
+    """
     if hint is None or hint in FIELD_ATOMS:
         return SHARED
     origin, inner = get_origin(hint), get_args(hint)
@@ -56,7 +59,7 @@ def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
 
 
 def promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
-    """Like `promise_of`, for the class `kind` nested in the dataclasses `within`."""
+    """Classify the class `kind` as `promise_of` does. `within` lists the enclosing dataclasses."""
     if not isinstance(kind, type) or kind in within or hasattr(kind, "__freeze__"):
         return ANYTHING
     if issubclass(kind, enum.Enum):

@@ -153,7 +153,7 @@ class LiveWorld(NodesByName):
     """A view of the current state of a simulation."""
 
     def __init__(self, cluster: Cluster, values: dict[int, dict[str, Any]] | None = None):
-        """If `values` is given, show the state before the latest step, with those node fields."""
+        """View `cluster` now or, if `values` has earlier fields by slot, before the latest step."""
         self._cluster = cluster
         self._is_past = values is not None
         self.reads: Reads | None = None
@@ -190,11 +190,11 @@ class LiveWorld(NodesByName):
 
     @property
     def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
-        """For the engine: see `World.node_classes`."""
+        """For the engine: the classes that each node can run, including upgrades, by its name."""
         return self._cluster.first_world.node_classes
 
     def frozen_past(self, past: Past[Any], name: str) -> Frozen:
-        """For the engine: see `NodesByName.frozen_past`."""
+        """For the engine: return the frozen value of the history variable `past` at node `name`."""
         index, view = index_of(past, self.pasts), self[name]
         if index is None:
             raise not_kept(past)
@@ -303,7 +303,7 @@ class LiveWorld(NodesByName):
 
     @property
     def script_calls(self) -> dict[str, Any]:
-        """For the engine: see `World.script_calls`."""
+        """For the engine: the request that each client script is waiting on, or None, by name."""
         self._note_present("script_calls")
         return {
             name: each.script.request if each.waiting else None

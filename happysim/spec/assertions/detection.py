@@ -79,7 +79,10 @@ def _is_assertion_helper(function: Any) -> bool:
 
 
 def _ends_with_value(function: Any) -> bool:
-    """Return whether the source computes a result: it returns one last, or discards one."""
+    """Return whether `function` seems meant to return a result, going by its source.
+
+    It does if it ends by returning an expression, or has a condition whose value it discards.
+    """
     code = _code_of(function)
     syntax = code and syntax_of(code.co_filename)
     if code is None or syntax is None:

@@ -21,7 +21,7 @@ _TEXT_MAX = 60
 
 
 class Branch(NamedTuple):
-    """One branch of a statement. `never` is the text if it is not taken: "is never true"."""
+    """One branch of a statement. `never` is the message if it is not taken: "is never true"."""
 
     line: int
     text: str

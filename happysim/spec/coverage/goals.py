@@ -1,4 +1,4 @@
-"""Makes the goals of a coverage report from node classes and traced lines."""
+"""Builds the items (goals) of a coverage report from node classes and traced lines."""
 
 from __future__ import annotations
 
@@ -48,7 +48,10 @@ def _shown(file: str) -> str:
 
 
 def handler_goal(owner: type, kind: str, handler: str, what: str, stages: dict[str, bool]) -> Lacks:
-    """Yield the goal of a handler of `owner`. `stages` maps a complaint to whether it is untrue."""
+    """Yield the coverage item for `handler` of the class `owner`, unless the engine defines it.
+
+    `stages` maps a message such as "never arrives" to whether that event did happen.
+    """
     title, file, line = home_of_handler(owner, handler)
     if not _is_engine(file):
         lacks = tuple(never for never, happened in stages.items() if not happened)
@@ -67,7 +70,7 @@ def traced_files(ownership: Ownership) -> Callable[[str], bool]:
 
 
 def branch_goals(traced: dict[str, Arcs]) -> Lacks:
-    """Yield a goal for each branch of the functions that ran."""
+    """Yield a coverage item for each branch of the functions that ran, according to `traced`."""
     for file, arcs in traced.items():
         linecache.checkcache(file)
         for branch in branches("".join(linecache.getlines(file)), arcs):

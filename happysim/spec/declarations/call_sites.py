@@ -1,4 +1,4 @@
-"""Guards against results that pass by accident: one that is dropped, or asserted as a whole."""
+"""Detects tests that pass by accident, by discarding a result or asserting the object itself."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _ENDS_EXPRESSION = ("POP_TOP", "STORE_", "RETURN_", "LIST_APPEND")
 
 
 def caller_of(frame: FrameType) -> FrameType | None:
-    """Return the frame that called the function of `frame`, past context managers as decorators."""
+    """Return the frame that called the function of `frame`, skipping `contextlib` wrappers."""
     caller = frame.f_back
     while caller is not None and caller.f_globals.get("__name__") == "contextlib":
         caller = caller.f_back
@@ -24,7 +24,7 @@ def caller_of(frame: FrameType) -> FrameType | None:
 
 
 def warn_if_dropped(frame: FrameType | None, text: str) -> None:
-    """Warn if the user's code in `frame` does nothing with the result of the call that it is in."""
+    """Warn with `text` if the user's code in `frame` discards the result of its current call."""
     if frame is None or _is_ours(frame):
         return
     # An instruction is two bytes, and the caches behind it are zeros.

@@ -52,11 +52,11 @@ def stated_in(module: ModuleType) -> Iterator[tuple[str, Property]]:
 
 
 def unnamed_in(module: Any) -> list[Unnamed]:
-    """Return the properties that `module` has created, but that its variables do not show.
+    """Return the properties that `module` has created but that no module variable holds directly.
 
     They are in a class or a nested container, under another property decorator, overwritten by a
-    later one of the same name, or dropped. Left out are private ones, those that the module has
-    checked itself, and the ingredients of others.
+    later one of the same name, or dropped. The result omits private ones, those that the module has
+    checked itself, and those that are only parts of others.
     """
     records = records_of(module)
     if records is None:
@@ -71,7 +71,7 @@ class _Finder:
     def __init__(self, module: ModuleType, records: Records) -> None:
         self.module, self.records = module, records
         self.variables = dict(vars(module))
-        # Those that are not accounted for yet.
+        # The records whose property or suite has not been located yet.
         self.open = {each.declaration: each for each in records.made}
         self.names = set(self.variables)
         self.found: list[Unnamed] = []
@@ -103,7 +103,7 @@ class _Finder:
         return self.found
 
     def _take(self, value: Any) -> Record | None:
-        """Account for `value`, and return its record if it is a property or suite that was open."""
+        """Mark the property or suite `value` as located. Return its record the first time only."""
         if not issubclass(type(value), Property | Suite):
             return None
         return self.open.pop(value.declaration, None)
@@ -129,7 +129,7 @@ class _Finder:
                 self._add(full, each, variable, holder=value if is_class else None)
 
     def _unstack(self, found: Unnamed) -> None:
-        """Add the properties of the decorators below that of `found`, with its marks."""
+        """Add the properties whose decorators are stacked below `found`, with its pytest marks."""
         outer, variable = found.prop, found.variable
         inner = outer.function
         while isinstance(inner, Property):
@@ -185,7 +185,7 @@ def _text(value: object) -> str:
 
 
 def _lost(made: list[Record], waiting: dict[Declaration, Record]) -> Iterator[Record]:
-    """Yield and account for the `waiting` records that were overwritten or dropped."""
+    """Remove from `waiting`, and yield, the records of overwritten or discarded properties."""
     by_declaration = {each.declaration: each for each in made}
     # A temporary from which another was derived, and the first `p` of `p = p.assuming(...)`.
     replaced = set()

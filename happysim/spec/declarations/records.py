@@ -22,7 +22,8 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.spec.declarations.call_sites import is_operand, warn_if_dropped
 
 _PACKAGE = Path(__file__).parents[2]
-# A property that other parts of happysim create is a tool of theirs, and not a declaration.
+# Only these folders create properties for the user. Those that other parts of happysim create are
+# internal, and are not recorded.
 _DECLARING = tuple(f"{_PACKAGE / name}{os.sep}" for name in ("spec", "invariants"))
 _HELPERS = (Owner.ENGINE, Owner.PYTHON)
 
@@ -32,10 +33,10 @@ class Declaration:
     """How a property or a suite was used. The copies that happysim makes of it share this.
 
     Attributes:
-        parent: That of the property from which it was derived, as by `over`.
+        parent: The declaration of the property from which it was derived, as by `over`.
         is_used: True if it was checked, or given to `must_break`, `together` or a suite.
-        late_binding: If it reads a loop variable that has changed since, the warning.
-        why_unchecked: The same, if it has no variable and is not checked for that reason.
+        late_binding: A warning if it reads a loop variable that has changed since, or "".
+        why_unchecked: That warning, if it also has no variable and so is not checked.
     """
 
     parent: Declaration | None = None
@@ -53,7 +54,7 @@ class Record:
 
     Attributes:
         twin: An object that shares all attributes of the `original`, and outlives it.
-        original: Dead if nothing refers to it any more.
+        original: A weak reference to the property or suite.
         scope: The variables of the module or class body that was running.
         code: The code of that module or class body.
         owner: The name of that class, or an empty string.
@@ -82,7 +83,7 @@ class Records:
     found: Any = None
 
     def note_variables(self, scope: Mapping[str, Any]) -> None:
-        """Note which records are variables of `scope` now."""
+        """Set `variable` in each record whose object is now bound to a name in `scope`."""
         waiting = {
             id(each.original()): each
             for each in self.made
@@ -127,7 +128,7 @@ def declare_suite(suite: object) -> Declaration | None:
 
 
 def user_frame(frame: FrameType | None) -> FrameType | None:
-    """Return the user's frame that called for a declaration in `frame`; None if happysim did."""
+    """Return the first frame of user code from `frame` outwards, or None if the engine called."""
     while frame is not None:
         file = frame.f_code.co_filename
         is_init = frame.f_code.co_name == "__init__" and owner_of_file(file) is Owner.GENERATED

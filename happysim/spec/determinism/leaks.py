@@ -1,9 +1,9 @@
-"""Rejects a violation that rests on state which leaks from one run of a program into the next.
+"""Rejects a violation that is caused by state leaking from one run of a program into the next.
 
-Isolation covers neither the standard library, nor frameworks, nor code in C. If a property reads
-such state, it sees the sum of all runs so far. That shows in two ways: a replay on a new instance
-changes what the property reads of an old one, or the initial state violates an invariant that it
-satisfied when the search began.
+happysim resets a program's globals between runs, but not those of the standard library, of
+frameworks or of code in C. If a property reads such state, it sees the sum of all runs so far. That
+shows in two ways: a replay on a new instance changes what the property reads of an old one, or the
+initial state violates an invariant that it satisfied when the search began.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _READERS = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.QUIESCENT, Sort.EVENTUALLY)
 
 
 class LeakCheck:
-    """Compares what `prop` reads of the programs before and after a replay from `start`."""
+    """Detects leaked state: compares the values that `prop` reads before and after a replay."""
 
     def __init__(self, prop: Property, start: World) -> None:
         self._prop, self._start = prop, start
@@ -29,12 +29,12 @@ class LeakCheck:
         self._first: dict[tuple[str, ...], str] = {}
 
     def before_replay(self, *step: World) -> None:
-        """Record what the property reads in the two states of `step`, or in the initial one."""
+        """Record the values that the property reads in the states of `step`, or the initial one."""
         self._step = step or self._step
         self._first = self._read()
 
     def after_replay(self, has_steps: bool) -> None:
-        """Raise `NotReproduced` if the replay has changed that, or the initial state has."""
+        """Raise `NotReproduced` if the replay has changed a recorded value or the initial state."""
         if not self._first:  # It reads nothing that a run could change.
             return
         now = self._read()
@@ -69,7 +69,7 @@ class LeakCheck:
         return None
 
     def error(self, how: str) -> NotReproduced:
-        """Return the error for a leak that showed as `how` says."""
+        """Return the error for leaked state. `how` describes the symptom."""
         return NotReproduced(
             f"the violation of {self._prop.name} may not repeat from a fresh start: {how}. This is "
             "a limit of happysim, which cannot reset state in the standard library, in a framework "
@@ -78,7 +78,7 @@ class LeakCheck:
 
 
 def confirm_violation(prop: Property, start: World, schedule: Sequence[Choice]) -> None:
-    """Call `confirm`, and raise `NotReproduced` if `prop` reads state that leaks between runs."""
+    """Replay `schedule` from `start`, and raise `NotReproduced` if `prop` reads leaked state."""
     check = LeakCheck(prop, start)
     confirm(start, schedule, check.before_replay)
     check.after_replay(has_steps=bool(schedule))

@@ -1,4 +1,4 @@
-"""The sandbox of a scenario function: it may use anything but a server that its world replaces."""
+"""The sandbox of a scenario function, which only keeps database drivers from real servers."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class ScenarioSandbox(Sandbox):
             return sandboxed(self, lambda: self._function(**arguments))
 
     def guard_drivers(self) -> None:
-        """Keep the drivers from real servers until the function returns."""
+        """Block database drivers from connecting to real servers until the scenario returns."""
         # It is slow to import, and most scenarios have no driver.
         from happysim.programs.servers.scenarios import guarding  # noqa: PLC0415
 

@@ -1,9 +1,9 @@
 """Checks that a property is symmetric, as symmetry reduction requires.
 
-The search visits one state of each orbit, so the property must have the same result in all of them.
-It is evaluated on every state of the orbit that it could distinguish: those that differ in a part
-that it reads, or in the same part of a symmetric node. The result is cached for all states that
-agree on those parts.
+The search visits one state of each orbit (the states that differ only by a permutation of symmetric
+nodes), so the property must have the same result in all of them. It is evaluated on every state of
+the orbit that it could distinguish: those that differ in a part that it reads, or in the same part
+of a symmetric node. The result is cached for all states that agree on those parts.
 """
 
 from __future__ import annotations
