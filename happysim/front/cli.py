@@ -78,7 +78,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 class _BadUsage(SystemExit):
-    """The exit of a parser that has rejected its arguments with `message`."""
+    """Raised if the argument parser rejects the command line; `message` says why."""
 
     def __init__(self, message: str) -> None:
         super().__init__(BAD_INPUT)

@@ -1,4 +1,4 @@
-"""Withdraws a warning on one scenario if another scenario of the same check makes up for it.
+"""Drops a warning about an unused handler or node class if another scenario uses it.
 
 A model often has an action or a class of nodes that only some of its scenarios use.
 """
@@ -30,7 +30,7 @@ _STATES_MAX = 2000
 
 
 class OtherScenarios:
-    """The scenarios of the `properties` that are checked together."""
+    """Filters the warnings of each report by what the other scenarios of `properties` cover."""
 
     def __init__(self, properties: Iterable[Property]) -> None:
         self._scenarios: dict[str, _Other] = {}
@@ -40,7 +40,7 @@ class OtherScenarios:
                 other.properties.append(prop)
 
     def applied(self, report: Report) -> Report:
-        """Take note of `report`, and return it without the warnings that another scenario lifts."""
+        """Record `report`, and return it without the warnings that other scenarios refute."""
         own = self._scenarios.get(_key(report.scenario))
         if own is not None:
             own.note(report)
@@ -55,6 +55,8 @@ def _key(scenario: Scenario) -> str:
 
 
 class _Other:
+    """One scenario of the check, and what is known about the handlers that run in it."""
+
     def __init__(self, scenario: Scenario) -> None:
         self.scenario = scenario
         self.properties: list[Property] = []
@@ -68,7 +70,7 @@ class _Other:
         self._runs = dict.fromkeys(idle, False) | self._runs | ran
 
     def lifts(self, note: Note, of: Scenario) -> bool:
-        """Return whether this scenario may have the class or handler that `note` misses in `of`."""
+        """Return whether this scenario may use what the warning `note` finds unused in `of`."""
         detail = note.detail
         if isinstance(detail, Absent):
             asked = (group for prop in self.properties for group in classes_asked_for(prop))
@@ -105,7 +107,7 @@ class _Other:
 
     @cached_property
     def _probe(self) -> Report | None:
-        """The report of a short search, or None if that cannot show what never runs."""
+        """The report of a short exhaustive search of the scenario; None if there can be none."""
         if self._classes is None or capabilities(self.scenario.bounds.by).is_timed:
             return None
         if any(is_program(kind) or kind.happysim_external for kind in self._classes):

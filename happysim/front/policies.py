@@ -81,7 +81,8 @@ _PARAMETERS: dict[str, dict[str, Any]] = {
 
 # The options that only an exhaustive search has. They turn the default policy into a plain `bfs`.
 _OF_BFS = frozenset({"executor", "memory", "reduce", "disk", "checkpoint", "every", "resume"})
-# Policies whose parameters mean the same, and so carry over if --by names another of them.
+# Groups of policies whose parameters mean the same, so that their values carry over if --by
+# switches within a group.
 _FAMILIES = ({"simulated", "swarm"}, {"uniform", "pct", "delays"}, {"portfolio", "bfs", "dfs"})
 
 
@@ -123,7 +124,7 @@ def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
 
 @dataclass(frozen=True)
 class PolicyOptions:
-    """The value of `--by`, and the parameters of policies that options have `given`."""
+    """The search options of a command: the policy `by`, and the parameters that were `given`."""
 
     by: str | None
     given: Mapping[str, Any]
@@ -149,9 +150,10 @@ class PolicyOptions:
         return cls(by, given)
 
     def applied(self, own: Policy | None) -> Policy | None:
-        """Return the policy of a scenario that declares `own`; `own` itself if nothing changes.
+        """Return the policy `own` of a scenario with these options applied.
 
-        An option that the policy has no parameter for is left out.
+        If nothing changes, that is `own` itself. An option for which the policy has no parameter is
+        ignored.
         """
         name = self._name_for(own)
         if name not in POLICIES:
@@ -171,7 +173,7 @@ class PolicyOptions:
         return own if made == own and not given.keys() & {"workers", "executor"} else made
 
     def for_default(self, own: Policy | None) -> Policy | None:
-        """Like `applied`, but `by` names only the policy of scenarios that declare none."""
+        """Apply these options to the policy `own`, but let `by` replace it only if it is None."""
         is_other = own is not None and self.by not in (None, _name_of(own))
         return own if is_other else self.applied(own)
 
@@ -188,7 +190,7 @@ class PolicyOptions:
                 )
 
     def _name_for(self, own: Policy | None) -> str:
-        """Return the name of the policy that results."""
+        """Return the name of the policy to use for a scenario that declares `own`."""
         name = _name_of(own)
         if self.by is None and name in ("portfolio", "dfs"):
             lacking = (self.given.keys() & _OF_BFS).difference(_taken_by(POLICIES[name]))
@@ -253,7 +255,7 @@ def _name_of(policy: Policy | None) -> str:
 
 
 def _arguments(policy: Any, unless_default: bool = False) -> dict[str, Any]:
-    """Return the arguments with which its function makes `policy`."""
+    """Return the arguments that rebuild `policy`; with `unless_default`, only non-defaults."""
     if _name_of(policy) not in POLICIES:
         return {}
     make = POLICIES[_name_of(policy)]
@@ -269,7 +271,7 @@ def _arguments(policy: Any, unless_default: bool = False) -> dict[str, Any]:
 
 
 def check_shared(options: argparse.Namespace, searches: int) -> None:
-    """Raise `UsageError` if there are several `searches` and an option cannot be shared."""
+    """Raise `UsageError` if `options` name a checkpoint, but there are several `searches`."""
     if searches > 1 and (options.checkpoint or options.resume):
         raise UsageError(
             f"a checkpoint holds one search, but these properties need {searches}; "

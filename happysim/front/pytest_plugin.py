@@ -199,7 +199,7 @@ def pytest_pycollect_makeitem(
 
 
 def _may_hold(value: Any, defining: ModuleType) -> bool:
-    """Return whether `value` is or contains a property, or is what a bare `@always` leaves."""
+    """Return whether `value` is or contains a property, or results from a bare `@always`."""
     kind = type(value)
     if kind is FunctionType:
         return str(value.__module__).startswith(DECORATORS)
@@ -225,7 +225,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
-    """Take that note from a worker of xdist."""
+    """Receive the list of uncollected properties from the xdist worker `node`."""
     if left := getattr(node, "workeroutput", {}).get("happysim_left"):
         node.config.stash[_left] = left
 
@@ -283,7 +283,7 @@ _checked = pytest.StashKey[bool]()
 
 
 def _is_checked(item: pytest.Item) -> bool:
-    """Return whether `item` runs over all its schedules. The result is cached."""
+    """Return whether `item` is a test to check over all its schedules. The result is cached."""
     if _checked not in item.stash:
         item.stash[_checked] = isinstance(item, pytest.Function) and (
             item.get_closest_marker(MARK) is not None
@@ -314,7 +314,7 @@ def _is_async(test: Any, name: str) -> bool:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Keep checked tests and others from sharing the async fixtures of a wider scope."""
+    """Keep `every_order` tests and ordinary tests from sharing async fixtures of wider scope."""
     if _is_checked(item):
         plugins = item.config.pluginmanager
         if not plugins.has_plugin(MARK):
@@ -340,7 +340,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, object, object
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    """Take a checked test, before another plugin for async tests runs it once."""
+    """Take over the call of an `every_order` test, so that no async plugin runs it instead."""
     if _is_checked(item):
         item.user_properties.append((MARK, ""))
         item.stash[FAILURE] = None
@@ -388,7 +388,7 @@ def pytest_exception_interact(
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_fixture_setup(fixturedef: Any, request: Any) -> Generator[None, object, object]:
-    """Leave the async fixtures of a checked test to its runs."""
+    """Defer the async fixtures of an `every_order` test, so that each run sets them up."""
     vars(fixturedef).setdefault(DECLARED, fixturedef.func)
     if not _is_checked(request._pyfuncitem):
         return (yield)
@@ -443,7 +443,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
 
 
 def _orders(reports: list[Any], config: pytest.Config) -> list[str]:
-    """Return the summary of the checked tests."""
+    """Return the summary lines for the `reports` of `every_order` tests."""
     has_flag = config.getoption("every_order") and not config.getoption("collectonly")
     if not reports and not has_flag:
         return []

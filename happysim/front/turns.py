@@ -23,7 +23,7 @@ _GROWTH = 4
 
 
 class Pausable(Protocol):
-    """A search that takes turns with others."""
+    """A search that can run for a limited time, so that it can alternate with others."""
 
     def advance(self, seconds: float | None) -> Report | None:
         """Search for `seconds`, or to the end if that is None.
@@ -83,7 +83,7 @@ def explore_for(
     if is_own_sample and all(each.is_in_suite for each in properties):
         turn = None
     limit = min((each for each in (seconds, can.seconds_max) if each is not None), default=None)
-    # The last turn takes the whole limit, so that all earlier ones add at most a third to it.
+    # The last turn gets the whole time limit, so the earlier ones add at most a third to it.
     if turn is None or not can.can_pause or (limit is not None and limit < _GROWTH * turn):
         return _explore_each(scenario, properties, by=by, seconds=seconds, **options)
     seconds = turn if limit else Turn(turn)
@@ -92,7 +92,10 @@ def explore_for(
 
 
 def _explore_each(scenario: Scenario, properties: list[Property], **options: Any) -> Report:
-    """Call `explore`, and again for properties whose simulated runs another one cut short."""
+    """Call `explore`, and repeat it for the properties that another one's failure cut short.
+
+    A simulated run ends at its first violation, which leaves the other properties undecided.
+    """
     report = explore(scenario, *properties, **options)
     decided = {prop: each for prop, each in report.verdicts.items() if not each.unknown}
     rest = [prop for prop in properties if prop not in decided]

@@ -3,5 +3,5 @@
 `file/` reads and writes them, and `replay` runs one against the current code. If its schedule shows
 no violation, `searches` looks further: with `divergence/` near the schedule, with `timed/` near a
 run in virtual time, and with `fallback` in the whole scenario. `minimize` shrinks a counterexample,
-and `render/` draws it.
+`render/` draws it, and `export/` writes it for other tools.
 """

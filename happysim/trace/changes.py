@@ -59,7 +59,7 @@ def changes(before: World, after: World) -> tuple[Change, ...]:
         )
     found: list[Change] = []
     for slot, name in enumerate(before.tables.names):
-        # In worlds of one run most cells are the same number, and nothing has to be compared.
+        # Within one run most cells have the same number, so their fields need no comparison.
         if before.tables is after.tables and before.cells[slot] == after.cells[slot]:
             continue
         # By position and not by name: a node may declare a field called `status` of its own. Only
@@ -191,7 +191,10 @@ def _take(sent: _Sent, choice: Choice, keeps: bool, newest: bool) -> int:
 
 
 def _match(sent: _Sent, world: World, number: int, before: World | None = None) -> None:
-    """Update `sent` to match `world`: new copies were sent in step `number`, missing ones lost."""
+    """Update `sent` to the messages in flight in `world`, the state after step `number`.
+
+    New copies were sent in that step, and missing ones were lost.
+    """
     tables = world.tables
     for slot, name in enumerate(tables.names):
         # In a long run, most processes and their inboxes are unchanged by a step.

@@ -1,4 +1,7 @@
-"""The scenario's own search, as the last resort of a replay. It is bounded by counts, not time."""
+"""Searches the whole scenario, if a replay has found no violation near its schedule.
+
+The search is limited by counts of states and runs, not by time, so its result is reproducible.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Course, Holds
 
 # Limits for a scenario that declares no count, or that also declares seconds. A state of a program
-# costs far more than one of nodes.
+# costs far more than a state of nodes.
 WORLDS_MAX, PROGRAM_WORLDS_MAX, SIMULATED_STEPS_MAX = 100_000, 4_000, 100_000
 _RUNS_MIN, _RUNS_MAX = 4, 100
 # Overrides the scenario's `seconds`, which would make the result depend on the machine.
@@ -25,7 +28,7 @@ _NO_TIME_LIMIT = 1e7
 
 @dataclass(frozen=True)
 class ScenarioSearch:
-    """The result of a search of the scenario: a verdict with a schedule, or how much was tried.
+    """The result of searching a whole scenario: the run that was `found`, or how much was tried.
 
     `is_complete` says that every state was visited, inside the bounds that `bounds` names.
     """
@@ -38,7 +41,11 @@ class ScenarioSearch:
 
 
 def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
-    """Search untimed: by the scenario's policy if it goes deep, then by the portfolio."""
+    """Search the states of the scenario of `prop`, without virtual time.
+
+    A depth-first policy of the scenario is used as it is. Otherwise the portfolio is used, after
+    the scenario's own random runs if it declares some.
+    """
     declared = prop.scenario.bounds
     limit = PROGRAM_WORLDS_MAX if has_programs else WORLDS_MAX
     own_limit = declared.max_worlds or limit
@@ -64,7 +71,11 @@ def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
 
 
 def search_simulated(prop: Property, course: Course | None, steps_per_run: int) -> ScenarioSearch:
-    """Make the scenario's simulated runs. If it declares none, make some without faults."""
+    """Check `prop` in the simulated runs that its scenario declares.
+
+    If it declares none, make some without faults, as long as the saved run's `course`. Longer runs
+    (`steps_per_run`) mean fewer of them.
+    """
     declared = prop.scenario.bounds
     runs = max(_RUNS_MIN, min(_RUNS_MAX, SIMULATED_STEPS_MAX // max(steps_per_run, 1)))
     can = capabilities(declared.by)
@@ -83,12 +94,15 @@ def search_simulated(prop: Property, course: Course | None, steps_per_run: int) 
 
 
 def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSearch:
-    """Search untimed for a bug that a simulation found, under the scenario's own budgets."""
+    """Search without virtual time for a violation of `prop` that a simulation had found.
+
+    The scenario's fault budgets apply. The result is empty if the scenario cannot be searched.
+    """
     raising = replace(prop, scenario=replace(prop.scenario, errors=None), case_of=prop)
     try:
         result = search_worlds(raising, has_programs)
     except HappysimError:
-        # It runs only in simulations, for example because it reads a clock. No state is claimed.
+        # The scenario runs only in simulations, for example because it reads a clock.
         return ScenarioSearch()
     bounds = filter(None, (result.bounds, "the scenario's fault budgets"))
     return replace(result, bounds=" and ".join(bounds))

@@ -31,11 +31,12 @@ from happysim.worlds.world import World
 
 # Proves that a run is shortest if a search would take too long.
 _SHORTEST_BY = smt(seconds=5.0)
-# The budget for that proof with programs. It takes about as long, and the solver would need to
-# compute all their states anyway.
+# The state budget for that proof if there are programs. It takes about as long, and the solver
+# would need to compute all their states anyway.
 _WORLDS_OF_PROGRAMS = 4096
-# A long random run of programs is shrunk by its script. To delete its steps one by one would take
-# many seconds and seldom gain any, so only so many are replayed for that.
+# A random run of programs with more steps than the first number is shrunk by its script of random
+# choices. Deleting its steps one by one takes many seconds and seldom helps, so only as many steps
+# as the second number are replayed for that.
 _LONG_OF_PROGRAMS, _EFFORT_OF_PROGRAMS = 30, 400
 # Simulated runs of at most this many steps are not rebuilt.
 _LONG = 60

@@ -115,7 +115,7 @@ def _searched(replayed: Replayed, effort: Effort, shared: SharedResults) -> Repl
 
 
 def _replay(trace: Trace, prop: Property) -> Replayed:
-    """Follow the schedule as it is written, leaving out the choices that are not enabled."""
+    """Follow the schedule of `trace` and compare each state, skipping choices that are disabled."""
     prop.scenario.renew()
     world = start_of(trace, prop)
     run = _followed(trace, prop, world)

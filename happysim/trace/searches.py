@@ -1,4 +1,4 @@
-"""Looks for a saved bug beyond its schedule: near it first, then in the whole scenario."""
+"""Searches for a saved bug if its schedule passes: near the schedule, then in the scenario."""
 
 from __future__ import annotations
 
@@ -31,23 +31,23 @@ SharedResults = dict[tuple[object, ...], ScenarioSearch]
 
 
 class Effort(enum.Enum):
-    """How far a replay looks if its schedule shows no violation."""
+    """How much a replay searches if its schedule shows no violation."""
 
     # For drawing a run: search nearby only if the run has diverged, and only for its property.
     MATCH = enum.auto()
     # For a caller that searches the scenario itself afterwards.
     NEARBY = enum.auto()
-    # For a replay that may pass.
+    # For a replay whose pass counts as evidence of a fix.
     FULL = enum.auto()
 
 
 @dataclass(frozen=True)
 class Searched:
-    """The searches that were made beyond the saved schedule, and their result.
+    """What a replay has searched beyond the saved schedule, and what it has found.
 
     `found` is a violated property with its run; `scenario.found` is set too if it comes from the
-    scenario's search. `is_impossible` says that the schedule is a violation only without a clock.
-    `course` is that of a violation in a variation of a timed run.
+    search of the whole scenario. `is_impossible` says that the schedule is a violation only without
+    a clock. `course` says how the run would have continued, if it is a variation of a timed run.
     """
 
     found: tuple[Property, Run] | None = None
@@ -61,7 +61,11 @@ class Searched:
 
 @dataclass(frozen=True)
 class Searches:
-    """The searches for one trace. `run` is what its schedule does now; `exact` if as recorded."""
+    """Searches beyond the schedule of `trace` for a violation of `prop`, as far as `effort` says.
+
+    `run` is the result of following the schedule now, and `exact` is true if that matches the
+    recording.
+    """
 
     trace: Trace
     prop: Property
@@ -71,10 +75,10 @@ class Searches:
     shared: SharedResults
 
     def result(self) -> Searched:
-        """Search as far as `effort` says. If nothing is found, `run` stands unless impossible."""
+        """Run the searches that fit the trace, timed or untimed, and return their result."""
         trace, prop = self.trace, self.prop
         is_simulated = capabilities(prop.scenario.bounds.by).is_timed
-        # A witness needs no clock, and an error of a handler is one at any time.
+        # A witness needs no clock, and an error in a handler is a bug whenever it happens.
         is_error = self.run.wrong in (prop.scenario.errors or {})
         if prop.sort is not Sort.REACHABLE and not is_error:
             if trace.is_in_time:
@@ -93,7 +97,7 @@ class Searches:
         return capabilities(self.prop.scenario.bounds.by).has_fixed_runs
 
     def _nearby(self) -> tuple[NearbySearch, int, int]:
-        """Return the untimed search, and its budgets before and after the scenario's."""
+        """Return the search near the schedule, its first state budget, and its total budget."""
         world, any_failure = self.run.worlds[0], self.effort is not Effort.MATCH
         budget = NEARBY_PROGRAM_STATES if world.tables.has_programs else NEARBY_STATES
         if self.trace.loose:
@@ -118,7 +122,7 @@ class Searches:
         return Searched(found, nearby.worlds, matched_steps=nearby.matched, scenario=scenario)
 
     def _simulated_without_times(self) -> Searched:
-        """Decide on an older trace of a simulation, which kept only its choices."""
+        """Search for the bug of an older trace of a simulation, which has no times."""
         if not self._has_fixed_runs:
             return self._untimed() if self.run.wrong is None else Searched()
         if self._is_left_as_it_is:
@@ -152,7 +156,7 @@ class Searches:
         return self.exact and self.run.wrong is not None
 
     def _by_scenario(self, searched: Searched, steps_per_run: int) -> Searched:
-        """Let the scenario's own simulated runs decide."""
+        """Add the result of the scenario's own simulated runs to `searched`."""
         scenario = self._scenario_of_simulation(steps_per_run)
         if scenario.found is None:
             return replace(searched, scenario=scenario, is_impossible=self.run.wrong is not None)

@@ -1,4 +1,4 @@
-"""`happysim check`: its options, and the searches that they ask for."""
+"""`happysim check`: defines its options, and runs one search for each scenario."""
 
 from __future__ import annotations
 

@@ -23,7 +23,11 @@ def add_result(
     mark: Expectation | None,
     printed: Shown | None,
 ) -> None:
-    """Add the result of one property. `printed` is its run, if that was drawn."""
+    """Add the `result` of one property to the JSON `document`.
+
+    `mark` is the property's skip or xfail mark, and `printed` the run that was drawn for it, if
+    any.
+    """
     verdict = result.verdict
     is_error = error_behind(verdict) is not None
     unsaved = [printed.unsaved] if printed and printed.unsaved else []
@@ -55,7 +59,7 @@ def add_unchecked(
     why: Unchecked,
     mark: Expectation | None,
 ) -> None:
-    """Add a property that has no verdict."""
+    """Add `prop` to the JSON `document` without a verdict; `why` says why it has none."""
     status = ResultStatus.UNDECIDED if why == "interrupted" else why
     text = str(mark) if why == "skipped" else f"not checked: {why}"
     document.add(prop.name, status, text, file=file, details=_details(prop, mark))

@@ -49,51 +49,55 @@ _BUDGETS = ("seconds", "memory", "worlds")
 
 @dataclass
 class CheckResults:
-    """The `Observer` of all searches. It shows each counterexample as soon as it is known."""
+    """Observes all searches, and prints each counterexample as soon as it is found."""
 
     options: argparse.Namespace
     reporter: Reporter
     homes: dict[Property, Path]
     expected: dict[Property, Expectation]
     errors: list[str]
-    # By `ScenarioSearch.key_of`: the runs that were shown, and whether each was found as shortest.
+    # By `ScenarioSearch.key_of`: each run that was shown, and whether it is known to be shortest.
     shown: dict[tuple[int, int], tuple[Shown, bool]] = field(default_factory=dict)
     # The errors that counterexamples lead to. Each is printed below its diagram.
     traced_errors: dict[tuple[int, int], str] = field(default_factory=dict)
-    # The numbers of the searches that ended with an error, and of those whose growth was explained.
+    # The numbers of the searches that ended with an error, and of those for which unbounded state
+    # growth was reported.
     failed: set[int] = field(default_factory=set)
     grown: set[int] = field(default_factory=set)
-    # The invariants of suites of which a violation was drawn.
+    # The invariants of suites for which a violation has been drawn.
     drawn: set[object] = field(default_factory=set)
     # Looked up at each call, because a debugger's prompt replaces the function.
     began: float = field(default_factory=lambda: time.perf_counter())  # noqa: PLW0108
 
     def progress_of(self, search: ScenarioSearch) -> ProgressLog:
-        """See `Observer`."""
+        """Return a progress display titled with the scenario of `search`."""
         return self.reporter.screen.progress(str(search.scenario))
 
     def listener_of(
         self, search: ScenarioSearch, noting: Scenario, progress: ProgressLog
     ) -> SearchListener:
-        """See `Observer`."""
+        """Return the listener that prints violations during one time slice of `search`."""
         return SearchListener(progress, _Turn(self, search, noting), self.began)
 
     @property
     def is_interrupted(self) -> bool:
-        """See `Observer`."""
+        """True if the user has pressed Ctrl-C outside a search."""
         return self.reporter.is_interrupted
 
     def note_interrupt(self) -> None:
-        """See `Observer`."""
+        """Record that the user has pressed Ctrl-C, so that no more searches start."""
         self.reporter.is_interrupted = True
 
     def note_error(self, search: ScenarioSearch, error: Exception) -> None:
-        """See `Observer`."""
+        """Record the `error` that ended `search`, to be printed after the verdicts."""
         self.errors.append(f"{search.where}: {error_as_text(error)}")
         self.failed.add(search.number)
 
     def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
-        """See `Observer`."""
+        """Print the new counterexamples in `report`, the result of a time slice of `search`.
+
+        If a budget stopped the search, also say which part of the state keeps growing.
+        """
         lasted = time.perf_counter() - self.began
         if report.stopped == "turn" and lasted < search_listener.PATIENCE:
             return
@@ -109,7 +113,7 @@ class CheckResults:
             _log(why)
 
     def note_end(self, search: ScenarioSearch, report: Report) -> None:
-        """Log the verdicts of `search`, if the check has taken long and goes on."""
+        """Log the verdicts of the finished `search` at once, if the whole check is slow."""
         report = self._as_shown(search, report)
         for prop in search.properties if time.perf_counter() - self.began >= _LONG else ():
             row = self.row(prop, report)
@@ -118,7 +122,10 @@ class CheckResults:
                 _log(f"{search.path}::{prop.name}: {row.headline}")
 
     def growth(self, search: ScenarioSearch, noting: Scenario) -> str:
-        """Return why `search` does not end, once, if that can be seen."""
+        """Describe the part of the state that keeps growing in `search`.
+
+        Returns "" if nothing grows, or if this was already reported.
+        """
         why = "" if search.number in self.grown else growth_in(noting, search.properties)
         self.grown.update([search.number] if why else [])
         return why and f"{search.where}: {why}"
@@ -126,7 +133,11 @@ class CheckResults:
     def show(
         self, search: ScenarioSearch, prop: Property, verdict: Verdict, is_failure: bool = False
     ) -> None:
-        """Show the run of `verdict`, if it is a failure or all runs were asked for."""
+        """Shrink, print and save the run of `verdict`, the verdict on `prop` in `search`.
+
+        Witnesses and expected failures are shown only with `--show` or `--save`, or if
+        `is_failure`.
+        """
         key, has_raised = search.key_of(prop), prop.sort is Sort.NO_RAISE
         shows_all = not has_raised and (self.options.show or self.options.save is not None)
         place = "" if has_raised else place_of(prop, self.homes[prop]) if prop in self.homes else ""
@@ -156,7 +167,10 @@ class CheckResults:
             _log(f"\nhappysim: {self.traced_errors[key]}")
 
     def _is_new_in_suite(self, search: ScenarioSearch, verdict: Broken) -> bool:
-        """Return True once for each invariant of a suite, which one bug violates in many cases."""
+        """Return True the first time that `verdict` violates this invariant of a suite.
+
+        One bug usually violates an invariant in many of the suite's scenarios.
+        """
         key = search.path, invariant_of(verdict.of.name), site_of(verdict.reason)
         is_new = key not in self.drawn
         self.drawn.add(key)
@@ -167,14 +181,14 @@ class CheckResults:
         self.reporter.write([shown.text])
 
     def result(self, prop: Property, report: Report) -> PropertyResult:
-        """Return the result of `prop` with its marks, which excuse no interrupted search."""
+        """Return the result of `prop` in `report`, applying `xfail` unless Ctrl-C stopped it."""
         result = result_of(prop, report, strict=self.options.strict)
         if prop not in self.expected or report.stopped == "interrupt":
             return result
         return replace(self.expected[prop].applied(result), is_marked=True)
 
     def row(self, prop: Property, report: Report) -> Row:
-        """Return the row of `prop`, with its marks."""
+        """Return the line of the summary for `prop` in `report`, applying its `xfail` mark."""
         home, unmarked = self.homes[prop], result_of(prop, report, strict=self.options.strict)
         place = "" if unmarked.status is ResultStatus.PASSED else place_of(prop, home)
         row = row_of(str(home), unmarked, report, place)
@@ -186,7 +200,7 @@ class CheckResults:
         return replace(row, outcome=outcome, details=(str(self.expected[prop]), *row.details))
 
     def _as_shown(self, search: ScenarioSearch, report: Report) -> Report:
-        """Return `report` with its counterexamples as they were drawn and saved."""
+        """Return `report` with each counterexample replaced by its printed, shrunk form."""
         keys = {prop: search.key_of(prop) for prop, v in report.verdicts.items() if not v.unknown}
         shown = {
             prop: self.shown[key][0].verdict for prop, key in keys.items() if key in self.shown
@@ -260,7 +274,7 @@ class CheckResults:
 
 @dataclass
 class _Turn:
-    """The `Audience` of one turn of a search."""
+    """Forwards the events of one time slice of `search` to `results`; an `Audience`."""
 
     results: CheckResults
     search: ScenarioSearch

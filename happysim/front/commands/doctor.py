@@ -16,7 +16,7 @@ from happysim.programs.engine import Engine
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.preload import unsupported
 
-# The purpose of each package. The first ones are always installed with happysim.
+# What each package is needed for. The required ones are always installed with happysim.
 _NEEDED = {
     "z3-solver": "proofs: by=smt()",
     "hypothesis": "runs as a Hypothesis strategy",
@@ -39,7 +39,7 @@ _RUST = (
 
 @dataclass(frozen=True)
 class Fact:
-    """The result of one check.
+    """One line of the report: what was examined, and what was `found`.
 
     `advice` says how to fix a problem, and is empty if there is none.
     """

@@ -63,7 +63,7 @@ def name_of(prop: Property) -> str:
 
 
 def _held_by(prop: Property, properties: Sequence[Property]) -> str:
-    """Return the name of the property that checks the same predicate on the correct protocol."""
+    """Return the name of the one of `properties` that checks `prop` on the correct code."""
     for other in properties:
         if other.function is prop.function and not other.must_break:
             return name_of(other)
@@ -71,7 +71,10 @@ def _held_by(prop: Property, properties: Sequence[Property]) -> str:
 
 
 def _replayed(prop: Property, root: Path) -> str:
-    """Replay the trace of `prop` from a `traces` folder in `root` or a package above its module."""
+    """Replay the saved trace of `prop`, and return the outcome as a word for the table.
+
+    The trace is looked for in a folder `traces`, in `root` and in each package above its module.
+    """
     home = home_of(prop)
     packages = home.partition(":")[0].split(".")[:-1]
     folders = [root.joinpath(*packages[:depth], TRACES) for depth in range(len(packages) + 1)]

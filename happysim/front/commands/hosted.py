@@ -1,4 +1,4 @@
-"""Sets up the test or the app of a hosted trace, so that a command can use it."""
+"""Replays the traces of `every_order` tests and of `happysim try`, which need their setup."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def add_host_options(command: argparse.ArgumentParser) -> None:
 
 
 def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T]) -> _T:
-    """Return `use(trace)`. If `trace` is that of a test, its fixtures are set up meanwhile."""
+    """Return `use(trace)`. If `trace` is from a pytest test, call it with the fixtures set up."""
     if trace.scenario != TEST:
         return use(trace)
     host = import_module("happysim.front.plugin.orders.replay").Host(trace, use)  # It needs pytest.
@@ -37,7 +37,7 @@ def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T
 
 
 def replay_trial(trace: Trace, options: argparse.Namespace, reporter: Reporter) -> Outcome:
-    """Make the trial of `happysim try` that `trace` describes, and print its result."""
+    """Rerun the trial of `happysim try` that `trace` was saved from, and print its result."""
     if options.pdb is not None or options.watch or options.in_time or options.json:
         raise UsageError(
             f"{trace.source} is of `happysim try`, so --pdb, --watch and --in-time do not apply; "

@@ -38,7 +38,10 @@ from happysim.worlds.world import World
 
 @dataclass(frozen=True)
 class RealisedTrace:
-    """The result `found` of timing a trace. If that is `Realised`, this also has the timed run."""
+    """The outcome of looking for times at which the untimed `trace` can happen.
+
+    `found` is the solver's result. If that is `Realised`, `run` is the timed run.
+    """
 
     trace: Trace
     prop: Property

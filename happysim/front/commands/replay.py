@@ -128,7 +128,7 @@ def _expression(text: str) -> str:
 
 @dataclass
 class _Result:
-    """The result of one trace. `verdict` is None if its property was not violated, or reached."""
+    """The result of replaying one trace. `verdict` is its counterexample or witness, if any."""
 
     prop: Property
     run: Run
@@ -219,7 +219,7 @@ def _replay_one(
 
 
 def _place(trace: Trace, prop: Property) -> str:
-    """Return where `prop` is stated. An exception of a handler names its own place."""
+    """Return the `path:line` of `prop`; "" if a handler raised, as its error has a location."""
     file = getattr(sys.modules.get(trace.prop.partition(":")[0]), "__file__", None)
     return "" if prop.sort is Sort.NO_RAISE else place_of(prop, Path(file) if file else None)
 

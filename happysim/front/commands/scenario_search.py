@@ -1,4 +1,4 @@
-"""One search of `happysim check`: the properties of a scenario, under one policy."""
+"""`ScenarioSearch`: one search of `happysim check`, for the properties of one scenario."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from happysim.spec.verdict import Verdict
 
 
 class Observer(Protocol):
-    """Receives the events of each turn of a search.
+    """Receives the events of a search, which runs in time slices ("turns").
 
-    `noting` is the copy of the scenario that the turn searches. It records the errors of handlers.
+    `noting` is the copy of the scenario that a turn searches. It records the errors of handlers
+    instead of raising them.
     """
 
     @property
@@ -28,26 +29,26 @@ class Observer(Protocol):
         """True if the user has pressed Ctrl-C outside a search."""
 
     def progress_of(self, search: ScenarioSearch) -> ProgressLog:
-        """Return the progress display for a turn."""
+        """Return the progress display for one time slice of `search`."""
 
     def listener_of(
         self, search: ScenarioSearch, noting: Scenario, progress: ProgressLog
     ) -> SearchListener:
-        """Return the listener for a turn."""
+        """Return the listener for the violations that one time slice of `search` finds."""
 
     def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
-        """Take note of the report of a turn."""
+        """Handle the `report` with which one time slice of `search` has ended."""
 
     def note_interrupt(self) -> None:
-        """Take note of Ctrl-C, so that no more searches start."""
+        """Record that the user has pressed Ctrl-C, so that no more searches start."""
 
     def note_error(self, search: ScenarioSearch, error: Exception) -> None:
-        """Take note of an error that has ended `search`."""
+        """Record the `error` that has ended `search`."""
 
 
 @dataclass
 class ScenarioSearch:
-    """The search of one scenario, which takes turns with the others; see `Pausable`."""
+    """The search of one scenario. It is `Pausable`, so it shares time with the others."""
 
     observer: Observer
     number: int
@@ -71,13 +72,13 @@ class ScenarioSearch:
         return self.report is not None and self.report.stopped == "interrupt"
 
     def key_of(self, prop: Property) -> tuple[int, int]:
-        """Return the place of `prop` in the output. An exception of a handler comes last."""
+        """Return the sort key of `prop` in the output. `no_handler_raises` comes last."""
         place = self.properties.index(prop) if prop in self.properties else len(self.properties)
         return self.number, place
 
     @property
     def policy_note(self) -> str:
-        """The effective policy, if an option has changed it."""
+        """A line that names the search strategy if an option has changed it, and else ""."""
         own = self.scenario.bounds.by
         if self.policy is None or self.policy is own or self.is_of_suite:
             return ""
@@ -87,7 +88,7 @@ class ScenarioSearch:
         return text
 
     def advance(self, seconds: float | None) -> Report | None:
-        """See `Pausable`."""
+        """Search for `seconds`, or to the end if None. Return None after an error or Ctrl-C."""
         if self.observer.is_interrupted:
             return None
         noting = replace(self.scenario, errors={})
@@ -105,7 +106,7 @@ class ScenarioSearch:
         return report
 
     def _explore(self, turn: float | None, progress: SearchListener, noting: Scenario) -> Report:
-        """Search by the chosen policy, and then by the declared one if that has more faults."""
+        """Search with the chosen policy, then with the declared one if that injects more faults."""
         declared = self.scenario.bounds
         options = {**self.budgets, "progress": progress}
         options["seconds"] = self.budgets["seconds"] or declared.seconds

@@ -1,4 +1,4 @@
-"""What a replay shows under each step: its output, and the values of watched expressions."""
+"""Collects what a replay shows under each step: its output and the watched expressions."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Watched(NamedTuple):
 
 @dataclass
 class StepNotes:
-    """By the number of a step, where 0 is the initial state: its output and watched values."""
+    """The output and the watched values of a run, by step number; 0 is the initial state."""
 
     output: dict[int, list[Written]] = field(default_factory=dict)
     watched: dict[int, list[Watched]] = field(default_factory=dict)
@@ -50,7 +50,7 @@ class StepNotes:
         return {step: [line.expandtabs() for line in found[step]] for step in sorted(found)}
 
     def fields(self) -> dict[str, Any]:
-        """Return the fields for `--json`."""
+        """Return the output and the watched values as lists of records for `--json`."""
         return {
             name: [{"step": step, **each._asdict()} for step in sorted(by) for each in by[step]]
             for name, by in (("output", self.output), ("watches", self.watched))
@@ -66,15 +66,16 @@ class _Recorder:
         return self.tap.recording(step, self.stops)
 
     def on_thread(self) -> None:
-        """Do nothing, because the tap applies to all threads."""
+        """Do nothing, because the output of all threads is intercepted already."""
 
 
 def notes_on(
     run: Run, prop: Property, tap: OutputTap, watches: Sequence[str] = (), stops: bool = True
 ) -> StepNotes:
-    """Repeat `run`, which was found while `tap` was entered, and collect its output.
+    """Return the output of each step of `run`, and the values of the expressions `watches`.
 
-    Breakpoints in the user's code are skipped unless `stops`. Raises `DebuggerQuit`.
+    The run is repeated if it produced output while `tap` was active. Breakpoints in the user's code
+    are skipped unless `stops`. Raises `DebuggerQuit`.
     """
     notes = StepNotes()
     if tap.was_used:

@@ -22,9 +22,9 @@ _SIMULATION = ("happysim.sim.runtime.", "happysim.sim.replay.")
 
 
 class OutputTap:
-    """While entered, it mutes handlers, properties and programs, except inside `recording`.
+    """A context manager that intercepts the prints, logs and breakpoints of the user's code.
 
-    `was_used` says whether any of them has printed, logged or reached a breakpoint.
+    They are discarded, except inside `recording`. `was_used` says whether there were any.
     """
 
     def __init__(self) -> None:
@@ -82,7 +82,7 @@ class OutputTap:
 
     @property
     def is_recording(self) -> bool:
-        """Whether the running code is part of a step, and not a program that is being rebuilt."""
+        """Whether the running code belongs to a recorded step, and not to a program's rebuild."""
         return self._step is not None and not getattr(here.sandbox, "is_replayed", False)
 
     @property
@@ -104,7 +104,7 @@ class OutputTap:
         return self._echoes
 
     def passes(self, stream: str, text: str) -> bool:
-        """Record `text` if it is output of a step. Return whether to write it to the terminal."""
+        """Record `text`, written to `stream`, if a step wrote it. Return whether to print it."""
         if not self._applies:
             return True
         self.was_used = True
@@ -143,7 +143,7 @@ def muted() -> Iterator[None]:
 
 
 class _Stream:
-    """Replaces `sys.stdout` or `sys.stderr`."""
+    """Replaces `sys.stdout` or `sys.stderr`, and lets an `OutputTap` filter what is written."""
 
     def __init__(self, tap: OutputTap, name: str, real: TextIO) -> None:
         self._passes, self._name, self._real = tap.passes, name, real

@@ -1,4 +1,4 @@
-"""Repeats a run with exactly one observed call of the user's code for each step."""
+"""Re-executes a run so that a debugger sees exactly one call of the user's code for each step."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.I
 
 
 class Part(enum.Enum):
-    """Which of the user's code runs. A handler may also be a client script."""
+    """The kind of user code that is running. `HANDLER` includes client scripts."""
 
     GUARD = enum.auto()
     HANDLER = enum.auto()
@@ -41,16 +41,17 @@ class Observer(Protocol):
     """Receives a notification whenever the user's code runs."""
 
     def during(self, step: int, part: Part) -> AbstractContextManager[object]:
-        """Return the context of one call. Step 0 leads to the initial state."""
+        """Return a context manager to wrap one call of user code in `step`; 0 is the start."""
 
     def on_thread(self) -> None:
         """Prepare a thread of a program. Called in that thread before it runs the user's code."""
 
 
 class Repetition:
-    """One repetition of `run`, in which `prop` is checked. Its programs live until it is closed.
+    """Re-executes `run` and checks `prop` on it, notifying `observer` of each call of user code.
 
-    `diverged` is the step at which a program behaved differently, with the reason.
+    Its programs stay alive until `close`. `diverged` is the step at which a program behaved
+    differently, with the reason.
     """
 
     def __init__(self, run: Run, prop: Property | None, observer: Observer) -> None:
@@ -60,7 +61,7 @@ class Repetition:
         self._scripts: dict[str, LiveScript] = {}
 
     def repeat(self) -> None:
-        """Take all steps."""
+        """Execute all steps of the run, or those up to the first that diverges."""
         worlds, during = self.run.worlds, self.observer.during
         self._start(worlds[0])
         # A liveness property is checked on the cycle as a whole, and not step by step.
@@ -97,7 +98,7 @@ class Repetition:
                 for answer in state.answers:  # The scenario has taken steps with `after`.
                     process._refusal.run(live.answer, thaw(answer))
             elif state.status != NEW and not is_program(process.kind):
-                with suppress(ProtocolError):  # It reads a clock, so `after` has started it.
+                with suppress(ProtocolError):  # It reads a clock, so only `after` can start it.
                     repeat_handler(process, process.initial(), Event("start"), "", observed)
 
     def _take(self, step: int, choice: Choice) -> None:

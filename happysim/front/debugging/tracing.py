@@ -31,7 +31,10 @@ class NoCodeInStep(HappysimError):
 
 
 class _Tracer:
-    """Calls `event` for the user's frames. It keeps the trace function that preempts threads."""
+    """Calls `event` for trace events in the user's frames, while a run is re-executed.
+
+    It chains to the existing trace function, which preempts threads.
+    """
 
     def __init__(self, run: Run, prop: Property | None, tap: OutputTap) -> None:
         self.run, self.tap, self.step, self.part = run, tap, 0, Part.HANDLER
@@ -88,7 +91,7 @@ class _Tracer:
 
 
 class _Debugger(pdb.Pdb):
-    """A debugger that stops first at a line, and leaves the trace function to `_Tracer`."""
+    """A pdb whose first stop is at a line. `_Tracer` feeds it events instead of `sys.settrace`."""
 
     has_stopped = _continues = False
     # What to print before the next stop.
@@ -122,6 +125,8 @@ class _Debugger(pdb.Pdb):
 
 
 class _Stop(_Tracer):
+    """Opens pdb at the first line of the user's code in the step numbered `first`."""
+
     def __init__(self, run: Run, prop: Property, tap: OutputTap, first: int) -> None:
         super().__init__(run, prop, tap)
         self.first, self._headed = first, -1
@@ -170,7 +175,7 @@ def debug_step(run: Run, prop: Property, tap: OutputTap, step: int) -> None:
 
 
 class _LastFrames(_Tracer):
-    """Keeps the stack of the user's code that has run last, and the last exception in it."""
+    """Records the last stack of the user's code that ran, and the last exception in it."""
 
     frame: FrameType | None = None
     callers: tuple[FrameType, ...] = ()
@@ -184,7 +189,7 @@ class _LastFrames(_Tracer):
         if self.part is Part.PROPERTY and _explains_an_assertion(frame):
             return
         if event == "exception":
-            if self.part is not Part.PROGRAM:  # Its instance knows which exception has ended it.
+            if self.part is not Part.PROGRAM:  # A program's instance records its own exception.
                 self.error = argument[1]
         # A handler or property returns last. In a program, the innermost coroutine is what waits.
         elif event == ("line" if self.part is Part.PROGRAM else "return"):
@@ -213,7 +218,7 @@ def post_mortem(run: Run, prop: Property | None) -> Iterator[TracebackType | Non
 def repeated_failure(
     run: Run, prop: Property | None
 ) -> Iterator[tuple[BaseException | None, TracebackType | None]]:
-    """Like `post_mortem`, but first yield the exception with which the run ends, if any."""
+    """Repeat `run`, and yield its final exception or None, and a traceback as `post_mortem`."""
     with ExitStack() as ends:
         with OutputTap() as tap:
             last = _LastFrames(run, prop, tap)

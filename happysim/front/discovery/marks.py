@@ -35,7 +35,7 @@ class Expectation:
         return f"{what} ({self.reason})" if self.reason else what
 
     def applied(self, result: PropertyResult) -> PropertyResult:
-        """Return `result` adjusted for an expected failure."""
+        """Return `result` as `xfail` changes it: a failure passes, and a pass fails if strict."""
         if result.status is not ResultStatus.PASSED:
             return replace(result, status=ResultStatus.PASSED, text=f"{self}: {result.text}")
         status = ResultStatus.FAILED if self.is_strict else ResultStatus.PASSED

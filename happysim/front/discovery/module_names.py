@@ -1,4 +1,4 @@
-"""Finds out from its source which global names a test module imports, and which its code uses."""
+"""Static analysis of a test module: which global names it imports, and which its code uses."""
 
 from __future__ import annotations
 
@@ -26,24 +26,28 @@ class ModuleNames:
     used: frozenset[str]
 
     def uses(self, name: str, in_class: bool = False) -> bool:
-        """Return whether the module uses `name`. One that looks into its globals may use any."""
+        """Return whether the module uses `name`; with `in_class`, also as an attribute.
+
+        A module that inspects its own globals counts as using every name.
+        """
         if "globals" in self.used or {".modules", "__name__"} <= self.used:
             return True
         return name in self.used or (in_class and f".{name}" in self.used)
 
 
 def names_of(source: str, properties: Container[str]) -> ModuleNames:
-    """Analyse the `source` of a module, in which the names in `properties` are properties.
+    """Return the names that the module `source` imports and uses.
 
-    Functions, classes and statements that bind nothing use the names that they read. A property or
-    a variable uses them only if it is used itself: `big = small.over(...)` alone does not make a
-    use of `small`. `must_break(small)` does, because it says that `small` is broken on purpose.
+    The names in `properties` are properties. Functions, classes and statements that bind nothing
+    use the names that they read. A property or a variable uses them only if it is used itself:
+    `big = small.over(...)` alone is not a use of `small`. `must_break(small)` is, because it says
+    that `small` is broken on purpose.
     """
     imported: set[str] = set()
     reads: dict[str, set[str]] = {}
     waiting = ["pytestmark"]
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # Importing the module has given them once.
+        warnings.simplefilter("ignore")  # Importing the module has already shown them.
         for statement in _statements(_WithoutGenerated().visit(ast.parse(source)).body):
             if isinstance(statement, ast.Import | ast.ImportFrom):
                 imported.update(each.asname or each.name for each in statement.names)

@@ -115,9 +115,8 @@ def properties_in(
 ) -> Iterator[Property]:
     """Yield the properties that `module` defines, in order, each named after its variable.
 
-    Those that have no variable come last, except for the attributes of a class that `is_left_out`.
-
-    Raises `CollectError` for a function whose decorator was given no scenario.
+    Those without a variable come last, except the attributes of a class for which `is_left_out` is
+    true. Raises `CollectError` for a function whose decorator was given no scenario.
     """
     seen: set[int] = set()
     unnamed = unnamed_in(module)
@@ -141,12 +140,15 @@ def properties_in(
 
 
 def named(found: Unnamed) -> Property:
-    """Return a copy of the property under its id."""
+    """Return a copy of the property in `found`, which has no variable, with its generated name."""
     return replace(found.prop, name=found.name, case_of=found.prop, is_in_suite=found.is_in_suite)
 
 
 def members_of(name: str, value: object, module: ModuleType) -> Iterator[Property]:
-    """Yield the properties in a suite, list, tuple or dict that have no variable, by full name."""
+    """Yield the properties inside `value`, the suite, list, tuple or dict in the variable `name`.
+
+    Those that `module` imports, or also keeps in a variable of their own, are skipped.
+    """
     for full_name, each, suite in members_in(name, value):
         if is_imported(each, module) if suite is None else _is_imported_suite(suite, module):
             continue
@@ -168,7 +170,10 @@ def cases_in(module: ModuleType) -> list[Property]:
 
 
 def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
-    """Raise `CollectError` for a bare `@always`, which takes the property for a scenario."""
+    """Raise `CollectError` if `value` comes from `@always` written without a scenario.
+
+    The decorator then takes the function `name` of `module` as its scenario.
+    """
     if _holds_scenario(value, name):
         raise CollectError(
             f"{module.__name__}.{name}: a property needs a scenario; "
@@ -177,7 +182,7 @@ def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
 
 
 def _holds_scenario(value: object, name: str) -> bool:
-    """Return whether `value` is a decorator of ours that was given the scenario `name`."""
+    """Return whether `value` is a property decorator whose scenario is the function `name`."""
     if not isinstance(value, FunctionType) or not str(value.__module__).startswith(DECORATORS):
         return False
     return any(
@@ -189,9 +194,9 @@ def _holds_scenario(value: object, name: str) -> bool:
 
 
 def is_imported(prop: Property, module: ModuleType) -> bool:
-    """Return True if `prop` belongs to another module: that of its function or of its scenario.
+    """Return True if `module` has imported `prop` from the module of its function or scenario.
 
-    A property that `module` creates with `.over(...)` is not imported, even if both are.
+    A property that `module` creates with `.over(...)` is not imported, even if both of those are.
     """
     homes = {prop.module, prop.scenario.function.__module__} - {module.__name__}
     return any(

@@ -19,7 +19,8 @@ _STATES = re.compile(
     rb"|\bhappysim\.(invariants|suites)\b|\b(invariants|suites)\.\w+\s*\("
 )
 _DECORATED = re.compile(rb"^@(always|step_always|reachable|quiescent|eventually)\(", re.MULTILINE)
-# The public name under a property decorator, and a name that is not being defined.
+# `_DECLARED` matches the public name under a property decorator, and `_USED` any name that is not
+# being defined.
 _DECLARED = re.compile(
     rb"^@(?:happysim\.)?(?:always|step_always|reachable|quiescent|eventually\w*|leads_to|recovers"
     rb"|monitor)\(.*?^(?:def|class) (?:_|([A-Za-z]\w*))",
@@ -93,9 +94,10 @@ def files_of(path: Path) -> list[Path]:
 def unused_declarations(
     files: Iterable[Path], project: Sequence[Path]
 ) -> Iterator[tuple[Path, list[str]]]:
-    """Yield each of `files` that declares properties which no file of the `project` mentions again.
+    """Yield each of `files` with the names of its properties that nothing else uses.
 
-    Only functions and classes under a property decorator count. Their names come with the file.
+    Only functions and classes under a property decorator count. A name is used if a file of the
+    `project` mentions it again.
     """
     used: set[bytes] = set()
     for path in sorted(filter(has_name_for_properties, files)):

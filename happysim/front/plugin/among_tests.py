@@ -31,10 +31,10 @@ from happysim.spec.property import Property
 
 @dataclass
 class _Seen:
-    """What a session has found in test modules so far."""
+    """The properties that a pytest session has found in test modules so far."""
 
     names: dict[str, ModuleNames] = field(default_factory=dict)
-    # The id that each property has, or would have if it were not left to the tests.
+    # The test id of each collected property, and of each that was left out because tests use it.
     collected: dict[Property, str] = field(default_factory=dict)
     left: dict[Property, str] = field(default_factory=dict)
 
@@ -76,7 +76,7 @@ def items_in(
         title = name if prop is value else prop.name
         place, wish = f"{parent.nodeid}::{title}", wish_of(prop, parent)
         if wish is None and (prop is value or prop.is_in_suite) and parent.funcnamefilter(name):
-            wish = True  # It has the name of a test.
+            wish = True  # It is named like a test.
         is_foreign = name in names.imported or is_imported(prop, module)
         if wish is False or (wish is None and (is_foreign or name.startswith("_"))):
             continue
@@ -89,7 +89,7 @@ def items_in(
 
 
 def unnamed_items(parent: pytest.Module) -> list[PropertyItem]:
-    """Return the items for the properties of a test module that `items_in` is never shown."""
+    """Return the test items for the properties of the module `parent` that have no variable."""
     seen, items = parent.config.stash.setdefault(_SEEN, _Seen()), list[PropertyItem]()
     for each in unnamed_in(parent.obj):
         if each.holder is not None and each.holder is vars(parent.obj).get(each.variable):

@@ -23,7 +23,7 @@ from happysim.worlds.world import World
 def in_user_code(
     item: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any]
 ) -> Iterator[None]:
-    """Give `call` the traceback of the user's code behind the failure of `item`."""
+    """Temporarily give `call` the traceback of the user's code that made `item` fail."""
     excinfo = call.excinfo
     assert excinfo is not None
     failure = item.stash.get(FAILURE, None)
@@ -50,7 +50,7 @@ def _traceback_of(
 
 
 def _step_that_raised(error: BaseException) -> Run | None:
-    """Return the step of a world that has raised `error`. The cache keeps none of its frames."""
+    """Return the step that raised `error` as a one-step run, to repeat for its stack frames."""
     for frame, _ in traceback.walk_tb(error.__traceback__):
         if frame.f_code is World.take.__code__:
             return Run((frame.f_locals["choice"],), (frame.f_locals["self"],))

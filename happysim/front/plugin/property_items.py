@@ -73,13 +73,13 @@ class PropertyFile(pytest.Module):
         return self.has_tests and is_test_class(kind, self)
 
     def istestfunction(self, obj: object, name: str) -> bool:
-        """See `pytest.Module`."""
+        """Return whether pytest should collect `obj` as a test function. A property is not one."""
         if isinstance(obj, Property):
             return False
         return self.has_tests and super().istestfunction(obj, name)
 
     def istestclass(self, obj: object, name: str) -> bool:
-        """See `pytest.Module`."""
+        """Return whether pytest should collect `obj` as a test class."""
         return self.has_tests and super().istestclass(obj, name)
 
 
@@ -91,7 +91,7 @@ def is_test_class(kind: type, parent: pytest.Module | pytest.Class) -> bool:
 
 
 def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[PropertyItem]:
-    """Yield the items that pytest would make of a test function with the marks of `prop`."""
+    """Yield the test items for `prop` in `parent`: one for each `parametrize` case."""
     stand_in = _stand_in(prop, [*parent.iter_markers("parametrize")])
     of_scenario = set(inspect.signature(stand_in).parameters)
     if not isinstance(parent, PropertyFile):
@@ -118,7 +118,7 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
 
 @contextmanager
 def _replaced(holder: ModuleType | type, name: str, function: Any) -> Iterator[None]:
-    """Let `function` be the attribute `name` of a module or class for the time being."""
+    """Temporarily set the attribute `name` of the module or class `holder` to `function`."""
     before = vars(holder).get(name)
     setattr(holder, name, staticmethod(function) if isinstance(holder, type) else function)
     try:
@@ -131,7 +131,7 @@ def _replaced(holder: ModuleType | type, name: str, function: Any) -> Iterator[N
 
 
 def wish_of(prop: Property, parent: pytest.Collector) -> bool | None:
-    """Return `collect` of the closest mark `happysim` on `prop`, or None if it has no such mark."""
+    """Return the argument `collect` of the closest `happysim` mark of `prop`, or None."""
     own = (getattr(each, "mark", each) for each in prop.pytestmark)
     for mark in (*(each for each in own if each.name == MARK), *parent.iter_markers(MARK)):
         wish = mark.kwargs.get("collect")
@@ -174,7 +174,8 @@ class PropertyItem(pytest.Function):
         callspec = getattr(self, "callspec", None)
         params: dict[str, Any] = {} if callspec is None else callspec.params
         self.arguments = {name: params[name] for name in params if name in of_scenario}
-        # Which case of each other parameter this is. Such cases do not share a search.
+        # The case of each parameter that is not the scenario's. Items that differ in it do not
+        # share a search.
         self.variant = frozenset(
             f"{name}[{callspec.indices[name]}]"
             for name in params
@@ -224,7 +225,10 @@ class PropertyItem(pytest.Function):
         return searches_of(self.session)
 
     def _failure(self, shown: Shown, found: Broken, report: Report) -> str:
-        """Return the text of a counterexample, and once that of a handler's exception beside it."""
+        """Return the text of the counterexample `shown`.
+
+        If a handler also raised in `report`, the scenario's first failing test shows that run too.
+        """
         self.stash[FAILURE] = shown.verdict
         said = [shown.text]
         raised = raised_in(report)

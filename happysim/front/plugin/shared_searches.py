@@ -41,7 +41,7 @@ _Group = tuple[Scenario, list[Property]]
 
 
 class PropertyTest(Protocol):
-    """An item of pytest that is a property."""
+    """The interface of a pytest item that checks a property."""
 
     prop: Property
     arguments: dict[str, Any]
@@ -50,12 +50,12 @@ class PropertyTest(Protocol):
     fixturenames: list[str]
 
     def iter_markers(self, name: str) -> Iterator[pytest.Mark]:
-        """See `pytest.Item`."""
+        """Yield the item's marks that are called `name`, as `pytest.Item` does."""
 
 
 @dataclass(frozen=True)
 class _Turn:
-    """The `Audience` of one turn of a search."""
+    """Forwards the events of one time slice of a search to `shared`; an `Audience`."""
 
     shared: SharedSearches
     noting: Scenario
@@ -75,14 +75,14 @@ class _Turn:
 
 @dataclass(frozen=True)
 class _GroupSearch:
-    """The search for the properties of one scenario; see `Pausable`."""
+    """The search for the properties of one scenario. It is `Pausable`, so it shares time."""
 
     shared: SharedSearches
     scenario: Scenario
     properties: list[Property]
 
     def advance(self, seconds: float | None) -> Report | None:
-        """See `Pausable`. An error is stored in place of the report."""
+        """Search for `seconds`, or to the end if None. On an error, store it and return None."""
         shared, scenario, properties = self.shared, self.scenario, self.properties
         try:
             known = shared.broken_as_before(scenario, properties)
@@ -108,9 +108,9 @@ class _GroupSearch:
     def _explore(
         self, properties: list[Property], turn: float | None, known: dict[Property, Broken]
     ) -> Report:
-        """Search with the scenario's own bounds, and the project's settings for the others.
+        """Search `properties` for `turn` seconds. The scenario's bounds override pytest's settings.
 
-        The `known` violations are announced if the search takes long, as those that it finds are.
+        If the search takes long, the `known` violations are announced like those that it finds.
         """
         shared, declared = self.shared, self.scenario.bounds
         noting = replace(self.scenario, errors={})
@@ -140,7 +140,7 @@ class SharedSearches:
         self.reports: dict[int, Report | Exception] = {}
         self.tracebacks: dict[int, TracebackType | None] = {}
         self.raised: list[Broken] = []
-        # By the identity of a counterexample, which the value keeps alive.
+        # By the `id` of a counterexample. The value holds it too, so that the `id` is not reused.
         self.drawn: dict[int, tuple[Broken, Shown]] = {}
         self.announced: set[Property] = set()
         # The violations whose tests will end the session, because of -x or --maxfail.
@@ -182,7 +182,10 @@ class SharedSearches:
         return report
 
     def _report_before_exit(self, item: PropertyTest) -> Report:
-        """Return the violation of `item` that ends the session; skip a test that comes before."""
+        """Return the report for `item` if `-x` or `--maxfail` is about to end the session.
+
+        If `item` is not among the violations that end it, it is skipped.
+        """
         if (verdict := self.fatal.get(item.prop)) is None:
             first = next(iter(self.fatal)).name
             reason = f"not checked: the session stops at the counterexample of {first}"
@@ -191,7 +194,7 @@ class SharedSearches:
         return Report(item.prop.scenario, verdicts, 0, 0, 0, 0.0, complete=False)
 
     def shown(self, found: Broken, item: PropertyTest, report: Report | None = None) -> Shown:
-        """Shrink, draw and save a counterexample of `item`'s scenario, once."""
+        """Shrink, draw and save `found`, a counterexample for `item`. The result is cached."""
         if id(found) not in self.drawn:
             reporter, has_raised = reporter_of(self.session.config), found.of.sort is Sort.NO_RAISE
             best = reporter.shrunk(
@@ -229,7 +232,7 @@ class SharedSearches:
         return [(item.prop.scenario, [item.prop]), *groups]  # It runs in spite of its marks.
 
     def _groups(self, properties: list[Property]) -> Iterator[tuple[Scenario, list[Property]]]:
-        """Group `properties` by scenario. A scenario with its own policy keeps that kind."""
+        """Group `properties` into searches, each with one scenario and one policy."""
         for scenario, alike, _ in group_by_policy(properties, self.chosen.for_default):
             yield scenario, alike
 
@@ -242,15 +245,16 @@ class SharedSearches:
         return f"{scenario}: by={policy_text(policy)}"
 
     def announce_all(self, properties: Sequence[Property], report: Report) -> None:
-        """Announce the violations in a `report` on `properties`."""
+        """Announce each violation in `report`, the report of a search for `properties`."""
         for prop, verdict in report.verdicts.items():
             if isinstance(verdict, Broken) and verdict.schedule is not None:
                 self.announce(properties, prop, verdict)
 
     def announce(self, properties: Sequence[Property], prop: Property, verdict: Broken) -> None:
-        """Show a violation whose test waits for a search. Only the session's first is drawn.
+        """Print the violation `verdict` of `prop` early, while its test waits for a search.
 
-        A handler's exception fails all `properties` of its scenario.
+        Only the first in a session is drawn. An exception in a handler fails all `properties` of
+        its scenario.
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
         failing = [
@@ -321,12 +325,12 @@ def _is_property_test(item: object) -> TypeGuard[PropertyTest]:
 
 
 def _fixtures(item: PropertyTest) -> frozenset[str]:
-    """Return the fixtures and variant of `item`. Only items that agree in these share a search."""
+    """Return the fixtures and parameter cases of `item`, which must match to share a search."""
     return frozenset(item.fixturenames) - {*item.arguments} | item.variant
 
 
 def _may_fail(item: PropertyTest) -> bool:
-    """Return whether a violation may be what `item` expects."""
+    """Return whether `item` expects a violation, by `must_break` or `xfail`."""
     return item.prop.must_break or any(True for _ in item.iter_markers("xfail"))
 
 

@@ -31,7 +31,7 @@ def reporter_of(config: pytest.Config) -> Reporter:
 
 
 def has_terminal(config: pytest.Config) -> bool:
-    """Return whether the user sees what is written while a test runs; not so under xdist."""
+    """Return whether output reaches the user while a test runs. On an xdist worker it does not."""
     is_worker = hasattr(config, "workerinput")
     return not is_worker and config.pluginmanager.has_plugin("terminalreporter")
 
@@ -55,14 +55,14 @@ def _write(config: pytest.Config, text: str) -> None:
 
 
 def exit_if_interrupted(config: pytest.Config, text: str) -> None:
-    """End the session with `text`, the best counterexample so far, if Ctrl-C ended shrinking."""
+    """If Ctrl-C interrupted shrinking, print the counterexample `text` and stop pytest."""
     if reporter_of(config).is_interrupted:
         _write(config, text)
         pytest.exit("interrupted while shrinking a counterexample", pytest.ExitCode.INTERRUPTED)
 
 
 def summarize(terminal: Any, reports: Sequence[Any]) -> None:
-    """Print the rows of `reports`: all with -v, and else the passes that have a warning."""
+    """Print the verdicts of `reports`: all with -v, and else only the passes with a warning."""
     reporter = reporter_of(terminal.config)
     screen = replace(reporter.screen, has_color=terminal.hasmarkup)
     rows = [_with_marks(Row.loads(r.happysim_row), r) for r in reports if r.happysim_row]

@@ -90,7 +90,7 @@ class TraceItem(pytest.Item):
         self.add_report_section("call", "evidence", evidence_of(replayed))
 
     def _replay_in_host(self) -> None:
-        """Use another process, because the host sets up its own fixtures and servers."""
+        """Replay the trace of a test or of `happysim try` in a subprocess, which sets it up."""
         command = [sys.executable, "-m", "happysim", "replay", *replay_options(self.config)]
         done = subprocess.run(
             [*command, short_path(self.path)],

@@ -24,7 +24,7 @@ _NAMES_MAX = 3
 def pytest_collect_file(
     file_path: Path, parent: pytest.Collector
 ) -> Generator[None, list[Any], list[Any]]:
-    """Note each Python file that pytest comes across, and whether it is collected."""
+    """Record each Python file that pytest visits, and whether it is collected."""
     collectors = yield
     if file_path.suffix == ".py":
         is_module = any(isinstance(each, pytest.Module) for each in collectors)
@@ -36,7 +36,7 @@ def pytest_collect_file(
 def pytest_make_collect_report(
     collector: pytest.Collector,
 ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
-    """Add the properties of a test module that none of its variables shows."""
+    """Add test items for the properties of a test module that are not in any variable."""
     report = yield
     declarations = sys.modules.get("happysim.spec.declarations.records")
     if not (declarations and report.passed and type(collector) is pytest.Module):
@@ -86,12 +86,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
-    """Take the lines from a worker of xdist."""
+    """Receive the warnings about unchecked properties from the xdist worker `node`."""
     if lines := getattr(node, "workeroutput", {}).get("happysim_unchecked"):
         node.config.stash[_LINES] = lines
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Print what was left unchecked."""
+    """Print a warning for each property that was not checked or not collected."""
     for line in () if config.getoption("collectonly") else config.stash.get(_LINES, []):
         terminalreporter.line(f"happysim: warning: {line}")

@@ -20,7 +20,7 @@ from happysim.front.discovery.source_files import (
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 
-# A worker runs a test once it knows the next one, so fewer would keep it waiting.
+# An xdist worker starts a test only once it knows the next one, so it needs at least two.
 _TESTS_MIN = 2
 
 

@@ -103,7 +103,7 @@ def save_trace(verdict: Broken | Holds, folder: Path, options: str = "") -> str:
 def saved_trace(
     verdict: Broken | Holds, folder: Path, options: str = ""
 ) -> tuple[Path | None, str]:
-    """Like `save_trace`, but also return the file; None if nothing was saved."""
+    """Save the trace of `verdict` in `folder`. Return its file or None, and the text to print."""
     if verdict.schedule is None:
         return None, ""
     try:

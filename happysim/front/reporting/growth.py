@@ -76,7 +76,7 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
 
 
 def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
-    """Yield each process with its local states, nearest first, except those of random runs."""
+    """Yield each process with its local states in the order found, except by random runs."""
     for slot, process in enumerate(tables.processes):
         is_node = isinstance(process, NodeProcess)
         yield (
@@ -140,7 +140,7 @@ def _measure(value: Any) -> tuple[int, bool]:
 
 
 def _grows(sizes: list[int]) -> bool:
-    """Return True if the maximum of each part of `sizes` exceeds that of the previous part."""
+    """Return True if `sizes` keep growing: each quarter has a higher maximum than the last."""
     if len(sizes) < _STATES_MIN:
         return False
     part = len(sizes) // _PARTS
@@ -149,5 +149,5 @@ def _grows(sizes: list[int]) -> bool:
 
 
 def _bound(most: int) -> int:
-    """Return a bound that is large enough to find bugs, and small enough to search exhaustively."""
+    """Suggest a bound for a value that has reached `most`, small enough to search exhaustively."""
     return max(2, min(most // _PARTS, 5))

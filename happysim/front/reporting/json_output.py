@@ -114,7 +114,7 @@ def verdict_record(
     reason: str = "",
     notes: Iterable[str] = (),
 ) -> Fields:
-    """Return the `verdict` of a result. It is `exhaustive` if no bound cut the search short."""
+    """Return the JSON object `verdict` of a result. `exhaustive` means that no bound applied."""
     return {
         "kind": kind,
         "exhaustive": exhaustive,
@@ -125,7 +125,7 @@ def verdict_record(
 
 
 def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
-    """Return the `verdict` of a result for `verdict`, with further `notes`."""
+    """Convert `verdict` to the JSON object `verdict` of a result, adding `notes`."""
     notes = (*verdict.notes, *notes)
     if isinstance(verdict, Holds):
         # A search ends at its first witness.
@@ -150,7 +150,7 @@ def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
 
 
 def run_fields(run: Run, start: str = "") -> Fields:
-    """Return the `run` of a result. `start` is the name of its initial state."""
+    """Convert `run` to the JSON object `run` of a result. `start` names its initial state."""
     return {
         "start": start or None,
         "steps": step_records(run),
@@ -159,7 +159,7 @@ def run_fields(run: Run, start: str = "") -> Fields:
 
 
 def run_of_verdict(verdict: Verdict) -> Fields | None:
-    """Return the `run` of a result: the counterexample or witness of `verdict`, if it has one."""
+    """Return the counterexample or witness of `verdict` as a JSON object, or None."""
     if isinstance(verdict, Broken | Holds) and verdict.schedule is not None:
         return run_fields(run_of(verdict), verdict.start)
     return None

@@ -1,4 +1,4 @@
-"""Finds the file and line that state a property."""
+"""Finds the file and line at which a property is defined."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _VARIABLE = re.compile(r"\w*")
 
 
 def place_of(prop: Property, file: Path | None = None) -> str:
-    """Return `path:line` of `prop`, which `file` states; by default, its function's module does."""
+    """Return the `path:line` of `prop` in `file`, by default the file of its function."""
     if file is None:
         name = getattr(sys.modules.get(prop.module), "__file__", None)
         if name is None:

@@ -23,7 +23,7 @@ _FIRST_SECONDS = 5.0
 
 
 class ProgressLog:
-    """Writes a line after 5 seconds, 10, 20 and so on, for an output that keeps each line."""
+    """Logs progress after 5 seconds, 10, 20 and so on, for output that cannot be overwritten."""
 
     def __init__(self, title: str, write: Callable[[str], None]) -> None:
         self.title, self.write = plain(title), write
@@ -37,7 +37,7 @@ class ProgressLog:
         pass
 
     def __call__(self, counts: Exploration) -> None:
-        """Show how far a search is."""
+        """Show the `counts` of a running search: states, speed, depth and memory."""
 
         def describe(seconds: float) -> str:
             return (
@@ -48,7 +48,7 @@ class ProgressLog:
         self.update(describe)
 
     def update(self, describe: Callable[[float], str]) -> None:
-        """Show what `describe` returns for the seconds so far, if it is time for that."""
+        """Log `describe(seconds elapsed)` if the next line is due."""
         seconds = time.perf_counter() - self.began
         if seconds >= self.next:
             self.next = 2 * seconds
@@ -56,12 +56,12 @@ class ProgressLog:
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """Make room for other output."""
+        """Suspend the progress display, so that other output can be printed."""
         yield
 
 
 class Progress(ProgressLog):
-    """A line that is updated in place. If `console` is not a terminal, a log on stderr."""
+    """Shows progress in one line that is updated in place; without a terminal, logs to stderr."""
 
     def __init__(self, console: Console, title: str) -> None:
         super().__init__(title, lambda text: print(plain(text), file=sys.stderr, flush=True))
@@ -83,7 +83,7 @@ class Progress(ProgressLog):
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """See `ProgressLog`."""
+        """Remove the live line while other output is printed."""
         if not self.live.is_started:
             yield
             return
@@ -94,7 +94,7 @@ class Progress(ProgressLog):
             self.live.start(refresh=True)
 
     def update(self, describe: Callable[[float], str]) -> None:
-        """See `ProgressLog`."""
+        """Redraw the live line with `describe(seconds elapsed)`, at most five times a second."""
         if self.status is None:
             super().update(describe)
             return

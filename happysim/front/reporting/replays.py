@@ -1,4 +1,4 @@
-"""Describes the result of a replay: its verdict, and what a pass rests on."""
+"""Describes the result of a replay: its verdict, and the evidence behind a pass."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ def summary_of(replayed: Replayed) -> str:
 
 
 def details_of(replayed: Replayed) -> list[str]:
-    """Return the lines below the summary: what has changed, and what a pass rests on."""
+    """Return the lines below a replay's summary: how it diverged, and what else was searched."""
     evidence = "" if replayed.broken else evidence_of(replayed)
     return [line for line in (replayed.drift, replayed.stale, evidence) if line]
 
 
 def evidence_of(replayed: Replayed) -> str:
-    """Say how well the schedule was followed, and what else was searched without a result."""
+    """Describe how closely `replayed` followed its trace, and what else was searched."""
     searched, scenario = replayed.searched, replayed.searched.scenario
     followed = "followed exactly" if replayed.exact else "followed, but its states differ"
     if replayed.missing:

@@ -25,7 +25,7 @@ _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counter
 
 
 class Shown(NamedTuple):
-    """A verdict with the `text` of its run, the file of its trace, or why that is `unsaved`."""
+    """A drawn verdict: the `text` of its run, and its saved `trace` or why it is `unsaved`."""
 
     verdict: Broken | Holds
     text: str
@@ -53,7 +53,7 @@ class Reporter:
             self.has_written = True
 
     def announce(self, verdict: Broken, then: str) -> None:
-        """Say that a counterexample was found, and what happens `then`."""
+        """Print at once that the counterexample `verdict` was found; `then` says what follows."""
         steps = count_of(len(verdict.schedule or ()), "step")
         self.write(self.screen.wrapped(f"{verdict.of.name}: violated in {steps}; {then}", 0, "red"))
 
@@ -74,7 +74,7 @@ class Reporter:
                     return shrink_and_prove(verdict, best.append, seconds)
         except KeyboardInterrupt:
             self.is_interrupted = True
-        # Shrinking moves faults, so the original's course does not fit a shorter run.
+        # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
         course = None if best[1:] else verdict.course
         return replace(
             verdict, schedule=best[-1], course=course, notes=(*verdict.notes, _INTERRUPTED)

@@ -29,7 +29,8 @@ class ResultStatus(enum.Enum):
 class PropertyResult:
     """A property, its verdict, and the resulting status.
 
-    It `is_rejected` if it would pass but for strict mode, and `is_marked` by an `xfail`.
+    `is_rejected` is true if only strict mode keeps it from passing, and `is_marked` if it has an
+    `xfail` mark.
     """
 
     prop: Property
@@ -41,7 +42,7 @@ class PropertyResult:
 
 
 def is_clean_sample(result: PropertyResult, report: Report) -> bool:
-    """Return whether `result` passes although random runs cannot decide it."""
+    """Return whether `result` passes on random runs alone, which found no violation."""
     is_sample = report.runs > 0 or report.stopped == "runs"
     return result.status is ResultStatus.PASSED and result.verdict.unknown and is_sample
 
@@ -60,7 +61,7 @@ def raised_in(report: Report) -> Broken | None:
 
 
 def with_approximations(verdict: _Verdict, report: Report) -> _Verdict:
-    """Return a violation with the approximations of `report`, because one may have caused it."""
+    """Add the approximation notes of `report` to a violation, because one may have caused it."""
     notes = [note for note in report.notes if note.kind is NoteKind.APPROXIMATION]
     return replace(verdict, notes=(*verdict.notes, *notes)) if notes and verdict.broken else verdict
 

@@ -1,4 +1,4 @@
-"""Row: what a reporter shows of one verdict, as data that also passes between xdist workers."""
+"""`Row`: one verdict as a reporter prints it. It converts to JSON, for xdist workers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _BOUNDS_MAX = 36
 
 @dataclass(frozen=True)
 class Row:
-    """One verdict.
+    """The texts that are printed for one verdict.
 
     Attributes:
         home: The file, or other heading, that it is listed under.
@@ -40,7 +40,7 @@ class Row:
 
     @property
     def has_warning(self) -> bool:
-        """True if a note says that this checked less than it seems to."""
+        """True if one of its notes warns that less was checked than the verdict suggests."""
         return any(is_warning(note) for note in (*self.own, *self.shared))
 
     def dumps(self) -> str:
@@ -85,7 +85,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
 
 
 def outcome_of(result: PropertyResult, report: Report) -> Outcome:
-    """Return how `result` is counted."""
+    """Return the category in which the totals count `result`."""
     if result.status is not ResultStatus.PASSED:
         return Outcome.FAILED if result.status is ResultStatus.FAILED else Outcome.INCONCLUSIVE
     if not result.verdict.unknown:
@@ -119,7 +119,7 @@ def _headline(result: PropertyResult, report: Report) -> str:
 
 
 def _qualifications(verdict: Verdict) -> list[Note]:
-    """Return what the text of a `Holds` says beyond its headline."""
+    """Return notes on the assumptions, reductions and deadlocks of a `Holds` verdict."""
     if not isinstance(verdict, Holds):
         return []
     notes = [*as_notes(filter(None, [verdict.assumed]), NoteKind.ASSUMPTION)]

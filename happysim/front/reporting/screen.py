@@ -1,4 +1,4 @@
-"""Screen: where a reporter writes, be it a console or the terminal of pytest."""
+"""`Screen`: the output of a reporter, which is a console or pytest's terminal."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _WIDTH_MIN = 20
 
 @dataclass(frozen=True)
 class Screen:
-    """An output and what it can show.
+    """An output stream with its capabilities: width, Unicode and color.
 
     Attributes:
         write: Prints some lines as they are, so a user's text must go through `styled` first.

@@ -11,28 +11,28 @@ from happysim.kernel.contract import Exploration
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Verdict
 
-# The seconds that a violation waits for its search to end. Most searches do, and then the order of
-# the output does not depend on the speed of the machine.
+# The seconds for which a violation is held back while its search goes on. Most searches end sooner,
+# and then the order of the output does not depend on the speed of the machine.
 PATIENCE = 1.5
-# The seconds after which a search says why it does not end, if that can be seen.
+# The seconds after which a search reports a part of the state that keeps growing.
 GROWTH_AFTER = 5.0
 
 
 class Audience(Protocol):
-    """What a `SearchListener` reports to."""
+    """Receives the violations that a `SearchListener` sees, and explains state growth to it."""
 
     def violated(self, prop: Property, verdict: Broken) -> None:
-        """Take a counterexample of a search that goes on. `KeyboardInterrupt` ends the search."""
+        """Report `verdict`, found while the search goes on. `KeyboardInterrupt` stops it."""
 
     def growth(self) -> str:
-        """Return why the search does not end, unless that is unknown or has been returned."""
+        """Describe the part of the state that keeps growing; "" if none or already reported."""
 
 
 class SearchListener:
-    """The `progress` argument of `explore`."""
+    """The `progress` callback of `explore`: shows progress, and reports violations early."""
 
     def __init__(self, progress: ProgressLog, audience: Audience, began: float | None = None):
-        """`began` is the time from which `PATIENCE` counts, by default now."""
+        """Report to `audience`. `PATIENCE` counts from the time `began`, by default now."""
         self.progress, self.audience = progress, audience
         self.began = progress.began if began is None else began
         self.next_look = GROWTH_AFTER
@@ -53,6 +53,6 @@ class SearchListener:
                     self.audience.violated(prop, verdict)
 
     def found(self, prop: Property, verdict: Callable[[], Verdict]) -> None:
-        """See `explore`."""
+        """Queue a violation of `prop` that the search has found; `verdict` builds its run."""
         if not (prop.must_break or prop.sort is Sort.REACHABLE):
             self.waiting.append((prop, verdict))

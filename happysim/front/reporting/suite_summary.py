@@ -53,14 +53,17 @@ class _Suite:
 
 
 class SuiteSummary:
-    """The members of suites, folded by invariant and by scenario, or by its kind if `is_brief`."""
+    """Summarizes the properties of suites, with a line for each invariant and each scenario.
+
+    With `is_brief`, scenarios that were explored in the same way share a line.
+    """
 
     def __init__(self, is_brief: bool) -> None:
         self.is_brief = is_brief
         self.suites: dict[str, _Suite] = defaultdict(_Suite)
 
     def add(self, row: Row, result: PropertyResult, report: Report) -> None:
-        """Add a member of a suite."""
+        """Add the `result` of one property of a suite, from the search with this `report`."""
         name = invariant_of(result.prop.name)
         variable, _, invariant = name.rpartition(".")
         suite = self.suites[f"{row.home}::{variable}"]
@@ -70,7 +73,7 @@ class SuiteSummary:
             suite.scenarios[scenario] = _explored(result, report)
 
     def show(self, reporter: Reporter) -> None:
-        """Print each suite."""
+        """Print the summary of each suite through `reporter`."""
         screen = reporter.screen
         for title, suite in self.suites.items():
             invariants = []

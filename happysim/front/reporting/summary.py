@@ -16,15 +16,19 @@ from happysim.spec.verdict import Holds
 
 
 class Summary:
-    """All rows of a check. Plain passes are folded if they are in a suite, or with `by_file`."""
+    """Collects all verdicts of a check, and prints their summary.
+
+    A pass without a warning is only counted, not listed, if it belongs to a suite or `by_file` is
+    set.
+    """
 
     def __init__(self, by_file: bool) -> None:
         self.by_file = by_file
         self.rows: list[Row] = []
         self.listed: list[Row] = []
         self.suites = SuiteSummary(is_brief=by_file)
-        # By file, but for the members of suites: the rows, how many hold only within a bound, and
-        # the reports.
+        # By file, except for suites: the rows, how many of them hold only within a bound, and the
+        # reports.
         self.files: dict[str, list[Row]] = defaultdict(list)
         self.bounded: dict[str, int] = defaultdict(int)
         self.reports: dict[str, list[Report]] = defaultdict(list)
@@ -51,7 +55,8 @@ class Summary:
                 listed.append(row)
         for home in {row.home for row, result in results if not result.prop.is_in_suite}:
             self.reports[home].append(report)
-        # The rows that share the scenario's notes stand together, so that those are given once.
+        # Rows that share their scenario's notes are listed together, so that the notes are printed
+        # once.
         self.listed += sorted(listed, key=lambda row: not row.shared)
 
     def show(self, reporter: Reporter) -> None:

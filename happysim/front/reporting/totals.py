@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 
 class Outcome(enum.Enum):
-    """How a property, trace or trial is counted. The value is its words in the totals."""
+    """The category in which a property, trace or trial is counted. The value is its label."""
 
     PASSED = "passed"
     FAILED = "failed"

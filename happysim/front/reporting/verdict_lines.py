@@ -11,13 +11,13 @@ from happysim.front.reporting.screen import Screen
 from happysim.model.note import Note, NoteKind
 
 COLUMNS = 80
-# The lines that the assumptions of a verdict may take, unless all are asked for.
+# The most lines that the assumptions of a verdict take without -v.
 _ASSUMPTION_LINES = 2
 _INDENT = 4
 
 
 def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False) -> Iterator[str]:
-    """Yield the lines of `rows`. Notes that neighbors share are given once, below the last."""
+    """Yield the printed lines of `rows`. Notes that adjacent rows share follow the last one."""
     for home, in_home in groupby(rows, lambda row: row.home):
         listed = [*in_home]
         yield screen.styled(home, "bold")
@@ -38,7 +38,10 @@ def _width(screen: Screen) -> int:
 
 
 def name_width_of(pairs: Iterable[tuple[str, str]], screen: Screen) -> int:
-    """Return the widest first column that leaves room for each text that fits beside its name."""
+    """Return the width of the name column for `pairs` of a name and a text, on `screen`.
+
+    Pairs that do not fit into one line are ignored.
+    """
     room = _width(screen) - _INDENT
     sizes = [(len(plain(name)), len(plain(text))) for name, text in pairs]
     fitting = [(name, text) for name, text in sizes if name + text <= room]
@@ -49,7 +52,7 @@ def name_width_of(pairs: Iterable[tuple[str, str]], screen: Screen) -> int:
 def named_lines(
     name: str, text: str, name_width: int, screen: Screen, style: str, counts: Sequence[str] = ()
 ) -> list[str]:
-    """Return `text` beside `name`, or else below it, with the first of `counts` that fits."""
+    """Lay out `text` beside `name`, or else below it, with the first of `counts` that fits."""
     width, lines = _width(screen), []
     start = f"  {plain(name):{name_width}}  "
     if len(start) + len(text) > width:

@@ -59,7 +59,7 @@ class _Finding(NamedTuple):
 
 
 class Explored:
-    """A scenario being explored, with the properties to check and the folder for traces."""
+    """Answers the explorer's requests about a scenario: show a path, search on, or save it."""
 
     def __init__(self, subject: Subject, folder: Path, seconds: float) -> None:
         scenario, properties, self.start, self.path = subject

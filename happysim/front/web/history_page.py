@@ -26,7 +26,10 @@ def save_history_page(
 def history_data(
     found: FileHistory, verdict: str, part: MinimalViolation | None, title: str
 ) -> dict[str, Any]:
-    """Return the page's data. A call is its lane, start, end or null, text, mark and location."""
+    """Return the data from which the page draws the history `found`.
+
+    Each call is a list: its lane, start, end or null, text, mark and location in the file.
+    """
     names = {} if part is None else marks(part, "×")  # noqa: RUF001
     lanes = list(dict.fromkeys(call.client for call in found.calls))
     places = {name: at for at, name in enumerate(lanes)}

@@ -122,7 +122,7 @@ def lasso_data(run: Run) -> dict[str, int] | None:
 
 
 def _lines(world: World) -> Iterator[tuple[str, _Cell]]:
-    """Yield each line of `world` with its cell. The remaining fault budgets get their names."""
+    """Yield each line of the text of `world`, with its node, field and value for the table."""
     # Several programs are one node, which keeps the tasks of each in a field of its own.
     programs = {
         (node.name, f"{prefix}_tasks"): (name, "tasks")
@@ -140,7 +140,7 @@ def _lines(world: World) -> Iterator[tuple[str, _Cell]]:
 
 
 def _edits(run: Run, number: int) -> list[_Cell]:
-    """Return the changes of step `number` that concern only a part of a field."""
+    """Return the changes that step `number` of `run` made inside a field, such as to one key."""
     if number == len(run.worlds):
         return []
     return [

@@ -1,4 +1,4 @@
-"""Which nodes run programs, today and in traces that earlier releases saved."""
+"""Finds the nodes that run programs, and adapts a scenario to traces of earlier releases."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _OF_ONE_NODE = re.compile(r"fire (\S+) next( choosing .*)?")
 
 
 def programs_of(world: World) -> frozenset[str]:
-    """Return the names of the nodes whose timer stands for the next event of a program."""
+    """Return the names of the nodes in `world` that run a program; its events are their timer."""
     nodes = [each for each in world.tables.processes if isinstance(each, NodeProcess)]
     return frozenset(each.name for each in nodes if is_searched_program(each.kind))
 

@@ -27,7 +27,7 @@ def latest_readings(schedule: Iterable[Choice]) -> Iterator[str]:
 def find_with_extra_reads(
     world: World, choice: Choice, latest: str
 ) -> tuple[Choice, int, Move | int] | None:
-    """Find `choice` as `lookup.find` does, adding readings of `latest` until it has enough."""
+    """Look up `choice` in `world`, appending the clock reading `latest` until it is enabled."""
     for extra in range(_EXTRA_READS_MAX + 1):
         readings = [*filter(None, [choice.reading]), *[latest] * extra]
         if found := find(world, replace(choice, reading=", ".join(readings))):

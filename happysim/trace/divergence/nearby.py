@@ -32,10 +32,11 @@ from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
-# Costs of edits, in the unit of `Matcher.distance`. `_RUN_ON` is that of the only possible event,
-# and of one event after the end of the schedule, so that runs reach their end.
+# The costs of edits, in the unit of `Matcher.distance`. `_RUN_ON` is the cost of the only enabled
+# event, and of one event after the end of the schedule; it is low so that runs reach their end.
 _RUN_ON, _INSERT, _SKIP, _INSERT_FAULT, _MATCH_REWARD = 4, 80, 100, 160, 240
-# A property of whole runs is evaluated from the start of each candidate, so on only so many.
+# A property of whole runs is evaluated from the start of each candidate, so their number is
+# limited.
 _WHOLE_RUNS_MAX, _LASSOS_MAX = 200, 20
 
 _Enabled = tuple[Choice, int, Move | int]
@@ -43,7 +44,11 @@ _Enabled = tuple[Choice, int, Move | int]
 
 @dataclass(slots=True)
 class _State:
-    """`world` is the one before `step`, until the state is visited; a skip has no `step`."""
+    """A node of the search: a `position` in the saved schedule, reached by `step` from `parent`.
+
+    `step` is None if a saved step was skipped. `world` is the state before `step` until the node is
+    visited, and then the state after it.
+    """
 
     parent: _State | None
     world: World
@@ -66,8 +71,9 @@ class _State:
 class NearbySearch:
     """Searches from `world` for a run near `trace` that violates `prop`, or reaches it.
 
-    With `any_failure`, a handler that raises and a deadlocked program count too. A trace from a
-    simulation has no fault budgets and no clock here to rule out a choice, so none is inserted.
+    With `any_failure`, a handler that raises and a deadlocked program count too. No choice is
+    inserted into a trace from a simulation, because this search has no fault budget or clock to
+    rule one out.
     """
 
     def __init__(self, trace: Trace, prop: Property, world: World, any_failure: bool) -> None:
@@ -95,7 +101,7 @@ class NearbySearch:
         return len(self._worlds)
 
     def run(self, states_max: int) -> tuple[Property, Run] | None:
-        """Go on until `states_max` states are visited. Return a violated property and its run."""
+        """Search until `states_max` states are visited. Return a violated property and its run."""
         while len(self._seen) < states_max and self._whole_runs_left:
             queue = self._queues[len(self._seen) % 2]
             if not queue:
@@ -181,7 +187,7 @@ class NearbySearch:
                 add(step, 0, _RUN_ON if step is default else cost)
 
     def _default(self, state: _State, enabled: list[tuple[_Enabled, Action]]) -> _Enabled | None:
-        """Return the step by which the run goes on if the schedule says nothing."""
+        """Pick from `enabled` the step that continues the run if no saved step applies."""
         events: dict[tuple[str, str, str], _Enabled] = {}
         is_over = state.position == len(self._steps)
         for step, action in enabled:

@@ -4,7 +4,8 @@ A protocol may gain a field at any time, and users' traces of its variants must 
 other fields, the messages and the faults must still match the trace.
 
 A trace of version 1 names every field of the initial state. A later one has two checksums of the
-fields that it omits. The new fields are those whose removal restores the sums: see `first_world`.
+fields that it omits. The new fields are those whose removal restores the sums: see
+`file/initial_state.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ from happysim.trace.file.initial_state import PRIME, Field, checksum, fields_of,
 from happysim.worlds.texts import state_texts
 from happysim.worlds.world import World
 
-# Meet in the middle: subsets of this size find twice as many new fields. More would take too long.
+# Meet in the middle: two subsets of this size find up to twice as many new fields. Larger ones
+# would take too long.
 _HALF = 3
 
 _Sums = tuple[int, int]

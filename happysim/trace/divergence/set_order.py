@@ -29,7 +29,7 @@ def advice_on(was: str | None, now: str | None) -> str:
 
 
 def advice_on_first(trace: Trace, world: World) -> str:
-    """Do the same for the initial state of `trace` and the current one, `world`."""
+    """Return `ADVICE` if `world` differs from the initial state of `trace` only in order."""
     now = [(each.name, each.text) for each in fields_of(world) if not each.is_default]
     was = list(trace.first.changed)
     if was == now or _fields(was) != _fields(now):

@@ -1,4 +1,4 @@
-"""Matches the steps of a trace with the choices that are enabled today.
+"""Matches the steps of a trace with the choices that the current code enables.
 
 A step is identified by its kind, its processes and the class of its message or the name of its
 timer or action. The event of a program is identified by its program and its position among the
@@ -23,16 +23,17 @@ from happysim.trace.divergence.stale_names import stale_name
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
-# Distances add up from these. Only their ratios matter.
+# A distance is a sum of these costs. Only their ratios matter.
 _OTHER_TEXT, _ALL_TOKENS_LOST, _OTHER_DRAWS, _OTHER_SENDER, _OTHER_POSITION = 1, 60, 10, 10, 4
 _TOKEN = re.compile(r"\w+(?:\.\d+)?")
 
 
 class Action(NamedTuple):
-    """A choice as data to compare. `name` is that of its message class, timer or action.
+    """A choice, split into the parts that are compared with a saved step.
 
-    `draws` is what else happens in the step, such as its handler's random choices.
-    For the event of a program, `name` is empty and `position` is its index among pending events.
+    `name` is that of its message class, timer or action, and `draws` the rest of its text, such as
+    its handler's random choices. For the event of a program, `name` is empty and `position` is its
+    index among the pending events.
     """
 
     kind: Kind
@@ -54,7 +55,7 @@ class SavedStep(NamedTuple):
 
 
 def action_of(choice: Choice, events: Sequence[str] | None) -> Action:
-    """Describe `choice`. If it is a step of a program, `events` are the pending ones."""
+    """Split `choice` for comparison. For a step of a program, `events` are its pending events."""
     if events is None:
         what = choice.what.partition(" ")[2] if choice.kind is Kind.INVOKE else choice.what
         name = "" if choice.kind is Kind.PARTITION else re.split(r"[( ]", what, maxsplit=1)[0]
@@ -67,7 +68,10 @@ def action_of(choice: Choice, events: Sequence[str] | None) -> Action:
 
 
 def saved_steps(trace: Trace, world: World) -> Iterator[SavedStep]:
-    """Yield the steps of `trace` that exist without time. `world` is today's initial state."""
+    """Yield the steps of `trace`, without the faults that exist only in virtual time.
+
+    `world` is the current initial state.
+    """
     programs = programs_of(world)
     pending: dict[str, tuple[str, ...]] = {name: tuple(world[name].options) for name in programs}
     for step in trace.steps:
@@ -87,7 +91,10 @@ def saved_steps(trace: Trace, world: World) -> Iterator[SavedStep]:
 
 
 class Matcher:
-    """Measures how far today's actions are from the saved steps; `processes` are today's."""
+    """Measures how far an enabled choice is from the saved `steps`.
+
+    `processes` are the names that exist in the current scenario.
+    """
 
     def __init__(self, steps: Sequence[SavedStep], processes: Collection[str]) -> None:
         self._steps, self._processes = steps, processes

@@ -35,7 +35,7 @@ def dot(graph: StateGraph) -> str:
 
 
 def description(graph: StateGraph) -> list[str]:
-    """Return the size of `graph`, and a line for each thing that it does not show."""
+    """Return lines that give the size of `graph`, and say what its drawing leaves out."""
     states, edges = len(graph.states), len(graph.edges)
     lines = [f"{states:,} state{'s' * (states != 1)}, {edges:,} transition{'s' * (edges != 1)}"]
     if graph.is_truncated:

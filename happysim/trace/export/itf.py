@@ -171,7 +171,10 @@ def _composite(frozen: tuple[Any, ...]) -> Any:
 
 
 def _contents(kind: type, parts: list[Any]) -> Any:
-    """Return the value of a variant: a string or a record, the two that all readers accept."""
+    """Return the payload of an ITF variant for a frozen value of class `kind` with `parts`.
+
+    It is a string or a record, because all readers accept those.
+    """
     if kind is float:
         return repr(float.fromhex(parts[0]))
     if kind is bytearray:
@@ -188,7 +191,7 @@ def _contents(kind: type, parts: list[Any]) -> Any:
 
 
 def _record(fields: Iterable[tuple[str, Frozen]]) -> dict[str, Any]:
-    """Return a record, or a map if a reader would reject a name or take it for a variant's."""
+    """Return `fields` as an ITF record, or as a map if a reader would misread one of the names."""
     record = {name: value_of(each) for name, each in fields}
     if any(name == "tag" or name.startswith("_") or keyword.iskeyword(name) for name in record):
         return {"#map": [list(pair) for pair in record.items()]}

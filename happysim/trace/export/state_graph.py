@@ -20,10 +20,10 @@ from happysim.worlds.world_parts import HistoryNotKept
 
 @dataclass
 class State:
-    """A state of the graph. `found` is why it violates the property, or that it is a goal.
+    """A state in the graph. `found` is set if it violates or reaches the property, and says why.
 
     `start` is its name if it is an initial state. With `is_cut`, some of its successors are missing
-    because of the limit; with `is_pruned`, because of the scenario's own bounds.
+    because of the state limit; with `is_pruned`, because of the scenario's own bounds.
     """
 
     world: World
@@ -36,7 +36,10 @@ class State:
 
 
 class Edge(NamedTuple):
-    """A step between states, by number. Without a `target` its handler raised, as `wrong` says."""
+    """A transition between two numbered states. `wrong` says why it fails, if it does.
+
+    `target` is None if its handler raised.
+    """
 
     source: int
     choice: Choice
@@ -46,7 +49,7 @@ class Edge(NamedTuple):
 
 @dataclass
 class StateGraph:
-    """The first `max_states` states of `scenario`, marked by `prop`."""
+    """The first `max_states` states of `scenario`, with the violations of `prop` marked."""
 
     scenario: Scenario
     prop: Property | None
@@ -57,7 +60,7 @@ class StateGraph:
 
     @property
     def marks(self) -> Property | None:
-        """The property, unless it is about whole runs and so violated by no single state."""
+        """The property whose violations are marked; None if it is about whole runs."""
         return None if self.prop is None or self.prop.sort.is_of_runs else self.prop
 
 

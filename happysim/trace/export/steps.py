@@ -15,7 +15,8 @@ def step_records(run: Run) -> list[dict[str, Any]]:
     for number, choice in enumerate(run.schedule, 1):
         before = run.worlds[number - 1]
         after = run.worlds[number] if number < len(run.worlds) else None
-        # The fields of a program's node are happysim's own; its tasks are what the user knows.
+        # The fields of a program's node are internal, so its steps are described by its tasks
+        # instead.
         program = program_caption(choice, before, after)
         drawn = choice if program is None else program.drawn
         changed = () if program or after is None else changes(before, after)

@@ -23,7 +23,7 @@ _FOLDER = "properties"
 
 
 def name_of(key: str, kind: type) -> ClassName:
-    """Return the name of `kind`, the argument `key`.
+    """Return the name by which a trace refers to `kind`, the class in the argument `key`.
 
     Raises `TraceError` if a replay could not find the class by that name.
     """

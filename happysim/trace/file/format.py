@@ -106,9 +106,9 @@ class Step:
 class Trace:
     """A saved run: the names of its property and its scenario, and its schedule.
 
-    With `loose`, faults cost nothing, whatever budgets the scenario gives them. `defaults` is a
-    checksum of the fields that `first` leaves out; it is empty if `first` names all of them.
-    `course` says how a simulated run would have continued; only a completely recorded run has it.
+    With `loose`, the scenario's fault budgets do not apply. `defaults` is a checksum of the fields
+    that `first` leaves out; it is empty if `first` names all of them. `course` says how a simulated
+    run would have continued; only a completely recorded run has it.
     """
 
     prop: str
@@ -125,10 +125,11 @@ class Trace:
     source: str = field(default="trace", compare=False)
     # The line number of each header by its name. An argument's key is `argument NAME`.
     lines: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
-    # As in `Broken`.
+    # For a liveness counterexample, the values of the headers `cycle` and `hot`.
     cycle: int | None = None
     hot: int = 0
-    # The property that the host of a hosted trace has made for it; see `hosted.py`.
+    # For a trace of a test or of `happysim try`: the property that was built for it. See
+    # `hosted.py`.
     bound: Property | None = field(default=None, compare=False, repr=False)
 
     def where(self, header: str) -> str:

@@ -26,7 +26,7 @@ TEST, TRIAL = "happysim:every_order", "happysim:try"
 
 
 def is_hosted(trace: Trace) -> bool:
-    """Return whether `trace` is that of a test or of a trial."""
+    """Return whether `trace` is from an `every_order` test or from `happysim try`."""
     return trace.scenario in (TEST, TRIAL)
 
 
@@ -36,10 +36,10 @@ def property_name(module: str, name: str) -> str:
 
 
 def hosted_trace(verdict: Broken, prop: str, host: str, arguments: Mapping[str, Any]) -> Trace:
-    """Return the trace of `verdict`, without its states.
+    """Return the trace of `verdict`, a failure of a test or of `happysim try` (the `host`).
 
-    Those may hold the real time or a temporary path, so each session would save a new file. Raises
-    `TraceError` for an argument that is not a literal.
+    States are left out, because they may hold the real time or a temporary path, so that each
+    session would save a new file. Raises `TraceError` if one of `arguments` is not a literal.
     """
     trace = record(
         run_of(verdict),

@@ -46,7 +46,7 @@ def _import_root(root: Path, module_name: str) -> Path:
 
 
 def _check_location(module_name: str, root: Path, where: str, name: str) -> None:
-    """Make sure that importing the module would run a file of properties below `root`."""
+    """Raise `TraceError` unless `module_name` resolves to a property file below `root`."""
     relative = Path(*module_name.split("."))
     candidates = [root / relative.with_suffix(".py"), root / relative / "__init__.py"]
     if file_of(root, module_name) is None:

@@ -65,7 +65,7 @@ def is_of_engine(field: Field) -> bool:
 
 
 def _declared(kind: type[Node]) -> dict[str, tuple[str, str | None]]:
-    """Return the qualified name and the text of the default of each field of `kind`."""
+    """Return, for each field of the node class `kind`, its qualified name and default as text."""
     found = {}
     for each in dataclasses.fields(kind):
         default, factory = each.default, each.default_factory
@@ -131,12 +131,12 @@ def _new(fields: Iterable[Field]) -> list[Field]:
 
 
 def _changed(fields: Collection[Field], before: str) -> list[Field]:
-    """Return the `fields` that the difference from their old checksum `before` points to."""
+    """Return the `fields` that have changed, deduced from their old checksum `before`."""
     now = checksum(fields)
     values, names = (int(now[at : at + 8], 16) - int(before[at : at + 8], 16) for at in (0, 8))
     if not values % PRIME:
         return []
     name = names * pow(values, -1, PRIME) % PRIME
     found = [each for each in fields if _hash(each.declared) == name]
-    # Some node was given a value of its own, or else the default of all has changed.
+    # Either some node was given a value of its own, or the default has changed for all.
     return [each for each in found or fields if not each.is_default] or found

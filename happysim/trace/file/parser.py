@@ -46,9 +46,9 @@ _HEADERS = (
     "cycle",
     "hot",
 )
-# A replay takes `hot` more steps, so this keeps a file from making it endless.
+# A replay takes `hot` more steps, so this limit keeps a file from making it endless.
 _HOT_MAX = 1_000_000
-# No literal looks like this.
+# A class as an argument, `module:Class`. No literal looks like this.
 _CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*:[^\W\d]\w*")
 
 
@@ -63,6 +63,8 @@ def loads(text: str, source: str = "trace") -> Trace:
 
 
 class _Reader:
+    """Parses the text of one trace file line by line, and reports errors with their line."""
+
     def __init__(self, text: str, source: str) -> None:
         self.lines = lines_of(text)
         self.source = source

@@ -112,7 +112,7 @@ def _names_a_maker(node: ast.AST) -> bool:
 
 
 def _given(tree: ast.Module, name: str) -> set[str]:
-    """Return the names that create `name` in `tree`: `stated` in `name = stated(scenario)`."""
+    """Return the names that build the variable `name` in `tree`, as `f` in `name = f(scenario)`."""
     found = set[str]()
     for node in ast.walk(tree):
         if isinstance(node, ast.Assign | ast.AnnAssign) and node.value is not None:

@@ -112,7 +112,7 @@ def home_of(prop: Property) -> str:
 
 
 def _stated(prop: Property, classes: Sequence[type]) -> Iterator[tuple[str, str, Property]]:
-    """Yield module, name and value of each property, from the likeliest homes of `prop` on."""
+    """Yield each loaded property with its module and name, from the likely homes of `prop` on."""
     likely = [prop.scenario.function.__module__, prop.module, *(c.__module__ for c in classes)]
     # Most searches end here, before all modules have to be sorted into groups.
     yield from _variables_in([*dict.fromkeys(likely)])
@@ -126,7 +126,7 @@ def _stated(prop: Property, classes: Sequence[type]) -> Iterator[tuple[str, str,
 
 
 def _module_groups(likely: list[str]) -> Iterator[list[str]]:
-    """Yield `likely` with the project's modules, then the installed ones, which are most."""
+    """Yield the names of all loaded modules: `likely` and the project's, then the installed."""
     own, installed = list[str](), list[str]()
     for name, module in list(sys.modules.items()):
         file = getattr(module, "__dict__", {}).get("__file__")
@@ -161,7 +161,7 @@ def _stated_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
 
 
 def no_raise_beside(member: str) -> str:
-    """Return the name of `no_handler_raises` over the scenario of this member of a suite."""
+    """Return the name of `no_handler_raises` for the scenario of the suite's property `member`."""
     invariant = invariant_of(member)
     return f"{invariant.rpartition('.')[0]}.{NO_RAISE}{member.removeprefix(invariant)}"
 

@@ -11,7 +11,7 @@ from happysim.trace.file.project import project_at
 
 
 def renamed(trace: Trace, root: Path) -> Trace:
-    """Return `trace` with today's names, according to the table in `root`.
+    """Return `trace` with its old names replaced, according to `happysim.toml` in `root`.
 
     The new names are as untrusted as the old ones: `resolve` decides what may be imported.
     """

@@ -24,7 +24,7 @@ class SettingsError(HappysimError):
 
 
 class Renames:
-    """The entries of a table, validated. `where` names the table in errors."""
+    """Maps old names to new ones by the validated `entries`. `where` names the table in errors."""
 
     def __init__(self, entries: Mapping[str, object], where: str) -> None:
         self._where = where

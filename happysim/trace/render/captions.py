@@ -35,7 +35,7 @@ UP, CUT, DOWN = range(3)
 
 @dataclass(frozen=True)
 class Caption:
-    """The description of one step in a diagram."""
+    """The text and the node statuses that a diagram shows for one step."""
 
     number: int
     choice: Choice
@@ -51,7 +51,7 @@ class Caption:
 
     @property
     def label(self) -> str:
-        """Its number, or the range of numbers that it stands for."""
+        """The step's number, or a range such as `3-5` if several steps share the row."""
         return f"{self.number - self.folded}-{self.number}" if self.folded else str(self.number)
 
     @property
@@ -61,9 +61,9 @@ class Caption:
 
 
 class Detail(enum.Enum):
-    """How much a caption says of the steps of programs."""
+    """How much detail a caption gives for a step of a program."""
 
-    # What the states show. Nothing is run.
+    # Only what the states before and after it show. No code is run.
     STATES = enum.auto()
     # The activity of each task, which requires repeating the run.
     ACTIVITY = enum.auto()
@@ -72,9 +72,9 @@ class Detail(enum.Enum):
 
 
 class Look(NamedTuple):
-    """The symbols of a diagram, and the steps that it shows: by default all.
+    """The settings for captions: their symbols, their detail, and the steps that are `shown`.
 
-    The steps in `apart` are not folded.
+    If `shown` is None, all are. The steps in `apart` get a row of their own.
     """
 
     becomes: str = "→"
@@ -117,12 +117,12 @@ def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
 
 
 def _around(run: Run, number: int) -> tuple[World, World | None]:
-    """Return the states before and after a step. One that has raised leads to none."""
+    """Return the states before and after step `number`; the second is None if the step raised."""
     return run.worlds[number - 1], run.worlds[number] if number < len(run.worlds) else None
 
 
 class _Programs:
-    """Makes the captions of the steps of programs. They must be requested in order."""
+    """Builds the captions for the steps of programs in `run`. They must be requested in order."""
 
     def __init__(self, run: Run, columns: Sequence[str], look: Look) -> None:
         self._run, self._columns, self._look = run, columns, look
@@ -143,7 +143,7 @@ class _Programs:
         self._group: list[Observed] = []
 
     def captions(self, number: int) -> Iterator[Caption]:
-        """Yield the caption that ends with the step `number`, if there is one."""
+        """Yield the caption of the row that ends with step `number`, if a row ends there."""
         if number not in self._observed:
             yield self._unobserved(number)
             return
@@ -182,7 +182,7 @@ class _Programs:
     def _joins(self, number: int) -> bool:
         if number not in self._observed or number - 1 in self._look.apart:
             return False
-        # The mark of an exception belongs into the column of the program that has raised it.
+        # The mark of an exception belongs in the column of the program that raised it.
         has_raised = number == len(self._run.worlds)
         if has_raised and self.steps[number].program != self._group[0].step.program:
             return False
@@ -198,7 +198,7 @@ class _Programs:
         return replace(caption, details=((why, "dim"),)) if failure else caption
 
     def _values_read(self, number: int, paths: Sequence[str]) -> Iterator[str]:
-        """Yield the values that the property reads, unless the edits at `paths` show them."""
+        """Yield the values read by the property that step `number` changed, except at `paths`."""
         for name, source, text in self._read.get(number, ()):
             if not any(f"{path}.".startswith((f"{source}.", f"{source}[")) for path in paths):
                 prefix = "" if name == self.steps[number].program else f"{name}: "
@@ -231,7 +231,7 @@ def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
 
 
 def _notes(choice: Choice, before: World, after: World, becomes: str, dots: str) -> Iterator[str]:
-    """Yield the changes of a step, without those that its mark and its event imply."""
+    """Yield the changes of fields and timers that `choice` made, except the obvious ones."""
     found = [*field_edits(before, after)]
     for slot, name in enumerate(before.tables.names):
         prefix = "" if name == choice.node else f"{name}."

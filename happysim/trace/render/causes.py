@@ -24,9 +24,9 @@ _SITE_FOLDERS = ("site-packages", "dist-packages")
 
 
 def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
-    """Return a word for how `run` ends, and the reason; None if nothing is wrong or reached.
+    """Return a label for how `run` ends, and the reason; None if nothing failed or was reached.
 
-    The word is `ending` for what the property found, and "raised" for an exception.
+    The label is `ending` if the property was violated or reached, and "raised" for an exception.
     """
     reason = raised(run) if run.wrong is None else run.wrong
     if reason is None:
@@ -35,7 +35,10 @@ def outcome_of(run: Run, ending: str = "broken") -> tuple[str, str] | None:
 
 
 def cause_lines(run: Run, reason: str) -> list[str]:
-    """Return what explains `reason`, the failure that ends `run`. It is empty without programs."""
+    """Return the stacks, logged errors and queries that explain `reason`, the failure of `run`.
+
+    The result is empty unless the run has programs.
+    """
     stacks = stacks_of(reason)
     logged = (each for each in logged_in(run.world) if each not in stacks)
     return [*(() if stacks else last_queries(run)), *stack_lines([*stacks, *logged])]
@@ -62,7 +65,7 @@ def _stack_lines(stack: Stack) -> Iterator[str]:
 
 
 def _frame_lines(lines: Sequence[Line], library_max: int) -> Iterator[str]:
-    """Leave out the frames that only call the user's code: of a framework, a loop or a thread."""
+    """Format the stack frames `lines`, from the first in user code; shorten long stretches."""
     first = next((at for at, each in enumerate(lines) if each.is_own), 0)
     repeated = [(line, len([*same])) for line, same in groupby(lines[first:])]
     for is_own, group in groupby(repeated, lambda each: each[0].is_own):

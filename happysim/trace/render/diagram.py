@@ -97,7 +97,7 @@ class _Picture:
         self._place_columns()
 
     def _place_columns(self) -> None:
-        """Choose the distance between columns: as wide as leaves room for texts, within limits."""
+        """Choose the distance between columns: the widest that leaves room for the texts."""
         count, longest = len(self.columns), max(map(len, self.columns))
         roomy = min(max(longest + 2, _PITCH_ROOMY), _PITCH_MAX)
         # On a narrow page, the columns shrink first.
@@ -167,7 +167,7 @@ class _Picture:
     def _beside(
         self, texts: Sequence[Span], states: Sequence[int], indent: int = 2
     ) -> list[list[Span]]:
-        """Return rows in which nothing happens, with the wrapped `texts` beside the columns."""
+        """Return rows with only the vertical lines, and the wrapped `texts` beside them."""
         margin = self._margin(states) + " " * indent
         return [
             [(margin, ""), (line, style)]
@@ -267,7 +267,7 @@ class _Picture:
         return lines
 
     def _drawn(self, caption: Caption) -> str:
-        """Return the row of a step without its texts."""
+        """Return the arrows and marks in the row of `caption`, without its texts."""
         choice, glyphs = caption.choice, self.glyphs
         marks = list(self._bare(glyphs.line, caption.states))
         if choice.kind.is_timed:

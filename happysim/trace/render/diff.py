@@ -36,7 +36,10 @@ class Parting:
 
 
 def parting(one: Run, other: Run) -> Parting | None:
-    """Return where two runs diverge, or None if they differ at most in their initial states."""
+    """Return where the runs `one` and `other` diverge, or None if they are the same.
+
+    If only their initial states differ, the result has the step number 0.
+    """
     at_start = differences(one.worlds[0], other.worlds[0])
     known = set(at_start)
     for number, pair in enumerate(zip_longest(one.schedule, other.schedule), 1):
@@ -65,7 +68,7 @@ def differences(one: World, other: World) -> tuple[Difference, ...]:
 
 
 def _facts(world: World) -> dict[str, str]:
-    """Return the facts of `world` by their subject. That of a message in flight is the message."""
+    """Return the parts of `world` as texts by name. A message in flight is its own name."""
     found = {}
     for fact in facts_of(world.tables, world.cells, world.ledger):
         if fact.node is not None:

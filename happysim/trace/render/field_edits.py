@@ -1,4 +1,4 @@
-"""What a step changed in the fields and timers of nodes, by structure."""
+"""Computes what a step changed inside the fields of nodes, and lists their timers."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from happysim.trace.changes import changes, fields_of
 from happysim.worlds.tables.rows import DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 
-# A step's mark and event say these already, or `timers_of` does.
+# Changes of these are not listed, because a step's mark or event shows them, or `timers_of` does.
 _IMPLIED = frozenset({STATUS, SYNCED, DISK, "answers", "unsynced", "timers"})
 
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from happysim.model.program_step import Activity, Actor, Ending, ProgramStep, Sent, Site, StepKind
 
-# After these the same program cannot merely continue.
+# After a step of these kinds, the program's next step starts a new row.
 _STOPS = (StepKind.CRASH, StepKind.PAUSE, StepKind.DROP, StepKind.REQUEST)
 _PACKETS = (StepKind.CONNECT, StepKind.DELIVER, StepKind.REQUEST, StepKind.REPLY)
 # A cycle of at most _PERIOD_MAX steps is folded if it repeats at least _REPEATS_MIN times.
@@ -23,9 +23,9 @@ class Origin(NamedTuple):
 
 
 class Observed(NamedTuple):
-    """The step with this `number`, the programs' activity in it, and the origin of its packet.
+    """A step of a program, with what its tasks did in it and who sent its packet (`origin`).
 
-    `unserved` are the requests that it sent, and that never reach their server.
+    `unserved` are the requests that the step sent, and that never reach their server.
     """
 
     number: int
@@ -60,14 +60,14 @@ def with_origins(steps: Iterable[Observed]) -> dict[int, Observed]:
             for sent in (effect for effect in part.effects if type(effect) is Sent):
                 flying[sent.packet].append((each.number, part.actor, sent))
     for number, _, sent in (*lost, *(each for waiting in flying.values() for each in waiting)):
-        # The queries by which a driver gets to know its server are served without a step.
+        # The queries of a driver's handshake are served without a step.
         if sent.commands and not sent.site.is_connecting:
             found[number] = found[number]._replace(unserved=(*found[number].unserved, sent))
     return found
 
 
 def is_setup(first: Observed) -> bool:
-    """Return whether a step opens a connection, or is part of a driver's handshake."""
+    """Return whether the step `first` opens a connection, or is part of a driver's handshake."""
     is_handshake = first.step.kind in _PACKETS and first.origin and first.origin.site.is_connecting
     has_failed = any(each.ending is Ending.RAISES for each in first.activity.slices)
     return first.step.kind is StepKind.CONNECT or (bool(is_handshake) and not has_failed)
@@ -94,7 +94,10 @@ def continues(group: Sequence[Observed], following: Observed) -> bool:
 
 
 def repetitions(keys: Sequence[Hashable]) -> Iterator[range]:
-    """Yield the numbers of the steps between the second and the last round of each long cycle."""
+    """Find long periodic stretches in `keys`, one for each step, and yield the steps to omit.
+
+    The first two periods and the last one are kept.
+    """
     start = 0
     while start < len(keys):
         for period in range(1, _PERIOD_MAX + 1):

@@ -26,18 +26,18 @@ from happysim.trace.render.site_text import Names, function_of
 from happysim.trace.render.slices import Selection, has_place
 
 _CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
-# A command of more characters than these is only written out the first time.
+# A server command with at least this many characters is written out only the first time.
 _LONG_COMMAND = 150
-# This many characters of it are repeated before the first difference.
+# When such a command is abbreviated, this many characters are kept before the first difference.
 _CONTEXT = 8
 # Where a task is cancelled is often the bug, so more of its stack is shown.
 _CANCEL_DEPTH = 3
 
 
 class Narrated(NamedTuple):
-    """The `event` of a row, the `notes` beside it, and the lines below it.
+    """The text of one row of a diagram: its `event`, the `notes` beside it, the lines below.
 
-    `paths` are those of the variables whose changes it shows.
+    `paths` are the variables whose changes it shows.
     """
 
     event: str
@@ -47,9 +47,9 @@ class Narrated(NamedTuple):
 
 
 class Narrator:
-    """Describes the groups of steps of one run, in order. It does not repeat what it has said.
+    """Writes the text for each row of a program's run, in order, without repeating itself.
 
-    Unless it `folds`, it spells out each request.
+    If `folds`, it abbreviates connection setup and repeated long commands.
     """
 
     def __init__(self, steps: Sequence[Observed], becomes: str, dots: str, folds: bool) -> None:
@@ -72,7 +72,8 @@ class Narrator:
         details = self._interrupted(step.program) if step.kind is StepKind.CRASH else []
         slices = self._selection.of(group)
         paths = tuple(edit.path for part in slices for edit in part.edits)
-        # The first slice goes into the row itself if its actor is what the step is about.
+        # The first slice goes into the row itself if its task or thread is the one that the step
+        # resumes.
         resumed = cause.actor if cause and step.kind is not StepKind.CANCEL else None
         if slices and (slices[0].actor is resumed or step.kind is StepKind.CONTINUE):
             event = self._with_slice(event, first, slices[0])
@@ -94,7 +95,7 @@ class Narrator:
         return f"{event}; it {_listed(clauses)}" if clauses else event
 
     def _lines(self, slices: Sequence[Slice], sender: Actor | None) -> Iterator[Span]:
-        """Yield a sentence for each slice, with its effects. Equal ones in a row share one."""
+        """Yield a sentence and the effects for each of `slices`. Equal neighbors share them."""
         groups = [[*same] for _, same in groupby(slices, lambda each: each[1:])]
         middle = range(_SLICES_MAX // 3, len(groups) - _SLICES_MAX * 2 // 3)
         left_out = [
@@ -147,7 +148,7 @@ class Narrator:
         return self._folds and is_setup(first)
 
     def _command(self, text: str, number: int) -> str:
-        """Return `text`, or if most of it repeats a long command, only what is different."""
+        """Return the server command `text` of step `number`, abbreviated if it repeats another."""
         if len(text) < _LONG_COMMAND or not self._folds:
             return text
         shared = ((common_length(text, each), -step) for each, step in self._commands.items())
@@ -179,7 +180,7 @@ class Narrator:
             return [f"({first.step.line})"] if first.step.line else []
         actor, site = first.origin
         if not (site.library or (site.own and first.step.commands)):
-            return []  # The sender's own step has said where it is.
+            return []  # The sender's own step has shown the call site.
         last, self._request = self._request, first.origin if first.step.commands else None
         if last and self._request and last.actor is actor and last.site.own == site.own:
             # The call that sent the previous request goes on, so the outer functions are the same.
@@ -224,7 +225,7 @@ class Narrator:
         return [*clauses, f"{'waits' if part.ending is Ending.WAITS else 'pauses'} {site}"]
 
     def _below(self, part: Slice) -> Iterator[Span]:
-        """Yield the statements, the output and the edits of a slice."""
+        """Yield the lines for the SQL, output and changes of `part`, a task's stretch of work."""
         written = 0
         for each in part.effects:
             if isinstance(each, Executed):

@@ -12,7 +12,10 @@ from happysim.trace.render.program_steps import columns_of
 
 
 class Participants(NamedTuple):
-    """`absent` processes take no part in the run. `nodes` are all but the client scripts."""
+    """The processes of a run: those with `columns`, and the `absent` ones, which take no part.
+
+    `nodes` are all processes except client scripts.
+    """
 
     columns: tuple[str, ...]
     absent: tuple[str, ...]

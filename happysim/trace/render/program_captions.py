@@ -1,4 +1,4 @@
-"""The short caption of a step of programs, from the states around it. It needs no repetition.
+"""Builds a short caption for a step of a program from the states around it, without running code.
 
 Graphs, JSON and the explorer's list of enabled steps use it. Diagrams say more; see `narration.py`.
 """
@@ -27,7 +27,10 @@ _DRAWN_AS = {
 
 
 class ProgramCaption(NamedTuple):
-    """A `step`, the choice that it is `drawn` as, its `event`, and what is new after it."""
+    """The short caption of a program's `step`: its `event`, and `notes` on what it changed.
+
+    `drawn` is a choice whose kind and nodes decide the arrow or mark in a diagram.
+    """
 
     step: ProgramStep
     drawn: Choice
@@ -48,7 +51,10 @@ def program_caption(choice: Choice, before: World, after: World | None) -> Progr
 
 
 def drawn_as(choice: Choice, step: ProgramStep) -> Choice:
-    """Return a choice with the kind and the columns of `step`. Several programs are one node."""
+    """Return the choice by which a diagram draws `step`, with programs in place of their node.
+
+    Several programs share one node, so `choice` itself does not name them.
+    """
     if choice.kind is not Kind.FIRE or (step.program == choice.node and not step.peer):
         return choice
     kind = _DRAWN_AS.get(step.kind, Kind.DELIVER if step.peer else Kind.FIRE)
@@ -56,14 +62,17 @@ def drawn_as(choice: Choice, step: ProgramStep) -> Choice:
 
 
 def picks_text(step: ProgramStep) -> str:
-    """Return the draws of `step` as the end of a caption."""
+    """Return the random choices of `step` as a suffix for its caption, such as ", choosing 1"."""
     return f", choosing {', '.join(map(str, step.picks))}" if step.picks else ""
 
 
 def state_notes(
     step: ProgramStep, before: World, after: World, observed: Container[str] = ()
 ) -> Iterator[str]:
-    """Yield what is new in each program. Of the `observed` ones, only the errors that they log."""
+    """Yield the tasks that moved and the errors that were logged in `step`, for each program.
+
+    For the programs in `observed`, only the errors are yielded.
+    """
     for name in programs_in(before):
         was, now = details_of(before, name), details_of(after, name)
         new = Counter(after[name].tasks) - Counter(before[name].tasks)
@@ -74,7 +83,7 @@ def state_notes(
 
 
 def _named(texts: Iterable[str], was: Details, now: Details) -> Iterator[str]:
-    """Put the name of its task before each of `texts`, if the task has one."""
+    """Prefix each of `texts`, which describe tasks, with the name of its task if it has one."""
     moved = [each for each in now.names if each not in was.names]
     for text in texts:
         pair = next((each for each in moved if each[0] == text), None)

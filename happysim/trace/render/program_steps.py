@@ -1,4 +1,4 @@
-"""Reads the steps of a run's programs as data: the event and the activity of each."""
+"""Extracts from a run what its programs did: the event of each step, and each task's activity."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _RUN_CODE = (Kind.FIRE, Kind.DELIVER, Kind.RESTART, Kind.START)
 
 
 def step_of(choice: Choice, before: World, after: World | None) -> ProgramStep | None:
-    """Return `choice` as a step of programs, or None if it is not one."""
+    """Return the program event behind `choice`, or None if it is not a step of a program."""
     tables = before.tables
     if tables.programs is None:
         return None
@@ -36,7 +36,7 @@ def step_of(choice: Choice, before: World, after: World | None) -> ProgramStep |
 
 
 def steps_of(run: Run) -> Iterator[ProgramStep | None]:
-    """Yield `step_of` for each choice of `run`."""
+    """Yield the program event of each step of `run`, or None for a step of an ordinary node."""
     return map(step_of, run.schedule, run.worlds, [*run.worlds[1:], None])
 
 
@@ -72,13 +72,13 @@ def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Act
 
 
 def columns_of(world: World) -> tuple[str, ...]:
-    """Return the names of all processes, with the programs of a node in its place."""
+    """Return the column names for `world`: its processes, with a node's programs in its place."""
     members = {node.name: members_of(node) for node in world.own_nodes()}
     return tuple(each for name in world.tables.names for each in members.get(name) or (name,))
 
 
 def down_programs(world: World) -> set[str]:
-    """Return those of several programs that have crashed."""
+    """Return the names of the crashed programs in `world`, among those that share a node."""
     begun = [node for node in world.own_nodes() if members_of(node) and node.state]
     views = [world[name] for node in begun for name in members_of(node)]
     return {each.name for each in views if not each.is_up and not each.is_done}
@@ -109,6 +109,6 @@ def local_of(world: World, name: str) -> Any:
 
 
 def details_of(world: World, name: str) -> Details:
-    """Return what is only displayed of the program `name`."""
+    """Return the display-only details of the program `name`, such as task names and logs."""
     details: Details = local_of(world, name).details
     return details

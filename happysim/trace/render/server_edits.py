@@ -1,4 +1,4 @@
-"""What a step changed in the data of a real server: its keys or its committed rows."""
+"""Computes what a step changed in a Redis or PostgreSQL server: its keys or committed rows."""
 
 from __future__ import annotations
 
@@ -12,13 +12,16 @@ from happysim.trace.render.program_steps import local_of, servers_in
 from happysim.worlds.world import World
 
 _EDITS_MAX, _NAME_MAX = 8, 44
-# A new value of whose words a command has this share is not shown again.
+# A new value is not shown if this fraction of its words already appears in the command.
 _SAID_MIN = 0.6
 _WORD = re.compile(r"\w+")
 
 
 class ServerEdits:
-    """Compares each state of a server with the last one whose data could be read."""
+    """Tracks the data of each server through a run, and describes each change.
+
+    A state is compared with the last one whose data could be read.
+    """
 
     def __init__(self, first: World, becomes: str, dots: str) -> None:
         self._signs = becomes, dots
@@ -26,7 +29,10 @@ class ServerEdits:
         self._known: dict[str, tuple[str, dict[str, Hashable]]] = {}
 
     def notes(self, after: World, event: str, column: str) -> list[str]:
-        """Return the changes up to `after`, but for new values that the text of `event` has."""
+        """Describe the changes of data up to the state `after`, except those `event` spells out.
+
+        A change in a server other than `column` is prefixed with the server's name.
+        """
         found: list[str] = []
         for name in self._names:
             news = [each for each in self._edits(after, name) if not _is_implied(each, event)]

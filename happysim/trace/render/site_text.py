@@ -1,4 +1,7 @@
-"""Names for the actors of a run and for the places in its code. Each says more the first time."""
+"""Names the tasks and threads ("actors") of a run, and their code locations.
+
+The first mention of each has more detail.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ _SOURCE_MAX, _SOURCE_LINES_MAX = 110, 6
 
 
 class Names:
-    """Names `actors`. Tasks that would have one name are numbered by their creation."""
+    """Names the tasks and threads `actors`. Tasks of one name are numbered by creation order."""
 
     def __init__(self, actors: Iterable[Actor], dots: str) -> None:
         self._dots = dots
@@ -59,9 +62,10 @@ class Names:
         return len(self._counts[actor.program]) <= 1
 
     def site(self, site: Site, actor: Actor, depth: int = 2, has_source: bool = True) -> str:
-        """Return `in Queue.enqueue > Job.save (shop.py:12)`, with the `depth` innermost classes.
+        """Describe where `actor` is, as in `in Queue.enqueue > Job.save (shop.py:12)`.
 
-        With `has_source`, the first mention of the innermost line quotes it.
+        Of the library frames in `site`, the outermost class and the `depth` innermost are named.
+        With `has_source`, the first mention of a line quotes it.
         """
         functions = _by_class(site.library)
         if len(functions) > depth + 1:
@@ -115,7 +119,7 @@ def short(function: str) -> str:
 
 
 def function_of(line: Line) -> str:
-    """Return the function of `line`. One of a library that is not a method has its module."""
+    """Return the name of the function at `line`, with its module if it is a library function."""
     name = short(line.function)
     if line.is_own or "." in name:
         return name

@@ -1,4 +1,7 @@
-"""Selects the slices of tasks and threads that give a reader new information."""
+"""Selects the slices that a diagram shows: those that give a reader new information.
+
+A slice is what one task or thread (an "actor") does between two switches.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,18 @@ from happysim.content.edits import Edit, How
 from happysim.model.program_step import Actor, Called, Ending, Role, Sent, Site, Slice, StepKind
 from happysim.trace.render.folding import Observed
 
-# If a row has more edits of a library's objects than these, only the contested ones are shown.
+# If a row has more edits of library objects than this, only those with several writers are shown.
 _FEW_EDITS = 6
-# At most this many are shown of one slice, the nearest to the user's variables first.
+# The most edits of library objects that one slice shows, the nearest to the user's variables first.
 _LIBRARY_EDITS_MAX = 4
 _ENDED = (Ending.RETURNS, Ending.RAISES, Ending.CANCELLED)
 
 
 class Selection:
-    """Selects from `steps`, which it has to be given in order. `sites` says where each actor is."""
+    """Selects the informative slices of `steps`, which must be passed to `of` in order.
+
+    `sites` has the code location at which each task or thread has stopped.
+    """
 
     def __init__(self, steps: Sequence[Observed]) -> None:
         self.sites: dict[Actor, Site] = {}
@@ -38,7 +44,7 @@ class Selection:
         self._clients = {each.actor.program for each in slices if _requests(each)}
 
     def of(self, group: Sequence[Observed]) -> list[Slice]:
-        """Return the slices of `group` that show something. Those of one actor are joined."""
+        """Return the slices in the steps `group` that are worth showing, merged by actor."""
         parts = [part for each in group for part in each.activity.slices]
         unserved = [sent for each in group for sent in each.unserved]
         has_room = sum(len(each.library_edits) for each in parts) <= _FEW_EDITS
@@ -48,7 +54,8 @@ class Selection:
         for part in parts:
             moved |= {part.actor} if self._moves(part) else set()
             is_news = part.actor in moved and (last_of[part.actor] is part or _is_thread(part))
-            # At the end of a run many requests are in flight, and that means nothing.
+            # At the end of a run many requests are in flight, so only those of interrupted actors
+            # count as lost.
             lost = unserved if part.actor in self._interrupted else []
             is_told = _awaits_answer(part)
             shown = part._replace(
@@ -66,7 +73,7 @@ class Selection:
         return [e for e in found if e.effects or e.edits or e.ending in _ENDED or has_place(e.site)]
 
     def _moves(self, part: Slice) -> bool:
-        """Note where the actor of `part` has stopped. Return whether that is worth a line."""
+        """Record where the actor of `part` has stopped. Return whether that is worth a line."""
         actor, before = part.actor, (self.sites.get(part.actor), self._endings.get(part.actor))
         if part.ending in _ENDED:
             self.sites.pop(actor, None)
@@ -80,7 +87,7 @@ class Selection:
     def _library_edits(self, part: Slice, has_room: bool) -> list[Edit]:
         actor = part.actor
         if part.ending is Ending.RAISES and actor.is_own:
-            return []  # They are its clean-up.
+            return []  # These edits are only its cleanup.
         if actor.program in self._clients and actor not in self._cancelled:
             return []
         return [
@@ -106,7 +113,7 @@ def _is_thread(part: Slice) -> bool:
 
 
 def _awaits_answer(part: Slice) -> bool:
-    """Return whether `part` waits in a call that has sent a packet, whose row says where."""
+    """Return whether `part` waits for a reply. The row of its packet shows that location."""
     sites = (each.site for each in part.effects if type(each) is Sent)
     is_in_call = any(each.library and each.own and each.own == part.site.own for each in sites)
     return part.ending not in _ENDED and (is_in_call or _requests(part))
@@ -117,7 +124,7 @@ def _requests(part: Slice) -> bool:
 
 
 def _joined(first: Slice, second: Slice) -> Slice:
-    """Return one slice for two of one actor. A function in which a thread paused counts as run."""
+    """Merge two slices of one actor. A function in which a thread paused counts as called."""
     line = first.site.library[-1] if first.site.library else None
     passed = (Called(line),) if line and first.ending is Ending.PREEMPTED else ()
     edits = [*first.edits]

@@ -1,4 +1,4 @@
-"""The values that a property read of the programs of a cluster, and the steps that changed them."""
+"""Finds the values that a property reads from programs, and the steps that change them."""
 
 from __future__ import annotations
 
@@ -12,13 +12,17 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.render.program_steps import local_of, programs_in, servers_in
 
 _OF_ONE_STATE = (Sort.ALWAYS, Sort.REACHABLE, Sort.QUIESCENT, Sort.EVENTUALLY)
-# In a longer run, the results of the property's queries point to the steps that matter.
+# The results of the property's server queries are shown only in longer runs than this, where they
+# point to the steps that matter.
 _SHORT_RUN = 24
 _QUERY_MAX, _QUERIES_MAX = 300, 10
 
 
 def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple[str, str, str]]]:
-    """Return, for the steps in `shown`, each value that changed: its program, source and text."""
+    """Return, for each step in `shown`, the values that the property reads and that changed.
+
+    Each is a tuple of its program, its expression and its new text.
+    """
     prop, programs = run.judged, run.worlds[0].tables.programs
     if prop is None or programs is None or len(names := programs_in(run.worlds[0])) <= 1:
         return {}
@@ -59,7 +63,7 @@ def last_queries(run: Run) -> list[str]:
 
 
 def _evaluate(prop: Property, run: Run, number: int) -> None:
-    """Evaluate `prop` around a step. It may raise in a state for which it was not written."""
+    """Evaluate `prop` around step `number` of `run`, to record what it reads. Ignore errors."""
     before, after = run.worlds[number - 1 : number + 1]
     if prop.sort is Sort.STEP_ALWAYS:
         with suppress(PropertyError):

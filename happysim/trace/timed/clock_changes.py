@@ -1,4 +1,4 @@
-"""Clock faults as changes, so that they can be removed or moved in time.
+"""Converts recorded clock faults to relative changes, so that shrinking can move or drop them.
 
 A schedule records the state of a clock after each fault: `by 0.3 s drifting 1/100`. That state
 depends on the earlier faults, and on how long each drift lasted.
@@ -18,7 +18,10 @@ from happysim.sim.runtime.event_queue import NS, seconds_text
 
 
 class ClockChange(NamedTuple):
-    """A jump in nanoseconds, a change of drift, and 1 if the clock stops or -1 if it goes on."""
+    """The change that one fault makes to a clock of `node`.
+
+    `jump` is in nanoseconds. `stops` is 1 if the clock stops, and -1 if it restarts.
+    """
 
     node: str
     is_wall: bool
@@ -32,7 +35,7 @@ class ClockChange(NamedTuple):
         return self._replace(jump=-self.jump, drift=-self.drift, stops=-self.stops)
 
     def apply(self, clocks: dict[tuple[str, bool], Clock], at: int) -> str:
-        """Change this node's clock in `clocks` at the time `at`, and return the text of that."""
+        """Apply this change to `clocks` at the time `at`. Return the clock's new state as text."""
         clock = clocks.setdefault((self.node, self.is_wall), Clock())
         is_stopped = self.stops > 0 if self.stops else None
         clock.set(at, jump_ns=self.jump, drift=clock.drift + self.drift, frozen=is_stopped)

@@ -1,10 +1,10 @@
 """Chooses the spans of time that the shrinker tries to cut out of a simulated run.
 
-A span lies between two fault events, so a cut moves later faults earlier, shortens those in force,
+A span lies between two fault events, so a cut moves later faults earlier, shortens the active ones,
 and keeps all other distances. Long spans come first: they gain most, and their runs are cheapest.
 
-Periodic timers do not follow a guide. So a span preferably runs from one firing of a timer to
-another, which keeps the rest of the run in phase with it.
+Periodic timers keep their own rhythm in a guided replay. So a span preferably runs from one firing
+of a timer to another, which keeps the rest of the run in phase with it.
 """
 
 from __future__ import annotations
@@ -52,7 +52,10 @@ def cuts_of(timeline: Timeline, declared: Declared) -> Iterator[Timeline]:
 
 
 def _cut(timeline: Timeline, declared: Declared, start: int, stop: int) -> Timeline | None:
-    """Cut a span out together with the faults that start in it; None if that is not allowed."""
+    """Return `timeline` without the time from `start` to `stop` and the faults that begin in it.
+
+    Returns None if `declared` does not allow that.
+    """
     inside = [each for each in timeline.episodes if start <= each.start < stop]
     if any(map(declared.is_rigid, inside)):
         return None
@@ -84,7 +87,10 @@ class _Gap:
                 yield start, stop
 
     def _in_phase(self, start: int, stop: int) -> list[Span]:
-        """Return spans between two steps of one sort: the longest, and that of the rarest sort."""
+        """Return spans from `start` to `stop` that lie between two repetitions of one event.
+
+        They are those of the rarest event and the longest span.
+        """
         steps = self._ends
         steps = steps[bisect_left(steps, start, key=_at) : bisect_right(steps, stop, key=_at)]
         times: dict[tuple[str, str, str], list[int]] = {}
@@ -100,7 +106,10 @@ class _Gap:
 
 
 def _windows(count: int) -> Iterator[tuple[int, int]]:
-    """Yield ranges of `count` items: all but 0, 1, 2, 4... of them, then half, a quarter..."""
+    """Yield index ranges within `count` items, as candidates for removal.
+
+    Their sizes are all but 0, 1, 2, 4... of the items, and then half, a quarter and so on.
+    """
     sizes = [count - (1 << power) // 2 for power in range(count.bit_length())]
     sizes += [count >> power for power in range(1, count.bit_length())]
     for size in dict.fromkeys(sizes):

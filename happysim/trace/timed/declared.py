@@ -1,4 +1,4 @@
-"""What the declared faults of a simulation allow shrinking to change.
+"""Decides from a simulation's declared faults which of them shrinking may move.
 
 - A fault of `at` keeps its times. So does a user-defined fault, which may depend on the time.
 - A fault of `randomly` may start at any time and last for any time, because both are exponentially
@@ -23,7 +23,7 @@ from happysim.trace.timed.episodes import Episode, episodes_of
 
 
 class Declared:
-    """The fault plans behind a counterexample. If they are not known, no fault may move."""
+    """The fault plans behind the counterexample `broken`. If they are unknown, no fault moves."""
 
     def __init__(self, broken: Broken) -> None:
         plans = None if broken.course is None else broken.course.plans
@@ -60,7 +60,10 @@ class Declared:
         return self._swizzles and episode.first.kind is Kind.CLOG
 
     def off_step(self, schedule: Sequence[Choice]) -> set[tuple[Kind, str]]:
-        """Return the faults that do not start right after a step, if some are declared to."""
+        """Return the faults in `schedule` that do not start right after a step.
+
+        The result is empty unless some fault is declared with `at_work`, which requires that.
+        """
         if not self._at_work:
             return set()
         busy = {step.at for step in schedule if step.kind not in FAULT_KINDS}

@@ -1,4 +1,4 @@
-"""A guided simulation whose timers are drawn as in any other run, and not taken from the guide."""
+"""A guided replay whose timers get random delays, and not the recorded ones."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class _Cluster(GuidedCluster):
 
 
 class WithDrawnTimers(GuidedSimulation):
-    """Follows its guide in everything but the delays of timers."""
+    """A replay that follows the recorded run in everything except the delays of timers."""
 
     def _new_cluster(
         self, world: World, event_queue: EventQueue, seed: int, link: Any, recorder: Recorder | None

@@ -85,9 +85,10 @@ def steps_allowed(schedule: Sequence[Choice]) -> int:
 def replay_like(
     broken: Broken, world: World, guide: Guide, course: Course, steps_max: int | None = None
 ) -> GuidedReplay:
-    """Replay `broken` under `guide`. If it ended in an error, only an error counts as failure.
+    """Simulate `world` under `guide`, and check for the kind of failure that `broken` has.
 
-    A simulation checks some rules only periodically, so its steps are then repeated as in a search.
+    If `broken` ended in an error, only an error counts. A simulation checks some rules only
+    periodically, so its steps are then repeated as in a search.
     """
     made = guided_replay(world, broken.of, guide, course, steps_max=steps_max)
     errors = broken.of.scenario.errors or {}
@@ -141,7 +142,7 @@ def _still_in_flight(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -
 
 
 def guide_of(trace: Trace, world: World) -> Guide:
-    """Return the guide for the simulated run that `trace` records from `world`."""
+    """Return the guide that makes a simulation of `world` repeat the run recorded in `trace`."""
     choices = [(Choice.parse(step.choice, step.at), step.sent) for step in trace.steps]
     schedule = [choice for choice, _ in choices if choice is not None]
     times = [sent for choice, sent in choices if choice is not None]
@@ -150,5 +151,5 @@ def guide_of(trace: Trace, world: World) -> Guide:
 
 
 def course_of(schedule: Sequence[Choice]) -> Course:
-    """Return the default course for `schedule`, which ends at its last choice."""
+    """Return a `Course` that ends the run at the last choice of `schedule`."""
     return Course(schedule[-1].at or 0 if schedule else 0)

@@ -1,4 +1,4 @@
-"""Runs today's code in virtual time, as the recorded run of a timed trace and near it.
+"""Looks for a timed trace's bug in the current code, by simulating its run and variations.
 
 Without a clock any timer may fire at any moment, so an untimed replay still shows a timing bug
 after it is fixed, and misses one if a step's text has changed.
@@ -23,7 +23,8 @@ from happysim.trace.timed.variations import Variation
 
 # Draws that the trace does not determine may hide a bug, so the recorded run has several seeds.
 _SEEDS = 5
-# Variations stop at the maximum, or after the minimum once all runs have taken so many steps.
+# Variations stop at the maximum count, or after the minimum once all runs together have taken
+# `_STEPS_MAX` steps.
 _VARIATIONS_MIN, _VARIATIONS_MAX, _STEPS_MAX = 4, 100, 30_000
 
 
@@ -45,7 +46,8 @@ class TimedSearch:
 
     def as_recorded(self) -> tuple[Property, Run] | None:
         """Repeat the recorded run, with its faults, delays and losses."""
-        # Timers that the trace does not know fire late here, which is unfair to liveness.
+        # Timers that are not in the trace fire late here, which would fail a liveness property
+        # unfairly.
         for seed in range(1 if self._prop.sort is Sort.EVENTUALLY else _SEEDS):
             guide, course = self._recorded()
             if found := self._violation(
@@ -55,7 +57,7 @@ class TimedSearch:
         return None
 
     def varied(self) -> tuple[Property, Run] | None:
-        """Make runs near the recorded one: see `Variation`."""
+        """Simulate variations of the recorded run. Return the first violation, or None."""
         plans = capabilities(self._prop.scenario.bounds.by).faults
         is_scheduled = any(isinstance(plan, At) for plan in plans)
         # An older trace does not say when its faults end.

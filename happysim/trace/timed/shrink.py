@@ -85,13 +85,15 @@ def shrink_in_time(
 
 
 class _Best(NamedTuple):
-    """A failing run, and the timeline that guided it."""
+    """A candidate that still fails: its run, and the timeline that guided it."""
 
     made: GuidedReplay
     timeline: Timeline
 
 
 class _Shrinker:
+    """Shrinks the simulated counterexample `broken`: removes faults, and then cuts out time."""
+
     def __init__(self, broken: Broken, progress: Progress | None, deadline: Deadline) -> None:
         self.broken, self.progress, self.deadline = broken, progress, deadline
         self.schedule = broken.schedule or ()
@@ -143,7 +145,7 @@ class _Shrinker:
         return replace(self.broken, schedule=schedule, reason=best.made.wrong or "", course=course)
 
     def course_after(self, best: _Best) -> Course:
-        """Return how the run of `best` would have gone on."""
+        """Return how the run of `best` would have continued: its end time and pending events."""
         made, course = best.made, best.timeline.course
         planned = (*best.timeline.schedule, *course.ends)
         later = [each for each in planned if (each.at or 0) > made.now]
@@ -169,7 +171,11 @@ class _Shrinker:
     # -- removing faults -------------------------------------------------------------------------
 
     def fewer_faults(self, best: _Best, last: int, report: Callable[[_Best], None]) -> _Best:
-        """Remove the faults and duplicates that the failure does not need, and then the losses."""
+        """Remove from `best` the faults and duplicates, then the losses, that it does not need.
+
+        This is delta debugging. Candidates run up to the time `last`, and `report` gets each
+        improvement.
+        """
         whole, effort_max = best.timeline, self.effort + _REMOVAL_STEPS
         copies = [each for each in whole.schedule if each.kind is Kind.DUPLICATE]
         lost = [each for each in whole.trips if each.came is None]
@@ -204,7 +210,7 @@ class _Shrinker:
             report(best)
         if best is uncut:
             return best
-        # A fault that was needed may not be any more, and trying is cheap now.
+        # After the cuts a fault may no longer be needed, and the shorter run is cheap to try.
         timeline = self.timeline_of(best.made.schedule, self.course_after(best))
         fewer = self.fewer_faults(_Best(best.made, timeline), best.made.now, lambda _: None)
         if fewer.made is not best.made and len(fewer.made.schedule) <= len(best.made.schedule):
@@ -238,7 +244,7 @@ class _Shrinker:
         return self.course.calm is None or self.needs_its_faults(found.timeline)
 
     def needs_its_faults(self, timeline: Timeline) -> bool:
-        """Return whether a liveness property holds in the same time without faults and losses."""
+        """Return whether the liveness property holds if `timeline` has no faults and losses."""
         lost = [each for each in timeline.trips if each.came is None]
         copies = [each for each in timeline.schedule if each.kind is Kind.DUPLICATE]
         return self.attempt(timeline.without([*timeline.episodes, *lost, *copies]), 0) is None
@@ -255,7 +261,10 @@ class _Shrinker:
         return self.effort < effort_max and not self.deadline.has_passed()
 
     def attempt(self, timeline: Timeline, last: int, steps_max: int | None = None) -> _Best | None:
-        """Run `timeline` up to the time `last`, or for liveness to its end; None if it passes."""
+        """Simulate `timeline`, and return the result if it fails at the same place; else None.
+
+        It runs up to the time `last`, or for a liveness property to its end.
+        """
         course = timeline.course
         end = course if course.calm is not None else replace(course, until=last)
         guide = timeline.guide(self.slow_syncs)
@@ -268,7 +277,8 @@ class _Shrinker:
         self.effort += len(made.schedule) + _SETUP_STEPS
         if made.wrong is None:
             return None
-        # A reason that was read from a file has no site; then the first run that fails gives it.
+        # A reason that was read from a file has no code location, so the first failing run supplies
+        # it.
         self.site = self.site or site_of(made.wrong)
         if site_of(made.wrong) != self.site:
             return None

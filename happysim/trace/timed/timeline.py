@@ -17,10 +17,11 @@ from happysim.trace.timed.episodes import Episode, episodes_of, link_of
 
 @dataclass(frozen=True)
 class Timeline:
-    """The steps (as by `crashes_apart`), the course and the messages of a run.
+    """An editable simulated run: its steps, its continuation (`course`) and its messages.
 
-    Choices and trips are identified by `id`, because equal ones may occur at several times.
-    `resumes` is the time of the last cut, if one was made since the run was recorded.
+    The steps are as `crashes_apart` returns them. Choices and trips are identified by `id`, because
+    equal ones may occur at several times. `resumes` is the time of the last cut, if one was made
+    since the run was recorded.
     """
 
     schedule: tuple[Choice, ...]
@@ -90,11 +91,11 @@ class Timeline:
 
 
 class _ByTime(Guide):
-    """Gives each message the fate of the recorded one of its class that was sent nearest in time.
+    """A guide that delays or loses each message like the recorded one sent nearest in time.
 
-    After a cut, counters and terms in messages differ, so their text no longer identifies them.
-    A delay stays on its route, and a link fault's delays stay inside that fault. A loss or a
-    duplication is used once, and stays between the same two fault events.
+    After a cut, counters and terms in messages differ, so only their class is compared. A delay
+    stays on its route, and a link fault's delays stay inside that fault. A loss or a duplication is
+    used once, and stays between the same two fault events.
     """
 
     def __init__(self, timeline: Timeline, slow_syncs: Mapping[str, tuple[float, float]]) -> None:
@@ -121,7 +122,7 @@ class _ByTime(Guide):
         return trip.source, trip.target, phase
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
-        """See `Guide`."""
+        """Return whether a recorded message matches this one, and its delay or None."""
         new, self._copies_due = Trip(source, target, text, now, None), 0
         near = _nearest(self._sent.get((*self._route(new), new.sort), []), now)
         unused = [each for each in near if id(each) not in self._used and self._fits(each, now)]

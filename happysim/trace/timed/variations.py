@@ -32,9 +32,10 @@ class _Fate(NamedTuple):
 
 
 class Variation(Guide):
-    """Variation `number` of the run of `recorded`, whose course is `course`.
+    """A guide for the variation `number` of the run `recorded`, which continues as `course` says.
 
-    Faults are moved only if `may_move_faults`. Variation 0 changes nothing but the matching.
+    Faults are moved only if `may_move_faults`. Variation 0 only matches messages by position
+    instead of by text.
     """
 
     def __init__(self, recorded: Guide, course: Course, number: int, may_move_faults: bool) -> None:
@@ -76,7 +77,7 @@ class Variation(Guide):
         return source, target, bisect_right(self._fault_times, now)
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
-        """See `Guide`."""
+        """Return whether the next recorded delay or loss on this route applies, and the delay."""
         fates = self._fates.get(self._key(source, target, now))
         fate = fates.popleft() if fates else None
         self._copies_due = 0 if fate is None else fate.copies
@@ -89,7 +90,7 @@ class Variation(Guide):
         return self._copies_due
 
     def picks(self, node: str, now: int) -> str:
-        """See `Guide`."""
+        """Return the next recorded random choices of `node`, or "" if there are none."""
         draws = self._draws.get(node)
         return draws.popleft() if draws else ""
 
@@ -115,7 +116,7 @@ def _moved_course(course: Course, offset: int) -> Course:
 
 
 def _reorder(random: Random, fates: deque[_Fate]) -> None:
-    """Leave the fates of a route as they are, move them by a few messages, or shuffle them."""
+    """Randomly keep, rotate or shuffle `fates`, the delays and losses of one route."""
     way = random.below(3)
     if way == 1:
         fates.rotate(random.choice((-2, -1, 1, 2)))

@@ -31,7 +31,7 @@ LINEARIZABLE = ("linearizable", "linearizability")
 def judge_calls(
     found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
-    """Check the calls of a file against the consistency model of the options."""
+    """Check the calls in `found` against `object`, by the consistency model of `--contract`."""
     if options.contract is None or options.contract.lower() in LINEARIZABLE:
         verdict = check_linearizability(
             found, object, options.budget, limits.seconds_left, limits.memory_mib

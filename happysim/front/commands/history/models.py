@@ -52,7 +52,10 @@ class OwnModel(NamedTuple):
 def judge_contents(
     contents: Contents, own: OwnModel | None, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
-    """Check one reading of a file against the model of the options, or the one that fits."""
+    """Check the `contents` of a history file against the model of `--model`.
+
+    `own` is the user's model, if any. Without `--model`, the model is detected from the operations.
+    """
     recording, name = contents.recording, options.model
     if contents.are_transactions and name != _REGISTERS:
         return judge_transactions(recording, options, limits)
@@ -91,7 +94,7 @@ def judge_contents(
 
 
 def own_model(text: str) -> OwnModel:
-    """Return the model `module:Object`, or `file.py:Object`."""
+    """Import the user's model that `text` names, as `module:Object` or `file.py:Object`."""
     home, colon, name = text.rpartition(":")
     if not colon or not home or not name:
         raise UsageError(

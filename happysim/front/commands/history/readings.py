@@ -1,7 +1,7 @@
-"""Checks a file under other plausible readings, to find out if the verdict depends on one.
+"""Checks an ambiguous history file under each plausible interpretation ("reading").
 
-If the file leaves the reading open and the verdict changes, the file is rejected. If the format
-defines the reading but other tools differ, the verdict stands and gets a note.
+If the file leaves the reading open and the verdict depends on it, the file is rejected. If the
+format defines the reading but other tools differ, the verdict stands and gets a note.
 """
 
 from __future__ import annotations
@@ -41,9 +41,11 @@ _TEXTS_SHOWN = 5
 
 
 class _Alternative(NamedTuple):
-    """Another reading: why it is plausible, the options that it changes, and their spelling.
+    """Another way to interpret a history file, which command-line options can select.
 
-    `otherwise` is the option for the reading that was used, if the file leaves the choice open.
+    `cause` says why it is plausible. `changes` are the option values that select it, and `option`
+    is how a user writes them. `otherwise` selects the reading that was used; it is empty unless the
+    file leaves the choice open.
     """
 
     cause: str
@@ -53,7 +55,7 @@ class _Alternative(NamedTuple):
 
 
 def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
-    """Return the decisions that the options make about reading."""
+    """Return the settings for interpreting a history file, taken from `options`."""
     return Reading(
         dict(options.columns),
         None if options.keys is None else options.keys == "pairs",
@@ -69,7 +71,10 @@ def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
 def judge_table(
     table: Table, own: OwnModel | None, options: argparse.Namespace, limits: Limits
 ) -> tuple[Contents, HistoryResult]:
-    """Read and check a parsed file. Raises `FileError` if it is ambiguous, or `LimitReached`."""
+    """Interpret and check the parsed history `table`, and try its other interpretations.
+
+    Raises `FileError` if the verdict depends on the interpretation, and `LimitReached`.
+    """
     contents = contents_of(table, reading_of(options, own), limits)
     try:
         judged = judge_contents(contents, own, options, limits)
@@ -130,7 +135,7 @@ def _may_answer(found: Recording) -> bool:
 def _of_answers(
     contents: Contents, judged: HistoryResult, options: argparse.Namespace
 ) -> Iterator[_Alternative]:
-    """Yield the other meanings that the results of calls may have."""
+    """Yield the interpretations of the file in which the calls' results mean something else."""
     if texts := contents.maybe_absent:
         yield _Alternative(
             f"{texts[0]!r} may mean that nothing was found",

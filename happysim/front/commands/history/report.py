@@ -18,7 +18,10 @@ _VALUE_MAX = 1000  # characters
 
 
 def counts_of(contents: Contents) -> dict[str, int]:
-    """Return the size of a history. Failed calls are not among `calls`, unless transactions."""
+    """Count the calls, clients, keys and outcomes in the `contents` of a history file.
+
+    `calls` leaves out failed calls, but includes failed transactions.
+    """
     found = contents.recording
     outcomes = Counter(found.outcomes)
     checked = found if contents.are_transactions else found.without_failed()
@@ -35,13 +38,13 @@ def counts_of(contents: Contents) -> dict[str, int]:
 
 
 def size_text(contents: Contents, counts: dict[str, int]) -> str:
-    """Return the size for the line with the verdict."""
+    """Return the size of a history in words, such as "12 calls of 3 clients"."""
     noun = "transaction" if contents.are_transactions else "call"
     return f"{counted(counts['calls'], noun)} of {counted(counts['clients'], 'client')}"
 
 
 def reading_lines(contents: Contents, judged: HistoryResult, counts: dict[str, int]) -> list[str]:
-    """Return the lines that say how the file was read."""
+    """Return the lines that say how a history file was read: its format, model and columns."""
     records, found = contents.records, contents.recording
     model = f"model {judged.model}" + (f", initially {judged.initial}" if judged.initial else "")
     if found.keys is not None:
@@ -70,7 +73,7 @@ def reading_lines(contents: Contents, judged: HistoryResult, counts: dict[str, i
 def details_of(
     contents: Contents, judged: HistoryResult, calls: list[dict[str, Any]]
 ) -> dict[str, Any]:
-    """Return the `details` of a result for `--json`."""
+    """Return how a history file was read and checked, as the `details` of `--json`."""
     records, found = contents.records, contents.recording
     return {
         "format": records.table.format,

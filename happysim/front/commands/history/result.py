@@ -1,4 +1,4 @@
-"""The result of checking one reading of a history file."""
+"""`HistoryResult`: the verdict on a history file, with the evidence for a violation."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Proof(NamedTuple):
 
 @dataclass
 class HistoryResult:
-    """A verdict. `holds` is None if it is unknown.
+    """The verdict on a history file. `holds` is None if it is unknown.
 
     Attributes:
         model: The name of the model, and `initial` its initial value as text, if it has one.

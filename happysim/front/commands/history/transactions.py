@@ -27,7 +27,7 @@ _COARSE = (
 def judge_transactions(
     recording: Recording, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
-    """Check the transactions of a file against the isolation level of the options."""
+    """Check the transactions in `recording` against the isolation level of `--contract`."""
     if options.html is not None:
         raise UsageError("--html draws calls on one object; it cannot draw transactions")
     if options.initial is not None:
@@ -71,7 +71,7 @@ def _proof(found: FileTransactions, verdict: Isolation) -> Proof:
 
 
 def _model(model: str | None, found: FileTransactions) -> str:
-    """Return the name of the model. Raise if the file changes keys in another way than `model`."""
+    """Return the model for `found`. Raise `FileError` if its writes do not fit `model`."""
     if model is not None and model not in TRANSACTIONS:
         raise UsageError(
             f"--model {model}: the file has transactions; "

@@ -15,7 +15,10 @@ from happysim.histories.recording import OK, Recording, shown
 def unchecked_results(
     found: Recording, model: str, own: OwnModel | None, options: argparse.Namespace
 ) -> list[str]:
-    """Return a note for each operation with an ignored result that says more than "ok"."""
+    """Return a note for each operation in `found` whose results `model` does not check.
+
+    A result that only says "ok" needs no note.
+    """
     kinds = {*STANDARD}.difference(READS, ATTEMPTS).intersection(found.kinds)
     if model in COUNTERS and options.add_results in ("new", "old"):
         kinds.discard("add")

@@ -22,7 +22,7 @@ _SETS, COUNTERS = ("set", "set-full", "broadcast"), ("counter", "pn-counter")
 def judge_workload(
     name: str, found: Recording, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
-    """Check the calls of a file as the workload `name`."""
+    """Check the calls in `found` against the invariant of the Jepsen workload `name`."""
     is_strict = options.contract is not None
     if is_strict and (name not in _SETS or options.contract.lower() not in LINEARIZABLE):
         takes = "only --contract linearizable" if name in _SETS else "no --contract"
@@ -54,6 +54,6 @@ def judge_workload(
 
 
 def _proof(found: Recording, finding: Finding) -> Proof:
-    # The picture does not have the calls that failed.
+    # The drawing omits failed calls, so its row numbers are lower.
     calls = tuple(row - found.outcomes[:row].count(FAIL) for row in finding.rows)
     return Proof(finding.why, calls, MinimalViolation(calls, (), calls[-1], True, calls[-1:]))

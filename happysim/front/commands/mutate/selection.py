@@ -11,7 +11,10 @@ PRAGMA = "pragma: no mutate"
 
 
 def wanted_mutants(source: str, nodes: Collection[str] | None) -> list[Mutant]:
-    """Return the mutants not excluded by the pragma. With `nodes`, keep only `protocol_lines`."""
+    """Return the mutants of `source`, except on lines marked `# pragma: no mutate`.
+
+    If the names of node classes are given in `nodes`, only the code that those use is mutated.
+    """
     lines = source.split("\n")
     found = [
         each
@@ -25,7 +28,10 @@ def wanted_mutants(source: str, nodes: Collection[str] | None) -> list[Mutant]:
 
 
 def protocol_lines(source: str, nodes: Collection[str]) -> set[int]:
-    """Return the lines of the classes `nodes`, of coroutines, and of all that they refer to."""
+    """Return the line numbers in `source` of the protocol, as opposed to its properties.
+
+    The protocol is the classes named in `nodes`, all coroutines, and everything that they refer to.
+    """
     left = ast.parse(source).body
     used = {*nodes, *(each.name for each in left if isinstance(each, ast.AsyncFunctionDef))}
     lines: set[int] = set()

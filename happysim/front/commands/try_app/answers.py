@@ -1,4 +1,7 @@
-"""Compares answers without their volatile fields, such as tokens, timestamps and durations."""
+"""Compares HTTP responses, ignoring the fields that differ from run to run.
+
+Such "volatile" fields are tokens, timestamps, durations and the like.
+"""
 
 from __future__ import annotations
 
@@ -16,22 +19,23 @@ Answers = tuple[str, ...]
 # A field is volatile if it has this many values across runs with the same request order.
 _VOLATILE_VALUES = 3
 _MASK = "…"
-# How the clients spell a value that they know to be volatile.
+# The placeholder that the clients write for a value that they know to be volatile.
 _NUMBERED = re.compile(r"…\d+…")
 _BARE_MASK = re.compile(r'("(?:\\.|[^"\\])*")|…')
 _SHOWN_MAX, _SHOWN_BEFORE = 70, 25
 _Path = tuple[str, ...]
-# In a path: any element of a list, or any value of an object with volatile keys; and those keys.
+# Special elements of a path. `_ANY` is any element of a list, or any value of an object whose keys
+# are volatile. `_KEYS` is the keys of an object.
 _ANY, _KEYS = "[]", "{}"
 
 
 class _Object(list[tuple[str, Any]]):
-    """A JSON object. Its keys may be equal, if they were masked."""
+    """A JSON object as a list of pairs, because masking can make two keys equal."""
 
 
 @dataclass
 class Volatile:
-    """The fields of answers that are not compared, by request."""
+    """The JSON paths, by request, of the response fields that differ from run to run."""
 
     paths: dict[Request, set[_Path]] = field(default_factory=lambda: defaultdict(set))
 
@@ -40,7 +44,7 @@ class Volatile:
         return sum(map(len, self.paths.values()))
 
     def learn(self, requests: Sequence[Request], runs: Collection[Answers]) -> None:
-        """Find volatile fields in the answers of several `runs` that sent `requests` in turn."""
+        """Add the fields whose values vary among `runs`, each the responses to `requests`."""
         for at, request in enumerate(requests):
             known = self.paths[request]
             while True:
@@ -56,7 +60,7 @@ class Volatile:
                 known |= new
 
     def masked(self, requests: Sequence[Request], answers: Answers) -> Answers:
-        """Return the `answers` to `requests` in a form that can be compared."""
+        """Return `answers`, the responses to `requests`, with their volatile fields masked."""
         return tuple(
             f"{text[:4]}{_canonical(_parsed(text), (), self.paths[request], defaultdict(list))}"
             if self.paths[request] or _MASK in text
@@ -67,7 +71,11 @@ class Volatile:
     def difference(
         self, requests: Sequence[Request], allowed: Iterable[Answers], answers: Answers
     ) -> list[str]:
-        """Say how `answers` differ from the nearest that are `allowed`; nothing if they do not."""
+        """Describe how `answers` differ from the closest of the `allowed` response sequences.
+
+        Returns a line for each of `requests` whose response differs, so none if `answers` are
+        allowed.
+        """
         answers = self.masked(requests, answers)
         others = sorted(self.masked(requests, each) for each in allowed)
         nearest = min(others, key=lambda each: sum(map(str.__ne__, each, answers)))
@@ -78,7 +86,7 @@ class Volatile:
         ]
 
     def shared(self, requests: Sequence[Request], answers: Answers) -> int:
-        """Return how many volatile values the first two `answers` have in common."""
+        """Return how many volatile values, such as ids, the first two `answers` share."""
         values = []
         for request, text in zip(requests[:2], answers, strict=False):
             found: dict[_Path, list[str]] = defaultdict(list)
@@ -89,7 +97,7 @@ class Volatile:
         return len(values[0] & values[1])
 
     def note(self) -> str:
-        """Name the fields that were found to be volatile."""
+        """Return a note that lists the fields that are not compared, or "" if there are none."""
         paths = (path for each in self.paths.values() for path in each)
         names = {next((k for k in reversed(each) if k not in (_ANY, _KEYS)), "") for each in paths}
         listed = ", ".join(sorted(each or "a whole body" for each in names))
@@ -120,7 +128,7 @@ def _canonical(value: Any, path: _Path, masks: set[_Path], found: dict[_Path, li
         return f"{{{','.join(sorted(parts) if _MASK in dict(pairs) else parts)}}}"
     if isinstance(value, list):
         parts = [_canonical(each, (*path, _ANY), masks, found) for each in value]
-        # It may be sorted by a volatile field.
+        # The list may be sorted by a volatile field, so its order is not compared.
         return f"[{','.join(sorted(parts) if any(_MASK in each for each in parts) else parts)}]"
     text = json.dumps(value, ensure_ascii=False)
     found[path].append(text)

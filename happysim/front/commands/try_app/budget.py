@@ -16,9 +16,10 @@ from happysim.trace.file.format import Trace
 # The total runs of a trial after each round of sampling. The searches start after the third round.
 _RUNS = (1, 4, 12, 48, 200)
 _EARLY_ROUNDS = 3
-# Most races are between a write and itself. An interruption is tried at each opportunity in turn.
+# Runs are shared by these weights, because most races are between two copies of one write, and a
+# cancellation or a crash needs a run for each point at which it can happen.
 _WEIGHTS = {Kind.TWICE: 4, Kind.FIELDS: 2, Kind.CANCEL: 2, Kind.CRASH: 2}
-# The first run of an unlikely trial comes after the second one of a write with itself.
+# Delays the first run of an unlikely trial until each write has raced with itself twice.
 _UNLIKELY_DELAY = 0.3
 # If a saved failure no longer occurs, the trial gets this long to fail in another way.
 _REPLAY_SECONDS = 10
@@ -29,7 +30,7 @@ _TIMEOUTS_MAX = 2
 
 
 class Budget:
-    """Spends the time of `checker`. `report` is called with each trial that fails."""
+    """Divides the time of `checker` among trials, and calls `report` with each that fails."""
 
     def __init__(self, checker: Checker, report: Callable[[Trial], None]) -> None:
         self.checker, self.report = checker, report
@@ -45,14 +46,14 @@ class Budget:
         self._search(trials, is_last=True)
 
     def reject_if_not_set_up(self, trials: Sequence[Trial]) -> None:
-        """Run `trials` once. Raise `MissingTable` if that is how all of them end."""
+        """Run each of `trials` once. Raise `MissingTable` if all fail for a missing table."""
         self._sample(trials, 1)
         missing = [each for each in self.rejections if isinstance(each, MissingTable)]
         if missing and len(missing) == len(trials):
             raise missing[0]
 
     def replay(self, trial: Trial, trace: Trace) -> None:
-        """Repeat the run or search in which `trial` has failed. If that passes, try others."""
+        """Rerun `trial` as its saved `trace` did. If that passes, try other runs for a while."""
         checker = self.checker
         with suppress(OutOfTime, Undecided), self.trying(trial):
             if trace.steps:
@@ -65,14 +66,14 @@ class Budget:
 
     @contextmanager
     def trying(self, trial: Trial) -> Iterator[None]:
-        """Record in `trial` if it fails, or if the app does something that is not supported."""
+        """Catch a failure, or an unsupported operation of the app, and record it in `trial`."""
         try:
             yield
         except Failed as failure:
             trial.status, trial.story = Status.BROKEN, failure.story
             trial.lines, trial.counterexample = failure.story.lines, failure.counterexample
         except HappysimError as error:
-            # Only the files in `--folder` can go through a crash.
+            # Only the files in `--folder` survive a crash.
             if trial.kind is Kind.CRASH and self.checker.folder is None:
                 trial.is_searched_out = True
                 return
@@ -84,12 +85,15 @@ class Budget:
 
     def _weight(self, trial: Trial) -> int:
         """Return how many runs `trial` gets for each one of an unlikely trial."""
-        if trial.kind is Kind.CRASH:  # Nothing would survive it without a disk or a server.
+        if trial.kind is Kind.CRASH:  # Without a disk or a server, nothing survives a crash.
             return _WEIGHTS[trial.kind] * self.checker.is_durable
         return _WEIGHTS.get(trial.kind, 1) if trial.is_likely else 1
 
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:
-        """Make runs in proportion to the weights, so that the time may end at any moment."""
+        """Run each of `trials` up to `runs` times its weight.
+
+        The runs are interleaved, so that the shares are fair whenever the time runs out.
+        """
         turns = [
             (run / self._weight(trial) + _UNLIKELY_DELAY * (not trial.is_likely), at)
             for at, trial in enumerate(trials)
@@ -102,7 +106,7 @@ class Budget:
                         self.checker.sample(trial)
 
     def _search(self, trials: Sequence[Trial], is_last: bool) -> None:
-        """Search without overlaps first, because that is many times faster."""
+        """Search `trials` exhaustively, at first without overlapping events, which is faster."""
         timeouts = Counter[Kind]()
         for overlaps in range(self.checker.overlaps + 1):
             waiting = [each for each in trials if each.is_open and each.searches == overlaps]

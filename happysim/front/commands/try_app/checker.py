@@ -33,7 +33,7 @@ from happysim.trace.divergence.nearby import violation_along
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 
-# A sequence is run this many times before its answers count against a concurrent run.
+# A sequential order is run this many times before a concurrent run fails for differing from it.
 _ORACLE_RUNS = 6
 _ALL_RUNS = (_ORACLE_RUNS, _ORACLE_RUNS)
 # A search tries this many values of a random draw that is too large to enumerate.
@@ -41,7 +41,8 @@ _SAMPLES = 4
 _SHRINK_SECONDS = 3
 # A random run is aborted this long after the deadline.
 _RUN_PATIENCE_SECONDS = 3
-# Notes on these options of `program` are about how a trial is made, and not about the app.
+# Notes about these options of `program` are hidden, because they concern the trial's setup and not
+# the app.
 _OWN_OPTIONS = ("latency", "daemon", "cuts", "cancels")
 _NO_PREEMPTION = "threads did not switch between lines; pass --preemptions 1 to check that"
 _CRASH = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
@@ -49,7 +50,7 @@ _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 
 
 class Failed(Exception):
-    """A trial is broken. `story` says how. Only a search gives a `counterexample`."""
+    """Raised if a trial fails. `story` describes the run; a search adds a `counterexample`."""
 
     def __init__(self, story: Story, counterexample: Broken | None = None) -> None:
         self.story, self.counterexample = story, counterexample
@@ -65,7 +66,10 @@ class Undecided(Exception):
 
 @dataclass
 class Checker:
-    """Each run of `app` begins with the requests `before`. `deadline` is a `perf_counter`."""
+    """Runs trials against `app`, by random runs and by exhaustive searches.
+
+    Each run begins with the requests in `before`. `deadline` is a value of `time.perf_counter`.
+    """
 
     app: Any
     before: tuple[Request, ...]
@@ -80,7 +84,7 @@ class Checker:
     files: tuple[SetUpFile, ...] = ()
     notes: set[str] = field(default_factory=set)
     volatile: Volatile = field(default_factory=Volatile)
-    # By scene and sequence: the answers of its random runs, and those of all its runs.
+    # By setup requests and sequential order: the responses in its random runs, and in all its runs.
     _sampled: dict[_Sequence, list[Answers]] = field(default_factory=lambda: defaultdict(list))
     _searched: dict[_Sequence, set[Answers]] = field(default_factory=dict)
 
@@ -95,9 +99,9 @@ class Checker:
 
     @cached_property
     def _clocks(self) -> RealClocks | None:
-        """The start time of all runs.
+        """The real time at which all runs start if the user has given headers, and else None.
 
-        A token in a header is not valid before its real issue time.
+        A token in a header is not valid before the time at which it was issued.
         """
         return program(APP, self.app, real_clocks=bool(self.headers)).happysim_config.real_clocks
 
@@ -141,7 +145,8 @@ class Checker:
     def _run(self, main: Any, rounds: Rounds, draw: Draw, records: bool = False) -> Sample:
         if self.seconds_left <= 0:
             raise OutOfTime
-        # The pause varies with the entropy, so that times show as volatile too.
+        # The pause between requests varies with the entropy, so that timestamps show up as
+        # volatile.
         arguments = (*in_turn(self.before), *rounds), self.headers, 1 + draw.entropy / 2
         sampler = self._crash_sampler if draw.crashes else self._sampler
         with Watchdog(self.seconds_left, None):
@@ -155,7 +160,7 @@ class Checker:
         return sample
 
     def send(self, requests: tuple[Request, ...]) -> Answer | None:
-        """Send `requests` in turn. Return the last answer, or None if the app has raised."""
+        """Send `requests` one by one in a new run. Return the last response; None on an error."""
         answers = self._run(send_rounds, in_turn(requests), Draw()).result
         return answers[-1] if answers else None
 
@@ -164,7 +169,7 @@ class Checker:
         return self._run(send_rounds, in_turn([request]), Draw(), records=True).databases
 
     def _answers(self, scene: Sequence[Request], rounds: Rounds, draw: Draw) -> Sample:
-        """Return a run with the answers to `rounds`. Raises `Failed` if the app raises."""
+        """Run the app on the requests `scene` and then `rounds`. Raises `Failed` if it raises."""
         sample = self._run(clients, (*in_turn(scene), *rounds), draw)
         is_sequential = draw.interrupted is None and all(len(each) == 1 for each in rounds)
         if is_sequential and (missing := missing_table(sample.error, self.has_setup)):
@@ -189,7 +194,10 @@ class Checker:
         return Failed(story((*self.before, *scene), again.steps, reason, len(rounds[0])))
 
     def _oracle(self, trial: Trial, runs: Sequence[int]) -> list[set[Answers]]:
-        """Return the known answers to each order of `trial`, after at least the given `runs`."""
+        """Return the known responses to each sequential order of the requests of `trial`.
+
+        `runs` says for each order how many random runs to make at least.
+        """
         found = []
         for order, wanted in zip(trial.orders, runs, strict=False):
             sampled = self._sampled[trial.scene, order]
@@ -220,7 +228,10 @@ class Checker:
             raise self._failure(trial.scene, trial.rounds, draw, sample, why)
 
     def _mismatch(self, trial: Trial, answers: Answers) -> str:
-        """Return what is wrong with `answers`. Sequential runs are made until one explains them."""
+        """Say why no sequential order gives `answers`, or return "" if one does.
+
+        Sequential runs are made only as needed.
+        """
         for runs in ((1, 0), (1, 1), _ALL_RUNS):
             if not (why := trial.mismatch(answers, self._oracle(trial, runs), self.volatile)):
                 break
@@ -234,9 +245,10 @@ class Checker:
     def search(
         self, trial: Trial, overlaps: int, seconds: float, saved: Trace | None = None
     ) -> None:
-        """Search all runs of `trial` with at most `overlaps` overlaps. Raises as `sample` does.
+        """Search all runs of `trial` for `seconds`. Raises `Failed`, `OutOfTime` or `Undecided`.
 
-        With `saved`, only the runs nearest to that trace are tried.
+        At most `overlaps` events reach the app while it is busy with another. With `saved`, only
+        the runs nearest to that trace are tried.
         """
         deadline = min(self.deadline, time.perf_counter() + seconds)
         for order in trial.orders:

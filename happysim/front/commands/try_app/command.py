@@ -40,7 +40,7 @@ _OUTCOMES = {
 
 
 def run(options: argparse.Namespace, console: Console) -> int:
-    """Make the trials, and report those that fail; returns the exit code."""
+    """Run `happysim try`: plan and run the trials, print failures, and return the exit code."""
     reporter = Reporter(Screen.of(console), options.save, options.verbose)
     if options.replay is None:
         with prepared(options) as (checker, routes):
@@ -52,7 +52,7 @@ def run(options: argparse.Namespace, console: Console) -> int:
 
 
 def replay(trace: Trace, reporter: Reporter) -> Outcome:
-    """Make the trial of `trace` with the options that it holds, and print its result."""
+    """Rerun the trial of `trace` with the options saved in it, and print its result."""
     return _OUTCOMES[_replayed(trace, options_of(trace), reporter).status]
 
 
@@ -90,7 +90,8 @@ def _run(options: Any, reporter: Reporter, checker: Checker, routes: list[Route]
         except KeyboardInterrupt:
             add_trials(options.document, trials, [])
             raise
-    # Without a disk, a crash only shows whether the app starts again. That may be left out.
+    # Without a disk, a crash only shows whether the app restarts, so undecided crash trials are
+    # omitted.
     if not checker.is_durable:
         trials = [e for e in trials if e.kind is not Kind.CRASH or not e.is_open]
     rejected = [each for each in plans if each.is_rejected]
@@ -115,7 +116,7 @@ def _exit_code(trials: Sequence[Trial], rejected: Sequence[Plan]) -> int:
 
 
 def _plan(planner: Planner, budget: Budget) -> list[Trial]:
-    """Plan a request for each route. Return a trial that is unknown for each route without one."""
+    """Plan a request for each route. Return an undecided trial for each route that gets none."""
     unplanned = {
         each: Trial(Kind.ALONE, (), (each.given or Request(each.method, each.path),))
         for each in planner.routes
@@ -135,7 +136,7 @@ def _plan(planner: Planner, budget: Budget) -> list[Trial]:
 def _trials(plans: Sequence[Plan]) -> Iterator[Trial]:
     for plan in plans:
         alone = Trial(Kind.ALONE, plan.scene, (plan.request,))
-        if plan.is_success:  # It has had a run when it was planned.
+        if plan.is_success:  # It was run once during planning.
             yield replace(alone, runs=1, status=Status.SAMPLED, is_likely=False)
         elif not plan.is_rejected:
             yield alone
@@ -156,7 +157,7 @@ class _Printer:
         self.titles: dict[tuple[str, ...], str] = {}
 
     def start(self) -> None:
-        """Print the failures so far. Until now, one of them could have ended the command."""
+        """Print the failures held back during planning, and from now on print each at once."""
         waiting, self.waiting = self.waiting or [], None
         for trial in waiting:
             self.failure(trial)

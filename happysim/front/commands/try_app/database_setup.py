@@ -49,7 +49,10 @@ class MissingTable(HappysimError):
 
 
 class SetUpFile(NamedTuple):
-    """The `content` that a setup has left at `path`, and the hashes of what is really there."""
+    """A file that `--setup` has written: its `path` and its new `content`.
+
+    `real` has the hashes of the file that is really at that path, if there is one.
+    """
 
     path: str
     content: bytes
@@ -128,7 +131,10 @@ def _failure(error: Exception) -> UsageError:
 
 
 def set_up_postgres(setup: str | Callable[[], Any]) -> None:
-    """Run `setup` outside any program, as the app's import does. Drivers must be redirected."""
+    """Run the SQL or function `setup` on the private PostgreSQL server, outside any run.
+
+    Database drivers must already be redirected to that server.
+    """
     relay = relay_of(Postgres)
     assert relay is not None
     if isinstance(setup, str):
@@ -146,7 +152,10 @@ def set_up_postgres(setup: str | Callable[[], Any]) -> None:
 
 
 def after_sql(sql: str, path: str) -> SetUpFile:
-    """Run `sql` on a copy of the SQLite file `path`, or on an empty one if that has its tables."""
+    """Return the SQLite file `path` as it would be after `sql`, which runs on a copy.
+
+    If the file already has the tables that `sql` creates, the copy starts empty.
+    """
     for content in dict.fromkeys([committed(path) if Path(path).is_file() else b"", b""]):
         with tempfile.TemporaryDirectory() as folder:
             (copy := Path(folder, "copy")).write_bytes(content)

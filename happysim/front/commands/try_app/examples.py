@@ -1,4 +1,4 @@
-"""Makes up values that a JSON schema allows."""
+"""Generates example values that satisfy a JSON schema, for the fields of requests."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from string import ascii_letters, ascii_lowercase, digits
 from typing import Any, NamedTuple
 
 _DEPTH_MAX = 8
-# By a schema's format, or else by a word in the name of its field. `{}` differs between items.
+# Example strings, by the schema's format or else by a word in the field's name. `{}` becomes a
+# digit that differs between items.
 _FORMATS = {
     "date": "2030-01-0{}",
     "date-time": "2030-01-0{}T00:00:00Z",
@@ -30,7 +31,10 @@ _ATOM = re.compile(r"(\[(?:\\.|[^]])+\]|\\.|[^\^$()])(?:\{(\d+)[,\d]*\}|([*?])|\
 
 
 class Style(NamedTuple):
-    """How values are chosen. A validator that the schema omits may accept only some styles."""
+    """Settings for generating example values.
+
+    Several are tried, because the app may validate more than its schema says.
+    """
 
     has_optional: bool = False
     uses_examples: bool = True
@@ -40,9 +44,10 @@ class Style(NamedTuple):
 
 @dataclass(frozen=True)
 class Examples:
-    """Values for the OpenAPI document `api`. Those of different `item` numbers differ.
+    """Generates field values for the OpenAPI document `api`.
 
-    `refer` returns the value of a field that names another item, or None for other fields.
+    Different `item` numbers give different values. `refer` returns the value of a field that refers
+    to another resource, or None for other fields.
     """
 
     api: Any
@@ -51,7 +56,7 @@ class Examples:
     refer: Callable[[str, Any], Any]
 
     def of(self, schema: Any, name: str = "", depth: int = 0) -> Any:
-        """Return a small value for the field `name`."""
+        """Return a small value that satisfies `schema`, for the field `name`."""
         schema = self.resolved(schema)
         kind = schema.get("type")
         if depth > _DEPTH_MAX or kind == "null":
@@ -70,7 +75,7 @@ class Examples:
         return kind == "boolean" or self._text(schema, name)
 
     def resolved(self, schema: Any) -> Any:
-        """Follow `$ref`, and take the first alternative that is not null."""
+        """Return `schema` with `$ref` resolved, and a union replaced by its first non-null type."""
         for _ in range(_DEPTH_MAX):
             kinds = schema.get("anyOf") or schema.get("oneOf") or schema.get("allOf")
             if "$ref" in schema:
@@ -94,7 +99,7 @@ class Examples:
                 yield name, self.of(field, name, depth + 1)
 
     def _is_filled(self, name: str, field: Any) -> bool:
-        """Return whether an optional field gets a value: a made-up id or flag would do harm."""
+        """Return whether to fill the optional field `name`. An invented id or flag does harm."""
         if words_of(name)[-1:] in (["id"], ["ids"]):
             return self.refer(name, field) is not None
         is_plain = field.get("type") in ("string", "integer", "number")
@@ -107,11 +112,11 @@ class Examples:
         return [*(given if self.style.uses_examples else ()), *default, *fixed]
 
     def _number(self, schema: Any, name: str) -> float:
-        # An id that the client chooses must not be one of a row that is there already.
+        # An id that the client chooses must not collide with an existing row.
         wanted = 1000 + self.item if name == "id" else self.style.number
         least = max(schema.get("minimum", -math.inf), schema.get("exclusiveMinimum", -math.inf) + 1)
         most = min(schema.get("maximum", math.inf), schema.get("exclusiveMaximum", math.inf) - 1)
-        if least > most:  # An interval of real numbers that holds no whole one.
+        if least > most:  # The interval contains no integer.
             return float(least + most) / 2
         value, step = min(max(wanted, least), most), schema.get("multipleOf")
         value = math.ceil(value / step) * step if step else value
@@ -141,7 +146,7 @@ def _is_allowed(text: str, schema: Any) -> bool:
 def _matches(pattern: str, text: str) -> bool:
     try:
         return re.search(pattern, text) is not None
-    except re.error:  # pydantic's dialect has more than Python's.
+    except re.error:  # pydantic accepts patterns that Python's `re` does not.
         return False
 
 

@@ -1,4 +1,4 @@
-"""Infers from names which route creates the item that a field refers to, and where its id is."""
+"""Guesses from names which route creates the resource that a field refers to, and finds its id."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ _USER = "user"
 
 
 def creators_of(name: str, route: Route, routes: Sequence[Route]) -> list[Route]:
-    """Return those of `routes` that may create what the field `name` of `route` refers to.
+    """Return the `routes` that may create the resource that the field `name` refers to.
 
-    The likeliest comes first.
+    The field belongs to `route`. The likeliest route comes first.
     """
     words = words_of(name)
     is_in_path, is_id = name in route.parameters, bool(_ID_WORDS.intersection(words[-1:]))
@@ -95,7 +95,11 @@ def leaves_of(value: Any, keys: Keys = ()) -> Iterator[tuple[Keys, str | int]]:
 
 
 def find_id(name: str, noun: str, schema: Any, value: Any) -> tuple[Keys, str | int] | None:
-    """Find the value for the field `name` in `value`, which describes a new item of kind `noun`."""
+    """Find the id of a new resource of kind `noun` in its JSON `value`.
+
+    The id is for the field `name`, and has to fit `schema`. Returns the keys that lead to it and
+    the id, or None.
+    """
     wanted = words_of(name)
     is_id = wanted[-1:] in (["id"], ["ids"])
 
@@ -121,7 +125,10 @@ def find_id(name: str, noun: str, schema: Any, value: Any) -> tuple[Keys, str | 
 
 
 def find_row(value: Any, texts: set[str]) -> tuple[Keys, Any] | None:
-    """Return the last object or list in `value` that has one of `texts`, with its keys."""
+    """Return the last object or list in the JSON `value` that contains one of `texts`.
+
+    It is returned after the keys that lead to it.
+    """
     found = [keys[:-1] for keys, each in leaves_of(value) if keys and each in texts]
     if not found:
         return None

@@ -27,7 +27,10 @@ from happysim.programs.servers.outside import redirected
 
 @contextmanager
 def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker, list[Route]]]:
-    """Yield the checker for the app, and the routes to try: those of `only`, if that is given."""
+    """Set up the app, and yield its checker and the routes to test.
+
+    If the trial `only` is given, the routes are those of its requests.
+    """
     given, before = (tuple(map(parse_request, e)) for e in (options.request, options.before))
     given = given if only is None else (*only.scene, *only.focus, *only.later)
     for header in options.header:
@@ -70,7 +73,10 @@ def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker,
 
 
 def _call(setup: Callable[[], Any], app: Any) -> Any:
-    """Run `setup` with `app` isolated too. A migration may reach its pool in code that it loads."""
+    """Call `setup`. Passing `app` makes the run isolate the app's globals too.
+
+    That is needed because a migration may use the app's connection pool from code that it loads.
+    """
     return setup()
 
 
@@ -91,7 +97,7 @@ def _app(options: Any) -> Any:
 def _with_files(
     checker: Checker, setup: str | Callable[[], Any], routes: Sequence[Route]
 ) -> Checker:
-    """Return a checker whose app starts with the files that `setup` leaves."""
+    """Return a copy of `checker` whose app starts with the files that `setup` writes."""
     if callable(setup):
         return replace(checker, files=(*database_setup.after_function(setup, checker.servers),))
     requests = (each.request(Style(), 0, lambda *_: None) for each in routes)

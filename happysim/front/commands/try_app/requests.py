@@ -1,4 +1,4 @@
-"""Builds HTTP requests for an ASGI app, from its OpenAPI schema or from the command line."""
+"""The routes of an ASGI app, and the HTTP requests that are generated or parsed for them."""
 
 from __future__ import annotations
 
@@ -16,15 +16,18 @@ from happysim.programs.http_clients import JSON, Request
 _METHODS = ("GET", "POST", "PUT", "PATCH", "DELETE")
 _PARAMETER = re.compile(r"\{(\w+)(:\w+)?\}")
 _FORM = "application/x-www-form-urlencoded"
-# The brackets of a reference survive in a URL.
+# The brackets of a placeholder such as `<<0>>` are not escaped in a URL.
 _KEPT = "<>"
-# The number of the item whose values an update writes.
+# An update writes the example values of this item number.
 _UPDATED = 8
 
 
 @dataclass(frozen=True, eq=False)
 class Route:
-    """An `operation` of the OpenAPI document `api`, or a request that the user has `given`."""
+    """One endpoint of the app: an `operation` of the OpenAPI document `api`.
+
+    If the user has named a request instead, it is `given`.
+    """
 
     method: str
     path: str
@@ -59,7 +62,7 @@ class Route:
         return tuple(request._replace(body=json.dumps(each)) for each in parts if optional[1:])
 
     def before(self, parameter: str) -> str:
-        """Return the part of its path that leads up to `parameter`, as `shape` spells it."""
+        """Return the part of the path before `parameter`, in the form of `shape`."""
         return _shape(self.path[: self.path.index(f"{{{parameter}")])
 
     @property
@@ -68,7 +71,7 @@ class Route:
         return _shape(self.path)
 
     def request(self, style: Style, item: int, refer: Callable[[str, Any], Any]) -> Request:
-        """Make up a request. See `Examples` for the arguments."""
+        """Generate a request for this route. `Examples` explains `style`, `item` and `refer`."""
         if self.given is not None:
             return self.given
         examples = Examples(self.api, style, item, refer)
@@ -78,7 +81,7 @@ class Route:
                 schema = {key: each[key] for key in ("example",) if key in each} | each.get(
                     "schema", {}
                 )
-                # Only a field of a body is an id that the client chooses.
+                # Only in a body is `id` a value that the client chooses.
                 value = refer(each["name"], examples.resolved(schema))
                 name = "" if each["name"] == "id" else each["name"]
                 given[each["in"]][each["name"]] = value or examples.of(schema, name)

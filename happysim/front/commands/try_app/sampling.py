@@ -31,10 +31,10 @@ from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.intercept import sandboxed
 from happysim.step.local_step import raised_by
 
-# Runs cycle through these. With a number, delays are minimal and an event may be overtaken by about
-# that many later ones. With None, delays are random.
+# Runs cycle through these amounts of reordering. With a number, delays are minimal and an event may
+# be overtaken by about that many later ones. With None, delays are random.
 _DISORDERS = (8, 30, None, 1000)
-# An app that is busy for longer may be polling for the next event.
+# An app that stays busy for more event loop iterations may be polling for the next event.
 _TURNS_AT_ONCE = 50
 _PREEMPTION_CHANCE = 0.3
 _T = TypeVar("_T")
@@ -42,10 +42,11 @@ _DAY_US = 86_400 * US_PER_S
 
 
 class Draw(NamedTuple):
-    """What decides a random run. Runs with different `entropy` get different UUIDs and tokens.
+    """The parameters that determine one random run.
 
-    The request with the index `interrupted` is cancelled, or the app `crashes` while serving it.
-    `at` says at which opportunity.
+    Runs with different `entropy` get different UUIDs and tokens. The request with the index
+    `interrupted` is cancelled, or with `crashes` the app crashes while serving it. That happens at
+    the opportunity numbered `at`.
     """
 
     seed: int = 0
@@ -56,9 +57,9 @@ class Draw(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """The `result` of the clients, or what was `raised`: the `error`.
+    """The outcome of one random run: the clients' `result`, or the `error` that was `raised`.
 
-    A recorded run has its `steps`, and the app's SQLite `databases`.
+    A recorded run also has its `steps`, and the paths of the app's SQLite `databases`.
     """
 
     result: Any
@@ -71,7 +72,7 @@ class Sample(NamedTuple):
 
 @dataclass
 class Sampler:
-    """Runs one `app` with different clients. The app's globals are collected only once."""
+    """Makes random runs of one `app` with varying clients, collecting its globals only once."""
 
     app: Program
     clients: Program
@@ -88,7 +89,10 @@ class Sampler:
     def run(
         self, main: Any, arguments: tuple[Any, ...], draw: Draw, records: bool = False
     ) -> Sample:
-        """Run the app once, with `main` as its clients. Only with `records` are steps kept."""
+        """Run the app once against the client function `main`, called with `arguments`.
+
+        `draw` determines the schedule. The steps are kept only if `records`.
+        """
         clients = Isolation(replace(self._start, target=main, main=main, arguments=arguments))
         while True:
             runs = [Instance(each, TURNS_MAX) for each in (self._isolation, clients)]
@@ -100,7 +104,7 @@ class Sampler:
             except StartAgain:
                 continue
             except Exception as error:
-                # Only what a program has raised has a place.
+                # Only an exception from a program has `happysim_place`.
                 if isinstance(error, HappysimError) or not hasattr(error, "happysim_place"):
                     raise
                 result, raised, failure = None, raised_by(f"program {APP}", error), error
@@ -112,6 +116,8 @@ class Sampler:
 
 
 class _Recorded(ServerRun):
+    """One random run of the app, which can inject a cancellation or crash and record its steps."""
+
     def __init__(
         self, runs: list[Instance], draw: Draw, records: bool, servers: list[ProgramConfig]
     ) -> None:
@@ -125,11 +131,11 @@ class _Recorded(ServerRun):
         self.texts = Counter[str]()
 
     def boots(self) -> int:
-        # The entropy of a program depends on it.
+        # The program's entropy depends on this count.
         return 2 * self.draw.entropy + self.restarts
 
     def choose(self, options: Sequence[_T]) -> _T:
-        """Save the preemptions for the time in which several requests are being served."""
+        """Pick one of `options`. Preempt a thread only while several requests are in progress."""
         if options[0] != NEXT_LINE:
             return super().choose(options)
         is_shared = sum(each.given_name == "request" for each in self._tasks()) > 1
@@ -139,7 +145,7 @@ class _Recorded(ServerRun):
         return options[1]
 
     def _postpone(self, key: int) -> None:
-        """Let the app's pending event `key` come after all else that is due with it."""
+        """Delay the app's pending event `key` until after all other events due at its time."""
         self.event_queue[:] = sorted(
             (at + (run is self.app and what == key), rank, number, run, what)
             for at, rank, number, run, what in self.event_queue
@@ -149,10 +155,11 @@ class _Recorded(ServerRun):
         return [each for each in self.app.loop.tasks if type(each) is Task and not each.done()]
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
-        """Return when an event is due, and its rank among those that are due together.
+        """Return when an event is due, and its rank among simultaneous events.
 
-        A switch of threads takes no time, so threads interleave only if events are due together.
-        In the first run they take turns, which makes two equal requests read before either writes.
+        Its delay is from `least` to `most`. A thread switch takes no time, so threads interleave
+        only if events are simultaneous. In the first run they alternate, which makes two equal
+        requests both read before either writes.
         """
         seed = self.draw.seed
         if not seed:
@@ -163,7 +170,7 @@ class _Recorded(ServerRun):
         return self.now + least, next(self.numbers) + disorder * self.random()
 
     def _enter(self, run: Instance | None) -> None:
-        """Run the clients inside the app, because swapping the app's globals takes long."""
+        """Switch to the globals of `run`. The app's stay in place, because swapping is slow."""
         if self.inside is run:
             return
         if self.inside is None:
@@ -220,13 +227,13 @@ class _Recorded(ServerRun):
         return () if folder is None else sandboxed(None, folder.disk)
 
     def _is_due(self) -> bool:
-        """Count an opportunity to interrupt the request, and return whether it is the one."""
+        """Count an opportunity to interrupt the request. Return True if it is the chosen one."""
         self.was_interrupted = self.opportunities == self.draw.at
         self.opportunities += 1
         return self.was_interrupted
 
     def _perhaps_crash(self) -> None:
-        """Crash after a write or an answer: first without a loss, then losing all unsynced data."""
+        """Offer two crash points after a write or a response: keeping and losing unsynced data."""
         folder = self.app.sandbox.folder
         if folder is None or self.app.is_busy:
             return

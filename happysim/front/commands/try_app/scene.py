@@ -1,7 +1,7 @@
-"""Finds for each route a request that succeeds, and the requests that have to come before it.
+"""`Planner`: finds for each route a request that succeeds, and the setup requests that it needs.
 
-Items are created through the app's own routes, and their ids go into paths and foreign keys. Each
-guess is tested by one run of the app.
+Resources ("items") are created through the app's own routes, and their ids go into paths and
+foreign keys. Each guess is tested by one run of the app.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from happysim.front.commands.try_app.requests import Route
 from happysim.programs.http_clients import JSON, Answer, Reference, Request
 
 _STYLES = (Style(), Style(True), Style(False, False, 20, 8), Style(True, False, 2000, 12))
-# An item has all its fields, because the stock or the balance is often optional.
+# A new resource gets all its fields, because its stock or balance is often optional.
 _ITEM_STYLES = (Style(True), Style(), *_STYLES[2:])
 _TOKEN_NAMES = ("access_token", "accessToken", "token", "jwt", "access")
 _PASSWORD = "password"
@@ -27,10 +27,11 @@ _PASSWORD = "password"
 
 @dataclass(frozen=True)
 class Plan:
-    """A `request` and the `answer` that it got, which is None if the app raised.
+    """A `request` for one route, with its setup requests and the response that it got.
 
-    The request refers to the answers of its `needs`. The `scene` has these, and perhaps more.
-    The two `halves` of an update set different optional fields.
+    `answer` is None if the app raised. The request uses values from the responses to `needs`.
+    `scene` is all the setup requests, which include those. The two `halves` of an update set
+    different optional fields.
     """
 
     request: Request
@@ -53,15 +54,17 @@ class Plan:
 
 
 def joined(*scenes: Iterable[Request]) -> tuple[Request, ...]:
-    """Return the requests of `scenes` once each, in the order in which they were planned."""
+    """Merge the lists of setup requests `scenes`: no duplicates, in the order of planning."""
     return tuple(sorted({each for scene in scenes for each in scene}, key=lambda each: each.label))
 
 
 @dataclass
 class Planner:
-    """`send` runs the app on some requests. It returns the last answer, or None if the app raised.
+    """Finds by trial and error a request that succeeds for each of an app's `routes`.
 
-    Without `logs_in`, the user's headers authorize the requests.
+    `send` runs the app on some requests, and returns the last response, or None if the app raised.
+    If `logs_in`, the planner registers a user and logs in; otherwise the user's headers authorize
+    the requests.
     """
 
     routes: Sequence[Route]
@@ -77,7 +80,7 @@ class Planner:
     _credentials: dict[Route, Plan] = field(default_factory=dict)
 
     def plan(self, route: Route) -> Plan:
-        """Plan the request of `route` that the trials send."""
+        """Find the request that trials send to `route`, and the setup requests that it needs."""
         # An update without optional fields may change nothing.
         plan = self._best(route, 0, _ITEM_STYLES if route.is_update else _STYLES)
         if route.is_update and plan.is_success:
@@ -88,7 +91,10 @@ class Planner:
         return plan
 
     def retry(self, route: Route) -> bool:
-        """Put another write before a rejected one, as `pay` before `ship`. Return if it helped."""
+        """Try the rejected `route` again after each other write, as `ship` after `pay`.
+
+        Returns True if its request then succeeds.
+        """
         plan = self.plans[route]
         for other, first in self.plans.items():
             if other.method in ("POST", "PUT", "PATCH") and first.is_success:
@@ -101,7 +107,7 @@ class Planner:
         return False
 
     def _as_step(self, route: Route, plan: Plan) -> Plan:
-        """Return `plan` as a part of scenes, which later requests can refer to."""
+        """Return `plan` with a label, so that later requests can use it as a setup step."""
         if (known := self._items.get((route, 0))) is None:
             known = self._items[route, 0] = self._labelled(plan)
         return known
@@ -115,7 +121,11 @@ class Planner:
         return self._answers[requests]
 
     def _best(self, route: Route, item: int, styles: Sequence[Style]) -> Plan:
-        """Return the first guess that is not rejected, or else the one that got furthest."""
+        """Return the first request for `route` that the app accepts, or else the best rejected.
+
+        One is guessed in each of `styles`. A rejection by the handler is better than a 401 or a
+        422.
+        """
         rejected = []
         for plan in self._guesses(route, item, styles):
             if not plan.is_rejected:
@@ -132,7 +142,7 @@ class Planner:
             yield plan
             if _status(plan) == "401" and _PASSWORD not in plan.request.body:
                 return
-            # The field was perhaps a name for a new item, and not that of an old one.
+            # The field may be the name of a new resource, and not a reference to an existing one.
             if plan.needs:
                 yield self._guess(route, item, style, is_secured, refers=False)
 
@@ -170,7 +180,7 @@ class Planner:
     def _find(
         self, name: str, schema: Any, route: Route, used: dict[Route, int]
     ) -> tuple[Plan, Any] | None:
-        """Create an item for the field `name`. Return the plan for it, and the field's value."""
+        """Create the resource that the field `name` refers to. Return its plan and its id."""
         for creator in items.creators_of(name, route, self.routes):
             # `PUT /users/{id}` has a `username`, which is not that of another user.
             is_own = route.shape.startswith(f"{creator.shape}/{{}}")
@@ -193,7 +203,10 @@ class Planner:
         return self._items[route, item]
 
     def _id_in(self, plan: Plan, route: Route, name: str, schema: Any) -> tuple[Plan, Any] | None:
-        """Look for the id of a new item in the answer, in the request, and in listings."""
+        """Find the id of the resource that `plan` creates: in the response, request or a listing.
+
+        Returns the plan whose response has the id, and the id or a reference to it.
+        """
         assert plan.answer is not None
         noun, is_text = items.noun_of(route), schema.get("type") == "string"
         values, sent = plan.answer.values, items.fields_of(plan.request)
@@ -214,7 +227,7 @@ class Planner:
         return None
 
     def _listings(self, created: Plan) -> Iterator[Plan]:
-        """Yield the requests without parameters that only read, sent after `created`."""
+        """Yield a plan for each GET route without parameters that succeeds after `created`."""
         for route in self.routes:
             if route.method == "GET" and not route.parameters:
                 key = route, -created.request.label
@@ -263,7 +276,11 @@ def _with_token(plan: Plan) -> tuple[Plan, Reference] | None:
 
 
 def _filled(form: Request, registered: Request) -> Iterator[Request]:
-    """Fill a login `form` with the fields of a user. OAuth 2 calls an address `username` too."""
+    """Yield the login `form` filled with the fields that were sent in `registered`.
+
+    Each name and email address is also tried as `username`, because OAuth 2 uses that field for
+    both.
+    """
     user = items.fields_of(registered)
     fields = {name: user.get(name, each) for name, each in items.fields_of(form).items()}
     names = [each for name, each in user.items() if {"email", "name"} & {*words_of(name)}]

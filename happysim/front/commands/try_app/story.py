@@ -1,4 +1,4 @@
-"""The text of a failed trial: what happened to the app, and what is wrong."""
+"""Describes a failed trial: the events that reached the app, and what went wrong."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ _ROUTINE = (StepKind.START, StepKind.CONTINUE, StepKind.THREAD, StepKind.CONNECT
 
 
 class Step(NamedTuple):
-    """An `event` of the app, with `notes` on what is new after it.
+    """An `event` that reached the app, with `notes` on what it changed.
 
-    `is_request` if a request arrives. A routine step is shown only if it has notes.
+    `is_request` is true for the arrival of a request. A routine step is shown only if it has notes.
     """
 
     event: str
@@ -30,7 +30,7 @@ class Step(NamedTuple):
 
 
 class Story(NamedTuple):
-    """How a trial failed: the requests `before` it, the app's `steps`, and the `conclusion`."""
+    """The description of a failed trial: its setup requests, `steps` and `conclusion`."""
 
     before: list[str]
     steps: list[Step]
@@ -64,10 +64,14 @@ def _step(caption: ProgramCaption) -> Step:
 
 
 def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> Story:
-    """Describe a failure. The steps of the `focus` requests after the `scene` are shown."""
+    """Describe a trial that failed for `reason`, from the `steps` of its run.
+
+    The steps of the setup requests `scene` are omitted. `focus` is the number of requests under
+    test, which follow them.
+    """
     raised = raised_in(reason)
     starts = [at for at, each in enumerate(steps) if each.is_request]
-    # Without the scene, unless it has failed; an exception is shown with all that came before it.
+    # The setup is left out, unless it has failed. An exception is shown with all steps up to it.
     first = starts[len(scene)] if len(starts) > len(scene) else 0
     last = starts[len(scene) + focus :][:1] if raised is None else []
     shown = [e for e in steps[first : min(last, default=None)] if e.notes or not e.is_routine]

@@ -1,7 +1,7 @@
-"""The traces of trials: saves that of a failure, and reads a trial back.
+"""Saves a failed trial of `happysim try` as a trace, and rebuilds the trial from that.
 
-The answers that a trial allows come from the app itself, so a replay makes the trial again. It
-begins with the saved steps if a search has found the failure, and else with the same random run.
+The responses that a trial allows come from the app itself, so a replay runs the whole trial again.
+It begins with the saved steps if a search found the failure, and else with the same random run.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ from happysim.trace.file.hosted import TRIAL, hosted_trace, property_name
 from happysim.trace.file.project_text import file_of
 from happysim.trace.file.storage import save
 
-# The options that a trace holds.
+# The options whose values a trace stores.
 _SAVED = ("before", "folder", "postgres", "redis", "slow", "overlaps", "preemptions")
-# Those that it only names: a header may be a secret, and a setup runs code.
+# The options of which it stores only the names, because a header may be a secret and a setup runs
+# code.
 _NAMED = ("header", "setup")
 # The source of an app's module has one of these words.
 _OF_APPS = ("fastapi", "starlette", "asgi", "litestar", "quart")
@@ -52,7 +53,10 @@ def module_of(app: str) -> str:
 
 
 def _is_app_of_project(app: str) -> bool:
-    """Return whether a trace may have `app` imported. That would also run any other script."""
+    """Return whether `app` is a module of this project whose source mentions ASGI.
+
+    A trace may import only such a module, because it could otherwise run any script.
+    """
     parts = module_of(app).split(".")
     file = file_of(Path.cwd(), module_of(app)) if all(map(str.isidentifier, parts)) else None
     source = "" if file is None else file.read_text(errors="replace").lower()
@@ -129,7 +133,10 @@ def trial_of(trace: Trace) -> Trial:
 
 
 def options_of(trace: Trace) -> argparse.Namespace:
-    """Return the options of `happysim try` that replay `trace`, if it needs none from the user."""
+    """Return the options of `happysim try` that replay `trace`.
+
+    Raises `TraceError` if the user has to supply some of them, or the app is not in this project.
+    """
     given, path = dict(trace.arguments), Path(trace.source)
     try:
         app, saved = str(given["app"]), {k: v for k, v in given["options"].items() if k in _SAVED}

@@ -27,7 +27,7 @@ _DIFFERENT_IDS = (
 
 
 class Kind(enum.Enum):
-    """The value is the end of a trial's title."""
+    """What a trial does with its requests. The value is the end of the trial's title."""
 
     ALONE = "alone"
     FIELDS = "at once, with different fields"
@@ -38,7 +38,7 @@ class Kind(enum.Enum):
 
 
 class Status(enum.Enum):
-    """The value is the word for it in the summary."""
+    """The verdict on a trial so far. The value is its word in the summary."""
 
     HOLDS = "hold"
     BROKEN = "broken"
@@ -48,19 +48,23 @@ class Status(enum.Enum):
 
 @dataclass(eq=False)
 class Trial:
-    """Sends the `scene`, then the requests in `focus`, and then the `later` ones in turn."""
+    """One test of the app, with its progress and its result.
+
+    It sends the setup requests `scene`, then the requests under test in `focus`, and then the
+    `later` ones one by one, to observe the effect.
+    """
 
     kind: Kind
     scene: tuple[Request, ...]
     focus: tuple[Request, ...]
     later: tuple[Request, ...] = ()
-    # Whether it has a write, and its requests are about the same thing.
+    # Whether it is likely to fail: it has a write, and its requests concern the same resource.
     is_likely: bool = True
     status: Status = Status.UNKNOWN
-    # Why it is broken or unsupported. It is not tried again then.
+    # The lines that say why it failed or is unsupported. If there are any, it is not run again.
     lines: list[str] = field(default_factory=list)
     story: Story | None = None
-    # Its failure if a search has found that, and the file in which it is saved.
+    # The counterexample, if a search has found one, and the file of the saved trace.
     counterexample: Broken | None = None
     trace: Path | None = None
     # How many random runs and searches it has passed, and whether more would be of no use.
@@ -91,25 +95,28 @@ class Trial:
 
     @property
     def rounds(self) -> Rounds:
-        """What the clients send after the scene."""
+        """The requests that follow the setup, in groups that are sent concurrently."""
         return (self.focus, *in_turn(self.later))
 
     @property
     def orders(self) -> list[tuple[Request, ...]]:
-        """The sequences whose answers are the oracle."""
+        """The sequential orders of the requests, whose responses are the oracle."""
         if self.kind is Kind.ALONE:
             return []
         other = self.focus[::-1] if self.is_concurrent else ()
         return [(*each, *self.later) for each in dict.fromkeys([self.focus, other])]
 
     def mismatch(self, answers: Answers, oracle: Sequence[set[Answers]], volatile: Volatile) -> str:
-        """Return what is wrong with `answers`, given those of each of the `orders`."""
+        """Say why the responses `answers` are wrong, or return "" if they are allowed.
+
+        `oracle` has the responses to each of `orders`. The `volatile` fields are not compared.
+        """
         requests, allowed = self.later, {each[1:] for each in oracle[0]} if oracle else set()
         if self.is_concurrent:
             why = "no sequential order of the two requests gives these responses"
             requests = (*self.focus, *self.later)
             allowed = oracle[0] | {(b, a, *rest) for a, b, *rest in oracle[-1]}
-            if self.kind is Kind.FIELDS:  # An update may answer with the other's field, or without.
+            if self.kind is Kind.FIELDS:  # A response may or may not have the other's field.
                 answers, allowed = _statuses(answers), set(map(_statuses, allowed))
         elif self.kind is Kind.ALONE or NO_ANSWER in answers[1:]:
             return ""
@@ -134,10 +141,10 @@ def in_turn(requests: Sequence[Request]) -> Rounds:
 
 
 def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> list[Trial]:
-    """Return the trials of the requests in `plans`, those that are likeliest to fail first.
+    """Return the trials for the requests in `plans`, the likeliest to fail first.
 
-    Each ends with those of `reads` that can be sent in its scene. If there are many, an unlikely
-    trial keeps only those that concern its requests, because reads take most of a run's time.
+    Each ends with those of `reads` whose setup it has. If there are many, an unlikely trial keeps
+    only those that concern its requests, because reads take most of a run's time.
     """
     topics = _topics({*plans, *reads})
 

@@ -1,8 +1,8 @@
-"""Defers the fixtures that belong to an event loop, so that each run of a test sets up its own.
+"""Defers async fixtures, so that each run of an `every_order` test sets up its own.
 
-pytest gets a placeholder for such a fixture and for each one that depends on it. So it does for a
-fixture that asserts in its teardown, which would see no effects outside the runs, and for one that
-turns out to open a socket or to start a thread.
+pytest gets a placeholder for such a fixture and for each one that depends on it. The same goes for
+a fixture that asserts in its teardown, which would see no effects outside the runs, and for one
+that turns out to open a socket or to start a thread.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ _WIDER = pytest.StashKey[list[Any]]()
 
 
 class _NeedsRun(AttributeError):
-    """A fixture has used the placeholder that `request.getfixturevalue` gave it."""
+    """Raised if a fixture uses the placeholder that `request.getfixturevalue` gave it."""
 
 
 @dataclass(frozen=True, eq=False)
 class SetUpInEachRun:
-    """A placeholder for the value of a fixture outside the runs."""
+    """A placeholder that pytest holds for a deferred fixture. Each run calls `function` itself."""
 
     name: str
     function: Callable[..., Any]
@@ -61,7 +61,7 @@ class SetUpInEachRun:
 
 
 def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
-    """Wrap pytest's setup of one fixture for a checked test."""
+    """Wrap pytest's setup of the fixture `definition`, and defer it if each run needs its own."""
     function, names = _declared(definition, request)
     given = {name: request.getfixturevalue(name) for name in names}
     key = getattr(function, "__module__", ""), definition.argname
@@ -107,14 +107,14 @@ def _replaced(definition: Any, function: Any) -> Generator[None, object, object]
 
 
 def evict_placeholders(item: pytest.Item) -> None:
-    """Before a test that is not checked, drop the placeholders that wider scopes have cached."""
+    """Drop the placeholders that wider scopes have cached, before the ordinary test `item`."""
     wider = item.config.stash.get(_WIDER, [])
     while wider:
         wider.pop().finish(getattr(item, "_request", None))
 
 
 def evict_real_values(item: pytest.Function) -> None:
-    """Before a checked test, tear down the fixtures that another test has left on a real loop."""
+    """Tear down the fixtures of `item` that an earlier test has tied to a real event loop."""
     for definitions in item._fixtureinfo.name2fixturedefs.values():
         for each in definitions:
             if each.cached_result is None or _is_deferred(value := each.cached_result[0]):
@@ -169,7 +169,10 @@ def _asserts_after_yield(code: CodeType) -> bool:
 
 
 def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[Any]) -> list[Call]:
-    """Return the deferred fixtures among `given` and `others` in their order, and then `test`."""
+    """Return the calls that one run makes: the deferred fixtures in order, and then `test`.
+
+    `given` are the test's arguments, and `others` the values of its other fixtures.
+    """
     found: list[SetUpInEachRun] = []
     values = [*given.values(), *others]
     for each in values:

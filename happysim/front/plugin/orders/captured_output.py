@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 
 class CaptureResult(NamedTuple):
-    """What was written since the last reading."""
+    """The stdout and stderr that were written since the last `readouterr`."""
 
     out: Any
     err: Any
@@ -46,7 +46,7 @@ class CapturedOutput:
         self.is_binary, self.out, self.err = is_binary, _Stream(), _Stream()
 
     def readouterr(self) -> CaptureResult:
-        """Return and forget what was written."""
+        """Return the captured stdout and stderr, and clear them."""
         found = self.out.take(), self.err.take()
         return CaptureResult(*(each if self.is_binary else each.decode() for each in found))
 
@@ -65,12 +65,12 @@ def _capturing(is_binary: bool) -> Iterator[CapturedOutput]:
 
 
 def capture_text() -> Iterator[CapturedOutput]:
-    """Replace `capsys`."""
+    """Capture the output of one run as text, in place of the fixture `capsys`."""
     with _capturing(is_binary=False) as made:
         yield made
 
 
 def capture_bytes() -> Iterator[CapturedOutput]:
-    """Replace `capsysbinary`."""
+    """Capture the output of one run as bytes, in place of the fixture `capsysbinary`."""
     with _capturing(is_binary=True) as made:
         yield made

@@ -21,7 +21,7 @@ from happysim.sandbox.intercept import here
 
 @contextmanager
 def _ignoring_finalizers() -> Iterator[None]:
-    """Drop the errors of finalizers, unless a run that still counts has caused them."""
+    """Ignore exceptions in `__del__`, unless they happen inside a run that is still going on."""
     real = sys.unraisablehook
 
     def hook(unraisable: Any) -> None:
@@ -38,7 +38,7 @@ def _ignoring_finalizers() -> Iterator[None]:
 
 
 class DiscardedRuns:
-    """A plugin of pytest, which is registered when the first checked test starts."""
+    """A pytest plugin that hides the finalizer errors of abandoned runs from all tests."""
 
     def __init__(self, is_checked: Callable[[pytest.Item], bool]) -> None:
         self._is_checked, self._has_garbage = is_checked, False

@@ -27,7 +27,10 @@ _FAILURES = pytest.StashKey[list["Failure"]]()
 
 @dataclass
 class Failure:
-    """A counterexample. `error` is what the test has raised in it, and `frames` are the user's."""
+    """A failing schedule of an `every_order` test, ready to be reported.
+
+    `error` is the exception that the test raised, and `frames` is its traceback in the user's code.
+    """
 
     error: BaseException
     frames: TracebackType | None
@@ -38,7 +41,7 @@ class Failure:
 
     @classmethod
     def of(cls, verdict: Broken, traces: Traces, path: Path | None) -> Failure:
-        """Repeat the run of `verdict`. `path` is its trace, if that is saved already."""
+        """Build the failure by repeating the run of `verdict`. `path` is its trace, if saved."""
         with muted(), repeated_failure(run_of(verdict), None) as (raised, frames):
             error = _error_for(verdict.reason) if raised is None else raised
         trace = path or traces.trace_of(verdict, error)
@@ -58,7 +61,7 @@ class Failure:
 
 
 def _error_for(reason: str) -> Exception:
-    """Return the exception for a failure that no line of the test has raised."""
+    """Return an exception for `reason`, a failure that was not raised, such as a deadlock."""
     if (raised := raised_in(reason)) is None or not raised.is_deadlock:
         return AssertionError(reason)
     made = Stuck(raised.where)
@@ -67,7 +70,7 @@ def _error_for(reason: str) -> Exception:
 
 
 def _within(error: BaseException | None) -> Iterator[BaseException]:
-    """Yield `error`, and those that it groups, as Hypothesis does with distinct failures."""
+    """Yield `error` and, if it is an exception group as Hypothesis raises, all its members."""
     if error is not None:
         yield error
         for each in error.exceptions if isinstance(error, BaseExceptionGroup) else ():
@@ -75,7 +78,7 @@ def _within(error: BaseException | None) -> Iterator[BaseException]:
 
 
 class _Reports:
-    """A plugin of pytest, which is registered at the first failure."""
+    """A pytest plugin that adds the diagram and the trace to the report of a failed test."""
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(

@@ -1,4 +1,4 @@
-"""The main function of a checked test: sets up its deferred fixtures, calls it, tears them down.
+"""The code inside each run of an `every_order` test: fixture setup, the test, and teardown.
 
 It is a coroutine if possible, because that needs no thread. It is a plain function, which runs the
 loop for each async step, if the test or one of its fixtures runs the loop itself.
@@ -25,15 +25,16 @@ from happysim.programs.errors import ProgramError
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import here
 
-# The name of a fixture; its function with the arguments that exist before the run; and the others,
-# each with the position of its call. The test is the last call.
+# A call of a fixture or of the test: its name; its function, with the arguments that exist before
+# the run; and the other arguments, each with the index of the call that provides it. The test is
+# the last call.
 Call = tuple[str, partial[Any], tuple[tuple[str, int], ...]]
-# The turns that the loop takes between two async steps: under anyio's plugin, and under others.
+# The event loop iterations between two async steps: under anyio's plugin, and under others.
 _TURNS_OF_ANYIO, _TURNS = 4, 2
 _NO_CLOCK = SimpleNamespace(perf_counter=float)
 # How many runs of this process have reached the end of their test. It is not part of any state.
 ENDED = SimpleNamespace(runs=0)
-# Replaces the sandbox in a run on stock asyncio, which has its own process.
+# Replaces the sandbox in a run on the real asyncio event loop, which has its own process.
 ON_STOCK = SimpleNamespace(
     at_end=[],
     loop=SimpleNamespace(is_over=False, failure=None, refused=None),
@@ -50,7 +51,7 @@ class FixtureNeeded(ProgramError):
 
 
 def main_of(calls: list[Call], is_anyio: bool) -> Callable[[], Any]:
-    """Return the function that makes `calls`."""
+    """Return the main function of a run, which makes `calls`: the fixtures, then the test."""
     *fixtures, test = (function.func for _, function, _ in calls)
     runs_loop = any(
         mentions(each, "run_until_complete", "run_forever", "new_event_loop") for each in fixtures
@@ -61,7 +62,7 @@ def main_of(calls: list[Call], is_anyio: bool) -> Callable[[], Any]:
 
 
 def mentions(function: Any, *names: str) -> bool:
-    """Return whether the code of `function` has one of `names`."""
+    """Return whether the code of `function` refers to one of `names`."""
     code = getattr(function, "__code__", None)
     return code is not None and not set(names).isdisjoint(names_in(code))
 
@@ -86,7 +87,10 @@ async def _in_one_task(is_anyio: bool, *calls: Call) -> None:
 
 
 def _keep_error(errors: list[BaseException], loop: Any, context: dict[str, Any]) -> None:
-    """Under anyio an error in a callback fails the test. That of a task waits for the collector."""
+    """An exception handler for the loop that adds errors of callbacks to `errors`.
+
+    Under anyio these fail the test. The error of a task shows only when it is garbage collected.
+    """
     if isinstance(context.get("exception"), Exception) and "future" not in context:
         errors.append(context["exception"])
     else:
@@ -113,7 +117,10 @@ async def _awaited(step: Callable[[], Any]) -> Any:
 
 
 def _ends_quietly(error: BaseException) -> bool:
-    """Return whether `error` only rejects an example of Hypothesis. Convert a skip of unittest."""
+    """Return whether `error` is a failed `assume` of Hypothesis.
+
+    A `SkipTest` of unittest is raised again as a skip of pytest.
+    """
     if isinstance(error, unittest.SkipTest):
         pytest.skip(str(error))
     errors = sys.modules.get("hypothesis.errors")
@@ -121,9 +128,10 @@ def _ends_quietly(error: BaseException) -> bool:
 
 
 def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, None]:
-    """Make the calls, and yield each function whose result has to be awaited; at last, None.
+    """Call the fixtures and the test in `calls`, and then tear the fixtures down.
 
-    After a failure nothing is torn down, so the counterexample ends with its cause.
+    Yields each function that the caller has to await, and None at the end. After a failure nothing
+    is torn down, so the counterexample ends with its cause.
     """
     values: list[Any] = []
     ends: list[tuple[bool, Callable[[], Any]]] = []
@@ -159,13 +167,13 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
 
 
 def isolate_counters(factory: Any) -> None:
-    """Give the run its own numbers for the folders of `tmp_path_factory`."""
+    """Give this run its own folder counters in `factory`, pytest's `tmp_path_factory`."""
     if hasattr(factory, "_next_number") and _run().patches.follow(factory, "_next_number"):
         factory._next_number = dict(factory._next_number)
 
 
 def _close(fixture: Generator[Any, None, None]) -> None:
-    """End the fixture of a discarded run inside that run. The collector would do it outside."""
+    """Close the `fixture` of an abandoned run inside it; garbage collection would be outside."""
     with suppress(Exception):
         fixture.close()
 
@@ -220,7 +228,7 @@ def run_case(case: unittest.TestCase) -> None:
 
 
 class _Result:
-    """Takes the outcome of one run of a `unittest.TestCase`."""
+    """A minimal `unittest.TestResult` that keeps the outcome of one run of a test."""
 
     failfast = False
     outcome: Callable[[], None] | None = None

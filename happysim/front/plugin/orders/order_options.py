@@ -14,9 +14,9 @@ from happysim.search.check import explore
 
 OF_PROGRAM, OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
 _NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *ENGINES, *(explore.__kwdefaults__ or ())})
-# Existing tests rely on what one machine nearly always does: a packet or a job takes much less than
-# their shortest sleep, and timers of one deadline fire in the order in which they were set. The
-# budget is counted in worlds, so results repeat; the time limit is only a backstop.
+# Existing tests rely on what one machine nearly always does: a packet or a job takes much less time
+# than their shortest sleep, and timers with one deadline fire in the order in which they were set.
+# The budget counts states, so results are reproducible; the time limit is only a backstop.
 _DEFAULTS: dict[str, Any] = {"latency": (0, 0.0001), "reorder_timers": False}
 _DEFAULTS |= {"max_worlds": 128, "samples": 10, "seconds": 60}
 
@@ -29,14 +29,17 @@ def of_mark(mark: pytest.Mark) -> dict[str, Any]:
 
 
 def of_flag(config: pytest.Config) -> dict[str, Any]:
-    """Return the options for tests without the mark. Raises `pytest.UsageError`."""
+    """Return the options for tests that `--every-order` checks. Raises `pytest.UsageError`."""
     return of_lines(
         [*config.getini("every_order_options"), *config.getoption("every_order_option")]
     )
 
 
 def of_lines(lines: list[str]) -> dict[str, Any]:
-    """Return the defaults with the `NAME=VALUE` of `lines`. Raises `pytest.UsageError`."""
+    """Return the default options, overridden by each `NAME=VALUE` in `lines`.
+
+    Raises `pytest.UsageError` for an unknown name or a bad value.
+    """
     found = dict(_DEFAULTS)
     for line in lines:
         name, _, text = (each.strip() for each in line.partition("="))
@@ -53,7 +56,7 @@ def of_lines(lines: list[str]) -> dict[str, Any]:
 
 
 def changed_lines(options: dict[str, Any]) -> tuple[str, ...]:
-    """Return the `NAME=VALUE` of those `options` of the flag that change a test's schedules."""
+    """Return `NAME=VALUE` for each non-default one of `options` that affects schedules."""
     names = sorted({*OF_PROGRAM, *ENGINES}.intersection(options))
     return tuple(f"{n}={options[n]!r}" for n in names if (n, options[n]) not in _DEFAULTS.items())
 

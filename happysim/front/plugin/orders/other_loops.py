@@ -23,9 +23,10 @@ _ONLY_ASYNCIO = "only asyncio's event loop is emulated"
 
 
 def in_place_of(loop: Any, source: str) -> Callable[[], Any] | None:
-    """Return a function that gives a run its own loop, with the settings of the real `loop`.
+    """Return a function that gives a run's own event loop the settings of the real `loop`.
 
-    Returns None if `loop` has work or patches, so that its fixture has to be repeated in each run.
+    `source` says in errors where `loop` came from. Returns None if `loop` has pending work or is
+    patched; its fixture then has to be repeated in each run.
     """
     if type(loop) not in _STOCK:
         kind = f"{type(loop).__module__}.{type(loop).__qualname__}"
@@ -69,7 +70,7 @@ def is_default(**given: Any) -> bool:
 
 
 def lazy_runner(**given: Any) -> Iterator[asyncio.Runner]:
-    """Replace pytest-asyncio's runner. A checked test seldom needs its real loop."""
+    """Replace the runner fixture of pytest-asyncio by one that creates its loop only if used."""
     runner = asyncio.Runner()
     yield runner
     runner.close()

@@ -32,13 +32,13 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.errors import ProgramError
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
-# The examples of a Hypothesis test get this part of the flag's budget each.
+# Each example of a Hypothesis test gets the state budget of `--every-order` divided by this.
 _SHARE_OF_EXAMPLE = 10
 _EXAMPLES_LEFT = Result(Extent.SAMPLED, "the time ran out before its last example")
 
 
 def check_test(item: pytest.Function) -> None:
-    """Search all schedules of a test. It fails with the exception of the shortest that raises."""
+    """Search all schedules of the test `item`, and fail it with the shortest that raises."""
     mark = item.get_closest_marker(MARK)
     if mark is None:
         test = CheckedTest(item, order_options.of_flag(item.config), is_marked=False)
@@ -83,7 +83,7 @@ def _fixtures_of(item: pytest.Function) -> dict[str, Any]:
 
 
 def _function_of(item: pytest.Function) -> Callable[..., Any]:
-    """Return what a run calls with the fixtures of `item`, and with an example of Hypothesis."""
+    """Return the test function of `item`, unwrapped from Hypothesis and unittest."""
     if _has_examples(item):
         inner = item.obj.hypothesis.inner_test
         inner = getattr(inner, "_anyio_original_func", inner)
@@ -145,7 +145,10 @@ def _call(
     use: Callable[[Search], Any],
     function: Callable[..., Any] | None = None,
 ) -> Any:
-    """Return `use` of one call of the test. It is repeated if a run asks for another fixture."""
+    """Build the `Search` for `test` with the Hypothesis `example`, and return `use(search)`.
+
+    If a run asks for a fixture by `getfixturevalue`, that is set up and the search starts again.
+    """
     item, asked = test.item, list[SetUpInEachRun]()
     function = function or _function_of(item)
     given = {} if isinstance(item.instance, TestCase) else _fixtures_of(item) | example
@@ -165,7 +168,8 @@ def _call(
         except FixtureNeeded as needed:
             if any(each.name == needed.name for each in asked):
                 raise
-            # As an argument of a call its value is isolated, and is found by its name.
+            # Passing the value as an argument isolates it in each run, and lets the run find it by
+            # name.
             value = {"value": item._request.getfixturevalue(needed.name)}
             last = value["value"].number if type(value["value"]) is SetUpInEachRun else -1
             asked.append(SetUpInEachRun(needed.name, _given, value, number=last + 0.5))

@@ -16,7 +16,10 @@ _REDIRECTION = pytest.StashKey[ExitStack]()
 
 
 def redirect(options: dict[str, Any], until: pytest.Item | pytest.Config) -> None:
-    """Redirect drivers to the servers in `options`, `until` a test or the session has ended."""
+    """Redirect database drivers to the private servers that `options` ask for.
+
+    This lasts `until` that test, or that pytest session, has ended.
+    """
     stack = ExitStack()
     kinds = [kind for word, kind in ENGINES.items() if options.get(word)]
     try:
@@ -37,7 +40,10 @@ def end_redirection(item: pytest.Item) -> None:
 
 
 def servers_of(options: dict[str, Any]) -> list[Program]:
-    """Remove the servers from `options`, and declare them. A function is a server's `setup`."""
+    """Pop `redis` and `postgres` from `options`, and return a program for each such server.
+
+    If the value of an option is a function, that sets the server up.
+    """
     given = {kind: options.pop(word, None) for word, kind in ENGINES.items()}
     return [
         server_after_outside(kind, None if setup is True else setup)

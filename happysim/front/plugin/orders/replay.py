@@ -28,12 +28,15 @@ _OPTIONS = ("-q", "-rs", "--capture=no", "--color=no", "-m", "", "-k", "")
 
 
 def host_of(config: pytest.Config) -> Host | None:
-    """Return the host that has started this session, if any."""
+    """Return the plugin by which `happysim replay` started this pytest session, or None."""
     return config.stash.get(_HOST, None)
 
 
 class Host:
-    """A pytest plugin for one session, whose only test calls `replay` instead of searching."""
+    """A pytest plugin that runs the test of `trace`, which then replays instead of searching.
+
+    `use` is called with the trace while the test's fixtures are set up.
+    """
 
     def __init__(self, trace: Trace, use: Callable[[Trace], Any]) -> None:
         self.trace, self._use, self._streams = trace, use, (sys.stdout, sys.stderr)
@@ -46,7 +49,10 @@ class Host:
         return dict(self._argument("example", dict) or {})
 
     def run(self, options: str) -> Any:
-        """Return the result of `use`. Raises `TraceError` if pytest does not call the test."""
+        """Run pytest with the extra `options`, and return the result of `use`.
+
+        Raises `TraceError` if pytest does not call the test.
+        """
         try:
             words = [*shlex.split(options), *_OPTIONS, *self._flag(), self._test()]
         except ValueError as error:
@@ -68,7 +74,7 @@ class Host:
 
     @contextmanager
     def replaying(self) -> Iterator[None]:
-        """Wrap the call of the test. Its errors go to the command."""
+        """Wrap the call of the test, and keep its exception so that `run` raises it again."""
         try:
             yield
         except BaseException as error:
@@ -76,7 +82,7 @@ class Host:
             raise
 
     def replay(self, prop: Property) -> None:
-        """Use the trace with `prop`, which is over the scenario of the test."""
+        """Bind the trace to `prop`, the test's property, and pass it to `use`."""
         with redirect_stdout(self._streams[0]), redirect_stderr(self._streams[1]):
             self._results.append(self._use(replace(self.trace, bound=prop)))
 

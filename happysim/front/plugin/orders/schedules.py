@@ -1,4 +1,7 @@
-"""Questions about all schedules of a test. A search has cached most of their steps."""
+"""Finds out whether a test has only one schedule, or fails on all its schedules.
+
+This is cheap after a search, which has cached most steps.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ def _successors(world: World) -> list[World | None]:
 
 
 def has_one_schedule(world: World) -> bool:
-    """Return whether no state that `world` leads to has a choice of steps."""
+    """Return whether each state that is reachable from `world` has at most one enabled step."""
     seen = set[World]()
     while len(after := _successors(world)) == 1 and after[0] is not None and world not in seen:
         seen.add(world)
@@ -27,7 +30,7 @@ def has_one_schedule(world: World) -> bool:
 
 
 def always_fails(first: World, steps_max: int) -> bool:
-    """Return True if every schedule is known to raise within `steps_max` steps."""
+    """Return True if every schedule from `first` is known to raise within `steps_max` steps."""
     seen, waiting, branchings = {first}, [(first, 0)], 0
     while waiting:
         world, steps = waiting.pop()

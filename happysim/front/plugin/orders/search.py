@@ -1,4 +1,4 @@
-"""Checks one call of a test: first by its saved traces, and then by a search."""
+"""Searches the schedules of one `every_order` test, after replaying its saved traces."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ _BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within")
 
 
 class DiffersFromStock(ProgramError):
-    """A test fails on all its schedules, and passes on stock asyncio."""
+    """Raised if a test fails on all emulated schedules, but passes on the real event loop."""
 
     def __init__(self, failure: Failure, reason: str, schedules: str) -> None:
         super().__init__(
@@ -58,7 +58,7 @@ class DiffersFromStock(ProgramError):
 
 @dataclass
 class CheckedTest:
-    """How one test is checked. All its searches and random runs share one limit of `seconds`."""
+    """A test with its options. All its searches and random runs share the limit `seconds`."""
 
     item: pytest.Function
     options: dict[str, Any]
@@ -87,9 +87,10 @@ class CheckedTest:
 
 
 class Search:
-    """One call of a test, `main`, as a scenario. `example` has the arguments from Hypothesis.
+    """The search over all schedules of `main`, the function that runs a test and its fixtures.
 
-    `ends` discards its paused runs, which has to happen while the test's fixtures exist.
+    `example` has the arguments from Hypothesis. Closing `ends` discards the paused runs, which has
+    to happen while the test's fixtures exist.
     """
 
     def __init__(
@@ -101,7 +102,7 @@ class Search:
         options = self.options = {"folder": self.tmp_path, "real_clocks": True, **test.options}
         own = {name: options.pop(name) for name in order_options.OF_PROGRAM if name in options}
         world = {name: options.pop(name) for name in order_options.OF_WORLD if name in options}
-        # Once, so that every run and the counterexample start at the same time.
+        # Built once, so that every run and the counterexample start at the same clock time.
         made = program(item.originalname, main, **own)
         programs = self.programs = made, *real_servers.servers_of(options)
         self.has_faults = bool(world.get("faults") or own.get("cancels") or own.get("cuts"))
@@ -124,7 +125,7 @@ class Search:
         return bool(ENDED.runs > self._ended)
 
     def result(self) -> Result:
-        """Return how far the test was checked. Raises what the test raises on some schedule."""
+        """Check the test, and return how thoroughly. If a schedule fails, raise its exception."""
         found = None
         with self.test.until_deadline(), suppress(WrongMerge):  # The search recovers from that.
             found = self.traces.still_broken(self.prop)
@@ -145,7 +146,7 @@ class Search:
         return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
 
     def _explore(self) -> tuple[Verdict, Report]:
-        """Search. Fail, skip or end the session if the search has found a reason to."""
+        """Run the search. Fail or skip the test, or stop pytest, if its result calls for that."""
         options = self.options | {"seconds": self.test.seconds_left}
         verdict, report = until_raised(self.prop.scenario, **options)
         if isinstance(verdict, Broken):
@@ -203,9 +204,9 @@ class Search:
         return None
 
     def _compare_with_stock(self, verdict: Broken, failure: Failure) -> None:
-        """Raise `DiffersFromStock` if stock asyncio has a schedule that the emulation lacks."""
+        """Raise `DiffersFromStock` if the test always fails here, but passes on real asyncio."""
         start, is_different = self.programs[0].happysim_config, False
-        # A stock run would write to redirected servers, and lack a delay that the test asks for.
+        # A real run would write to redirected servers, and lack any delay that the test asks for.
         if any(map(relay_of, ENGINES.values())) or start.latency[0] or verdict.of.scenario.loose:
             return
         first = first_world(verdict.of.scenario, "")

@@ -1,8 +1,8 @@
-"""Runs a test on stock asyncio, to distinguish a user's bug from a difference in emulation.
+"""Runs a test on the real ("stock") asyncio loop, to check whether emulation causes a failure.
 
-The run is real, and the test may have been written for virtual files and sockets. So it is made in
-a forked process, which gives up before it would touch anything but its own servers and temporary
-files. Giving up is safe, because the failure is then reported as it is.
+The test may have been written for virtual files and sockets. So it runs in a forked process, which
+exits before it would touch anything but its own servers and temporary files. Exiting is safe,
+because the failure is then reported as it is.
 """
 
 from __future__ import annotations
@@ -42,7 +42,10 @@ _LOOKUPS = ("socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"
 
 
 def passes_on_stock(main: Callable[[], Any], folder: Path | None) -> bool:
-    """Return True if `main` is seen to pass. It may write below `folder`."""
+    """Return True if the test `main` passes several times on the real asyncio event loop.
+
+    It may write below `folder`.
+    """
     return hasattr(os, "fork") and all(_passes_once(main, folder) for _ in range(_RUNS))
 
 
@@ -90,7 +93,10 @@ def _run(main: Callable[[], Any], folder: Path | None) -> bool:
 
 
 def _watch_loops() -> list[Any]:
-    """Give up if a loop logs an error or would wait too long. Return the list of all tasks."""
+    """Patch asyncio to exit the process if a loop logs an error or would wait too long.
+
+    Returns a list that collects all tasks.
+    """
     tasks: list[Any] = []
     loop: Any = asyncio.BaseEventLoop
     selector: Any = selectors.DefaultSelector
@@ -111,7 +117,7 @@ def _watch_loops() -> list[Any]:
 
 
 def _guard_drivers() -> None:
-    """Give up at a call into a compiled driver, whose connections raise no audit event."""
+    """Exit the process at a call into a compiled database driver, which no audit hook sees."""
 
     def profile(frame: Any, event: str, argument: Any) -> None:
         module = getattr(argument, "__module__", "") if event == "c_call" else ""
@@ -124,7 +130,7 @@ def _guard_drivers() -> None:
 
 
 class _Guard:
-    """An audit hook that gives up before a call has an effect outside the test."""
+    """An audit hook that exits the process before a call has an effect outside the test."""
 
     def __init__(self, folder: Path | None) -> None:
         self._folders = [] if folder is None else [folder.resolve()]

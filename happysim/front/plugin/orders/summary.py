@@ -1,4 +1,4 @@
-"""Says how far each test was checked: as its outcome, and in pytest's summary."""
+"""Reports how thoroughly each `every_order` test was checked, in its outcome and the summary."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _LISTED_MAX = 5
 
 
 class Extent(enum.Enum):
-    """How far a test was checked. The value is the test's property `every_order` in reports."""
+    """How thoroughly a test was checked. Reports have the value as the property `every_order`."""
 
     ONE_SCHEDULE = "one schedule"
     EXHAUSTIVE = "exhaustive"
@@ -34,7 +34,7 @@ class Extent(enum.Enum):
 
 
 _CHECKED = (Extent.ONE_SCHEDULE, Extent.EXHAUSTIVE, Extent.SAMPLED, Extent.FAILED)
-# The session's totals count failures.
+# `FAILED` is missing because pytest's own totals count failures.
 _ALWAYS_COUNTED = (Extent.EXHAUSTIVE, Extent.SAMPLED, Extent.UNSUPPORTED)
 _COUNTED = {Extent.ONE_SCHEDULE: "with one schedule", Extent.NOT_CHECKED: "not checked"}
 _OUTCOMES = {
@@ -48,7 +48,7 @@ _OUTCOMES = {
 
 
 class Result(NamedTuple):
-    """The result of a test. `headline` is its verdict in words, if `extent` does not say it all."""
+    """The result of an `every_order` test. `headline`, if set, is shown instead of `extent`."""
 
     extent: Extent
     reason: str = ""
@@ -57,7 +57,7 @@ class Result(NamedTuple):
 
     @classmethod
     def of_all(cls, results: Sequence[Result]) -> Result:
-        """Return the result of a test from those of its examples."""
+        """Combine the `results` of a test's Hypothesis examples: the weakest, with all notes."""
         if not results:
             return cls(Extent.UNSUPPORTED, "Hypothesis has generated no example")
         weakest = max(results, key=lambda each: [*Extent].index(each.extent))
@@ -65,7 +65,7 @@ class Result(NamedTuple):
 
 
 def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
-    """Record `result`. Skip or fail the test if that is not enough for a pass."""
+    """Record the `result` of `item`, and skip or fail the test if it is too weak to pass."""
     is_strict = item.config.getoption("happysim_strict")
     objections = [f"{result.extent.value}: {result.reason}"] * bool(result.reason)
     objections += [note for note in result.notes if note.kind.fails_strict]
@@ -88,7 +88,7 @@ def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) ->
         item.user_properties.append((_REASON, str(result.reason)))
     home, _, name = item.nodeid.partition("::")
     headline = Outcome.SAMPLED.value if result.extent is Extent.SAMPLED else result.extent.value
-    # The sentence of an assumption names its test, so tests could not share it.
+    # The full text of an assumption names its test, so use the short form, which tests can share.
     assumed = [assumption(e.brief) for e in result.notes if e.kind is NoteKind.ASSUMPTION]
     item.stash[ROW] = Row(
         home,
@@ -102,7 +102,7 @@ def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) ->
 
 
 def summary(reports: Iterable[Any], config: pytest.Config) -> Iterator[str]:
-    """Yield the lines for the `reports` of the tests' calls."""
+    """Yield the summary lines for `every_order`, from pytest's `reports` of the test calls."""
     said = {report.nodeid: dict(report.user_properties) for report in reports}
     counts = Counter(each.get(MARK) for each in said.values())
     parts = [f"{counts[each.value]} {each.value}" for each in _ALWAYS_COUNTED]

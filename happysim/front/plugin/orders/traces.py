@@ -36,7 +36,7 @@ _WITH_VALUE = """
 
 @dataclass(frozen=True)
 class Traces:
-    """The traces of one call of a test.
+    """Finds and saves the traces of the `every_order` test `item`.
 
     `flag` has the changed options of `--every-order`, and is None for a marked test. `example` has
     the arguments that Hypothesis has generated.
@@ -71,7 +71,7 @@ class Traces:
         return {name: each for name, each in found.items() if each is not None}
 
     def still_broken(self, prop: Property) -> tuple[Broken, Path] | None:
-        """Return the failure to which a saved trace still leads, with the file of that trace."""
+        """Return a violation of `prop` that a saved trace still causes, with its file; or None."""
         for path, trace in self._saved():
             if (verdict := violation_along(trace, prop)) is not None:
                 return verdict, path
@@ -90,7 +90,7 @@ class Traces:
                 yield path, trace
 
     def trace_of(self, verdict: Broken, error: BaseException) -> Trace | TraceError:
-        """Return the trace of a failure, or why it cannot have one."""
+        """Return the trace of `verdict`, which raised `error`, or the error that prevents one."""
         try:
             trace = hosted_trace(verdict, self._name, TEST, self._arguments)
         except TraceError as why:
@@ -122,7 +122,10 @@ class Traces:
 
 
 def root_of(test: str, trace: Path) -> Path | None:
-    """Return the folder to which the id `test` is relative, if that is of the current project."""
+    """Return the folder to which the test id `test` is relative, or None if there is none.
+
+    It is looked for between the file `trace` and the current folder, and above that.
+    """
     here, file = Path.cwd(), Path(test.partition("::")[0])
     if file.anchor or ".." in file.parts:
         return None
@@ -131,7 +134,7 @@ def root_of(test: str, trace: Path) -> Path | None:
 
 
 def replay_options(config: pytest.Config) -> list[str]:
-    """Return the options with which `happysim replay` runs a test as this session does."""
+    """Return the options that `happysim replay` needs to run a test as this pytest session does."""
     needed = _needed_options(config)
     return [f"--pytest={shlex.join(needed)}"] if needed else []
 
