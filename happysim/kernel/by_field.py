@@ -1,4 +1,4 @@
-"""The kernel for states that are one number for each field: its interface and its reference.
+"""A search kernel for one-node models, whose states are one number for each field.
 
 A model in one node has as many local states as global ones, so `reference.py` would call Python
 for every step. This kernel caches each action and each property in a decision tree over the
@@ -97,7 +97,7 @@ class _Trees:
 
 
 class FieldKernel:
-    """One search. It uses the search order and the depth and state limits of `plan`.
+    """One exhaustive search of `model`, with the order and the depth and state limits of `plan`.
 
     A depth-first search must have no limit on depth.
     """
@@ -128,7 +128,7 @@ class FieldKernel:
             self._expand(*take())
 
     def count(self, found: Exploration) -> None:
-        """Write the counts so far into `found`, and the cause of a stop if there is one."""
+        """Copy the counts so far into `found`, with the reason why the search stopped, if any."""
         mine = self._found
         found.worlds, found.waiting = len(self._states), len(self._queue)
         found.steps, found.depth = mine.steps, mine.depth
@@ -217,7 +217,7 @@ class FieldKernel:
         return True
 
     def _heard(self, said: int) -> int:
-        """Reload the open checks, because `said` may have decided a property. Return `said`."""
+        """Reload the undecided checks after the model has returned `bits`, and return `bits`."""
         self._checks = self._model.checks()
         return said
 

@@ -1,9 +1,15 @@
 """The interface of a kernel: the inner loop of an exhaustive search, over small integers only.
 
 A kernel sees a world (a global state) as a tuple of numbers: one *cell* (local state and inbox) for
-each of the `slots` processes, then the *ledger* (remaining fault budgets and partition), then the
-history. The `Model` gives the transitions, and the `Checker` checks the properties. The kernel
-never learns the values behind the numbers. All kernels must agree on every count.
+each process, then the *fault state* (remaining fault budgets and partition), then the clients'
+history. A *slot* is the index of a process, an *envelope* the number of a message, and a *batch*
+the number of a list of messages or history records. The `Model` gives the transitions, and the
+`Checker` checks the properties. The kernel never learns the values behind the numbers. All kernels
+must agree on every count.
+
+The Rust kernel reads names from this interface, and two of them have older words. A *ledger*
+(`ledger_moves`, `Symmetry.ledger`, `Labels.of_ledger`, `World.ledger`) is the number of a fault
+state. A *judge* (the argument `judge`) is a `Checker`, and `judges_steps` means "checks steps".
 """
 
 from __future__ import annotations
@@ -20,7 +26,7 @@ VERSION = 20
 
 
 class Move(Protocol):
-    """One step of one process from one cell; see `happysim.worlds.tables.tables.Move`."""
+    """One step of one process from one cell; see `happysim.worlds.tables.rows.Move`."""
 
     @property
     def cell(self) -> int: ...
@@ -42,8 +48,8 @@ class Model(Protocol):
     def moves(self, slot: int, cell: int) -> tuple[Sequence[Move], Sequence[Move]]:
         """Return the steps of process `slot` from `cell`, as two lists.
 
-        The first has the ordinary steps, which are free. The second has the faults, which use a
-        budget, and the deliveries that only consume an ignored message.
+        The first has the ordinary steps, which use no fault budget. The second has the faults, and
+        the deliveries that only consume a message that its receiver ignores.
         """
 
     def state(self, slot: int, cell: int) -> int:
@@ -53,13 +59,13 @@ class Model(Protocol):
         """Return the cell that results if the messages of `batch` are added to its inbox."""
 
     def pay(self, ledger: int, cost: int) -> int:
-        """Return the fault state after a fault of this `cost`, or -1 if no budget is left."""
+        """Return the fault state after a fault of this `cost`, or -1 if its budget is used up."""
 
     def record(self, history: int, batch: int) -> int:
         """Return the history after the records of `batch` are appended to `history`."""
 
     def ledger_moves(self, ledger: int) -> Sequence[int]:
-        """Return the fault states that a partition or a heal leads to from `ledger`."""
+        """Return the fault states that a partition or a heal leads to from `fault_state`."""
 
     def blocked(self, ledger: int, source: int, target: int) -> bool:
         """Return whether a partition blocks messages from `source` to `target`."""
@@ -120,7 +126,10 @@ class KernelView(Protocol):
         """Return the sort key of `envelope` in an inbox: its sender's slot and its text."""
 
     def batch(self, number: int) -> tuple[tuple[int, ...], int]:
-        """Return (messages, -1) for batch `number`, or ((), slot) if it cuts that slot's link."""
+        """Return (its messages, -1) for batch `number`, or ((), slot) if it empties a link.
+
+        That is the link from the process `slot`, which has crashed.
+        """
 
     def receives(self, slot: int, state: int) -> bool:
         """Return whether process `slot` can receive messages in `state`."""
@@ -153,10 +162,10 @@ class Symmetry(Protocol):
         """Return the image of the world `numbers`. A history of -1 stays -1."""
 
     def ledger(self, swap: int, ledger: int) -> int:
-        """Return the image of `ledger`."""
+        """Return the number of the fault state that `swap` maps `fault_state` to."""
 
     def history(self, swap: int, history: int) -> int:
-        """Return the image of `history`."""
+        """Return the number of the client history that `swap` maps `history` to."""
 
     def signature(self, slot: int, cell: int, sought: int) -> int:
         """Return an opaque number for how `cell` refers to the symmetric process `sought`.
@@ -168,10 +177,10 @@ class Symmetry(Protocol):
     # For a kernel that manages inboxes and cells itself.
 
     def state(self, swap: int, slot: int, state: int) -> int:
-        """Return the image of the local state `state`."""
+        """Return the number of the local state that `swap` maps `state` of `slot` to."""
 
     def envelope(self, swap: int, number: int) -> int:
-        """Return the image of the message `number`."""
+        """Return the number of the message that `swap` maps the message `number` to."""
 
     def state_signature(self, slot: int, state: int, sought: int) -> int:
         """Like `signature`, for a local state."""
@@ -189,7 +198,10 @@ LOCAL, OUTSIDE, DONE, FOUND = 1, 2, 4, 8
 
 
 class Checker(Protocol):
-    """The property checker, as a kernel sees it. Each check returns some of the bits above."""
+    """The property checker, as a kernel sees it.
+
+    Each check returns a combination of the flags `LOCAL`, `OUTSIDE`, `DONE` and `FOUND`.
+    """
 
     judges_steps: bool
     judges_quiescence: bool
@@ -224,15 +236,15 @@ class Checker(Protocol):
     def place(self, part: int) -> int:
         """Return the position of `part` in a world.
 
-        With `slots` processes, position `slot` is a cell, `slots` the ledger, `slots + 1` the
+        With `slots` processes, position `slot` is a cell, `slots` the fault state, `slots + 1` the
         history, and `slots + 2 + slot` the local state in a cell. For a part of the world after a
         step, add the number of these positions, which is 2 * slots + 2.
         """
 
     def mark(self, part: int, number: int) -> int:
-        """Return a small number for the value of `part`, given the `number` at its position.
+        """Return a cache key for the value of `part`, given the `number` at its `place` in a world.
 
-        For a ledger or a history, a kernel may use `number` itself.
+        For a fault state or a history, a kernel may use `number` itself.
         """
 
 
@@ -256,7 +268,7 @@ class Checkpointer(Protocol):
         """Return the header of the checkpoint of a search that has visited `worlds` states."""
 
     def written(self, trouble: str) -> None:
-        """Report that a checkpoint was written, or the system's error message in `trouble`."""
+        """Report the result of a write: `trouble` is the system's error, or empty on success."""
 
 
 @dataclass(frozen=True)

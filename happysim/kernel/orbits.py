@@ -52,7 +52,11 @@ class Orbits:
         return best, self.permutations // same
 
     def arrangements(self, numbers: Numbers, colours: Colours) -> Iterator[tuple[Numbers, int]]:
-        """Yield the candidate arrangements, each with the number of permutations that give it."""
+        """Yield the permutations of the world `numbers` that could be its canonical form.
+
+        `colours` has a class for each process. Each result comes with the number of permutations
+        that give it.
+        """
         numbers = self.sorted(numbers, colours)
         tie, told_apart = self.first_tie(colours), 0
         while tie is not None and told_apart < len(set(colours)):

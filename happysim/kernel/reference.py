@@ -44,7 +44,7 @@ Plain = tuple[int, int, tuple[tuple[int, int], ...]]
 
 
 class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
-    """Maps a cell of one process to its plain moves, other free moves and faults. Filled lazily."""
+    """The moves of one process by cell, computed on demand: simple ones, others, and faults."""
 
     def __init__(self, model: Model, slot: int, partitions: bool) -> None:
         super().__init__()
@@ -73,7 +73,7 @@ class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
 
 
 class _Put(dict[int, dict[int, int]]):
-    """Maps a cell of one process and a batch to the increment of the world when it arrives."""
+    """Maps a cell and a batch of arriving messages to the amount to add to the packed world."""
 
     def __init__(self, model: Model, slot: int) -> None:
         super().__init__()
@@ -123,7 +123,7 @@ class _SeenOrbits(set[int]):
 
 
 class _Search:
-    """One search. `advance` is its main loop."""
+    """One exhaustive search in Python. It implements `Search`; `advance` is its main loop."""
 
     def __init__(
         self,
@@ -230,7 +230,7 @@ class _Search:
             self.conclude(self.judge.quiescent(index, self.numbers(key)))
 
     def conclude(self, said: int) -> None:
-        """Stop the search if `said` reports that every property is decided."""
+        """Stop the search if the checker's `bits` say that every property is decided."""
         if said & DONE:
             self.found.stopped = "done"
 
@@ -259,7 +259,7 @@ class _Search:
     # -- the loop --------------------------------------------------------------------------------
 
     def advance(self, expanded: int | None = None) -> Exploration:
-        """See `Search`. It pauses only at a tick."""
+        """See `Search`. It pauses only between batches of `_WORLDS_PER_TICK` states."""
         found = self.found
         try:
             self.count()

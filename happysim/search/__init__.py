@@ -1,5 +1,5 @@
 """Untimed model checking. `check` is the entry point, and each search strategy has its own module.
 
-`exhaustive` drives a kernel, `judge` evaluates properties, `shrinking` minimizes counterexamples,
-and `liveness/` finds fair cycles.
+`exhaustive` drives a kernel, `property_checker` evaluates properties, `shrinking/` minimizes
+counterexamples, and `liveness/` finds fair cycles.
 """

@@ -1,8 +1,8 @@
 """`check` and `explore`: the path from properties to their verdicts.
 
-`explore` validates the options and sets up the watchdog. `with_runs` gives each monitor and
-liveness property its own search. `_search` calls the policy, and restarts it if its abstraction of
-states turns out to be too coarse.
+`explore` validates the options and sets up the watchdog. `search_with_liveness` gives each monitor
+and liveness property its own search. `_search` calls the search strategy, and restarts it if its
+abstraction of states turns out to be too coarse.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def check(prop: Property | type | Suite, **options: Any) -> Verdict:
 
 
 def _warn_if_dropped(verdicts: Iterable[Verdict]) -> None:
-    """Warn if the caller of our caller drops a violation, as if it expected an exception."""
+    """Warn if the user's code discards a violated verdict, as if it expected an exception."""
     for each in [each for each in verdicts if each.broken and not each.of.must_break][:1]:
         text = f"{each.of.name} is violated, but the verdict is dropped; assert that it `holds`"
         warn_if_dropped(sys._getframe(2), text)
@@ -264,7 +264,7 @@ def _search(
     bounds: Bounds,
     progress: Progress | None,
 ) -> Report:
-    """Run the policy, and run it again whenever its states turn out to lack something.
+    """Run the search strategy, and restart it whenever its abstraction of states is too coarse.
 
     A search starts with the coarsest states: similar states of a program are merged, and ignored
     messages and the history are left out. Each restart undoes one of these, so the loop ends.
@@ -296,7 +296,7 @@ def _search(
 
 
 def _confirm_all(scenario: Scenario, report: Report) -> None:
-    """Replay the programs of each counterexample, for a policy that may not have done so."""
+    """Replay each counterexample in `report` on new instances of its programs, without caches."""
     for verdict in () if report.is_simulated else report.verdicts.values():
         if isinstance(verdict, Broken) and verdict.schedule and not verdict.of.scenario.loose:
             world = vars(scenario).get("worlds", {}).get(verdict.start)
@@ -305,7 +305,11 @@ def _confirm_all(scenario: Scenario, report: Report) -> None:
 
 
 def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
-    """Audit the merged states of programs, and let each `Unknown` say what kept states apart."""
+    """Check that merged states of programs behave alike, and return `report`.
+
+    If something kept their states from merging, add that to each verdict that a limit left
+    `Unknown`.
+    """
     programs = _tables(scenario).programs if "worlds" in vars(scenario) else None
     if programs is None or report.is_simulated:
         return report

@@ -1,4 +1,4 @@
-"""The state that all strategies share: a scenario, its property checker, and the report."""
+"""`CheckedSearch`: the scenario, property checker and report that every strategy needs."""
 
 from __future__ import annotations
 
@@ -25,10 +25,11 @@ Progress = Callable[[Exploration], None]
 
 
 class CheckedSearch:
-    """One search, which starts now. A strategy visits states, checks them by `judge`, and reports.
+    """The context of one search. A strategy visits states, passes them to `checker`, and reports.
 
-    `no_handler_raises` is always checked too. The clients' history is part of the state if the
-    bounds say so, and by default only if some property is certain to read it.
+    The clock of the search starts when this is created. `no_handler_raises` is always checked too.
+    The clients' history is part of the state if the bounds say so, and by default only if some
+    property is certain to read it.
     """
 
     def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
@@ -49,7 +50,8 @@ class CheckedSearch:
         record_hidden_state(scenario, self.tables, properties)
         # The fault budgets that may be used in steps that this search omits.
         self.hidden: tuple[str, ...] = ()
-        # Coverage and checkpoints are made from the tables, and need whole rows there.
+        # Coverage and checkpoints are read from the tables, which must then hold every step of each
+        # local state, and not only the steps that were taken.
         self.needs_all_steps = bounds.coverage
         self.began, self.misses = time.perf_counter(), self.tables.misses
 
@@ -63,7 +65,7 @@ class CheckedSearch:
         return PropertyChecker(self.tables, properties, self.bounds.within, self.history)
 
     def looking(self) -> AbstractContextManager[None]:
-        """Return a context in which consuming an ignored message is a step only if needed."""
+        """Return a context that sets whether consuming an ignored message counts as a step."""
         return self.tables.using_up(self.uses_up)
 
     def report(
@@ -120,7 +122,7 @@ class CheckedSearch:
         start: str,
         shortest: bool = False,
     ) -> Verdict:
-        """Return the verdict on a property that `schedule` violates or reaches from `start`."""
+        """Return the verdict on `prop`, which `schedule` violates or reaches from `start`."""
         if finding.reason not in (self.scenario.errors or ()):
             confirm_violation(prop, self.starts[start], schedule)
         if self.scenario.errors is not None:
@@ -139,7 +141,7 @@ class CheckedSearch:
         )
 
     def _fell(self) -> bool:
-        """Return whether some node was ever down. A full disk need not cause a crash."""
+        """Return whether a node was down in any state. A full disk need not cause a crash."""
         return any(ledger.down for ledger in self.tables.fault_budgets.values)
 
     def vacuous(self, exploration: Exploration) -> tuple[str, ...]:

@@ -25,7 +25,11 @@ def is_checked(prop: Property) -> bool:
 def past_the_bound(
     prop: Property, within: Callable[[World], bool]
 ) -> tuple[Property, Callable[[World], bool]]:
-    """Return an invariant and a constraint for a search that ends in such a state of `prop`."""
+    """Return an invariant and a wider constraint that find the path to a cut-off violation.
+
+    The constraint also admits the states just outside `within` that violate `prop`, and the
+    invariant is false in exactly those.
+    """
 
     def is_fine(world: World) -> bool:
         try:
@@ -40,7 +44,10 @@ def past_the_bound(
 
 
 def warning(prop: Property, reason: str, start: str, schedule: Sequence[Choice] | None) -> Note:
-    """Return the warning. Its `detail` has the text of each step, if the steps are known."""
+    """Return the warning that `prop` is violated outside `within`, by `schedule` from `start`.
+
+    Its `detail` has the text of each step, if the steps are known.
+    """
     text = f"{prop.name} is violated in a state that `within` cuts off"
     steps = None if schedule is None else tuple(map(str, schedule))
     if steps is not None:

@@ -75,7 +75,7 @@ class ReducedModel:
             learnt.begin()
 
     def learn(self) -> bool:
-        """Return whether all omitted messages were dead. Record the others for the next search."""
+        """End a pass. Return whether all omitted messages were dead, and record the others."""
         settled = [learnt.learn() for learnt in self._learnt]
         return all(settled)
 
@@ -156,7 +156,7 @@ class ReducedView(KernelView):
 
 
 class _Learnt:
-    """The local steps of one process seen so far, and the messages that may be omitted."""
+    """One process's local steps seen so far, and which messages are assumed dead in each state."""
 
     def __init__(self, tables: Tables, slot: int) -> None:
         self.tables, self.slot = tables, slot

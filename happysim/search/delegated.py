@@ -1,4 +1,4 @@
-"""Lets a user's policy hand any property to the `explore` of a built-in search."""
+"""Routes monitors and liveness properties from a strategy's `explore` to the liveness search."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ _Explore = TypeVar("_Explore", bound=Callable[..., Report])
 
 
 def also_of_runs(explore: _Explore) -> _Explore:
-    """Decorate a search of states, which by itself would ignore monitors and liveness."""
+    """Decorate a strategy's `explore`, so that it passes monitors and liveness to their own search.
+
+    A user's strategy may hand any property to a built-in one, which would otherwise ignore these.
+    """
 
     @wraps(explore)
     def routed(
@@ -38,7 +41,7 @@ def also_of_runs(explore: _Explore) -> _Explore:
         def search(some: Sequence[Property], given: Bounds) -> Report:
             return cast(Report, given.by.explore(scenario, some, given, progress))
 
-        # That module imports the searches.
+        # Imported late, because that module imports the strategies.
         with_runs = import_module("happysim.search.liveness.policies").with_runs
         return cast(Report, with_runs(properties, replace(bounds, by=self), search))
 

@@ -17,7 +17,7 @@ from happysim.search.exhaustive import Exhaustive
 
 
 class Distributed(Exhaustive):
-    """A distributed search. It can visit states and return paths only inside `on`."""
+    """An exhaustive search on an executor's workers. Use it only inside `with search.on(...)`."""
 
     @contextmanager
     def on(self, executor: Any, disk: str | None) -> Iterator[None]:

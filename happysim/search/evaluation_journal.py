@@ -20,7 +20,7 @@ from happysim.worlds.world import World
 
 
 class Journaled(MemoizedProperty):
-    """Records each evaluation in order: the number of its result, and its one or two worlds."""
+    """A cached property that logs each evaluation: the number of its result, and its worlds."""
 
     def __init__(self, *of: Any) -> None:
         super().__init__(*of)

@@ -36,12 +36,13 @@ from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.world import World
 
-# What is stored for each visited state; see `bfs`.
+# The ways to store a visited state; see `bfs`.
 Memory = Literal["exact", "fingerprint", "fingerprint without traces"]
 
-# Seconds that a kernel, which checks its limits periodically, gets to stop by itself.
+# The seconds that a kernel gets to stop by itself at a limit, before the watchdog interrupts it.
 _PATIENCE = 1.0
-# The tables only grow, and garbage collection in them would take a third of a short search.
+# The allocations between garbage collections. The tables only grow, and collecting at the usual
+# rate would take a third of a short search.
 OBJECTS_A_COLLECTION = 200_000
 # The default memory limit, as a share of the machine's memory.
 SHARE_OF_MEMORY = 0.7
@@ -160,9 +161,10 @@ class Exhaustive(CheckedSearch):
         nearest: bool,
         decided: Mapping[Property, Verdict] = MappingProxyType({}),
     ) -> dict[Property, Verdict]:
-        """Return the verdict on each property. Set `nearest` if the search finds shortest paths.
+        """Return the verdict on each property after `exploration`, the result of `plan`.
 
-        `decided` has the verdicts of an earlier search, whose state indexes are not valid here.
+        Set `is_shortest` if the search finds shortest paths. `decided` has the verdicts of an
+        earlier search, whose state indexes are not valid here.
         """
         self._plan = plan
         # An interrupt may come after a state is checked but before it is stored.

@@ -33,9 +33,10 @@ def external_nodes_used() -> Iterator[Collection[ExternalControl]]:
 
 
 def audited(report: Report, used: Collection[ExternalControl]) -> Report:
-    """Return `report` once the external nodes that its search `used` have passed their audit.
+    """Check that the state keys of the external nodes in `used` merged no distinct states.
 
-    A verdict with a schedule was confirmed when it was found. One without rests on every state.
+    Return `report`. A verdict with a schedule was confirmed by a replay when it was found. One
+    without depends on every state, so it needs this audit.
     """
     if report.is_simulated:
         if any(each.broken for each in report.verdicts.values()):
@@ -67,9 +68,10 @@ def audited(report: Report, used: Collection[ExternalControl]) -> Report:
 def errors_traced(
     scenario: Scenario, bounds: Bounds, search: Callable[[Scenario, Bounds], Report]
 ) -> Iterator[None]:
-    """Add the steps that lead to an `ExternalError` to it, by a `search` that notes errors.
+    """Catch an `ExternalError`, add the steps that led to it, and raise it again.
 
-    The children's replies and failures are cached, so that search is quicker than the first.
+    The steps come from a second `search`, which records errors instead of raising them. It is
+    quicker than the first, because the replies and failures of the child processes are cached.
     """
     began = time.perf_counter()
     try:

@@ -18,7 +18,10 @@ def with_initial_states(
     bounds: Bounds,
     search: Callable[[Sequence[Property]], Report],
 ) -> Report:
-    """Return a report on `properties`. `search` checks those that no initial state violates."""
+    """Check the initial states of refinements, then call `search` with the other `properties`.
+
+    Return one report on all of them.
+    """
     broken: dict[Property, Verdict] = {}
     for prop in properties:
         refinements = [*refinements_in(prop)]

@@ -76,7 +76,7 @@ def _swaps_to(
 
 
 def raising_here(world: World, wanted: Choice) -> Choice:
-    """Return the raising choice `wanted` if it is enabled, or else another that raises."""
+    """Return the raising step `wanted` if `world` enables it, or else another that raises."""
     if find(world, wanted) is not None:
         return wanted
     moves = ((choice, move) for choice, _, move in world.enabled() if isinstance(move, Move))

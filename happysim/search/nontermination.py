@@ -66,9 +66,10 @@ def way_round(
     histories: bool,
     is_outside: Callable[[Numbers], bool],
 ) -> list[Choice]:
-    """Return the steps of one cycle within `places`, or anywhere if `places` is None.
+    """Return the steps of a cycle without faults that is reachable from `starts`, or [].
 
-    The result is empty if no cycle is found in the first `_WORLDS_MAX` states.
+    If `local_components` is given, each process stays within one of these components. The search
+    gives up after `_WORLDS_MAX` states.
     """
     # Search depth first along steps that may be in a cycle. Queue the targets of the others.
     waiting, met = list(starts), set[Numbers]()

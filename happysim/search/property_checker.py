@@ -33,7 +33,7 @@ OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, So
 
 @dataclass(frozen=True)
 class Finding:
-    """Where a property was violated or reached: in the state `at`, or in a step from it."""
+    """A violation, or a witness of a `reachable` property, in the state `at` or a step from it."""
 
     at: int
     reason: str
@@ -43,7 +43,10 @@ class Finding:
 
 
 class PropertyChecker:
-    """The kernel's `Checker` for a list of properties."""
+    """Evaluates `properties` on the states and steps of a search, and keeps the first `findings`.
+
+    It implements the kernel's `Checker`.
+    """
 
     def __init__(
         self,
@@ -156,7 +159,10 @@ class PropertyChecker:
             each.check_stateless()
 
     def open_checks(self) -> list[list[MemoizedProperty]]:
-        """Return what is still evaluated, as `FieldModel.checks` lists it. Not with symmetry."""
+        """Return the undecided checks, in the five groups of `FieldModel.checks`.
+
+        It must not be called with symmetry reduction.
+        """
 
         def parts(asked: Iterable[tuple[Property, Any]]) -> list[MemoizedProperty]:
             return [part for _, each in asked for part in getattr(each, "parts", [each])]
@@ -216,7 +222,7 @@ class PropertyChecker:
         *worlds: World,
         after: Numbers | None = None,
     ) -> bool:
-        """Note violations outside the bound. Return whether only local states were read."""
+        """Record violations outside `within`. Return whether only local states were read."""
         is_local = True
         for prop, remembered in properties:
             is_wanted = self.checks_cut_off and prop not in self.cut_off and is_checked(prop)
@@ -308,7 +314,7 @@ class PropertyChecker:
         self.reopen(findings)
 
     def _content(self, numbers: Numbers) -> list[Any]:
-        """Return a world with its cells by value, because cell numbers differ between processes."""
+        """Return the world `numbers` with its cells by value, as their numbers are not stable."""
         inside = self.tables.kernel_view.cell_content
         return [[inside(slot, cell) for slot, cell in enumerate(numbers[:-2])], *numbers[-2:]]
 
@@ -319,7 +325,7 @@ class PropertyChecker:
         return (*made, int(ledger), int(history))
 
     def _raising(self, slot: int, choice: str, reason: str) -> Any:
-        """Return the recomputed step of `slot` that has this `choice` and raises with `reason`."""
+        """Return the step of process `slot` that has the text `choice` and raises with `reason`."""
         for effect in self.tables.raising_effects(slot):
             if (str(effect.choice), str(effect.raised)) == (choice, reason):
                 return effect
@@ -412,7 +418,7 @@ class PropertyChecker:
 
 
 def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:
-    """Return whether a search for `properties` may end with these `found`.
+    """Return whether a search for `properties` can stop once those in `found` have a finding.
 
     A program that raises fails every property, except one that is expected to break.
     """

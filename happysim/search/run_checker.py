@@ -115,9 +115,9 @@ class _MonitorChecker(RunChecker):
 
 
 class ResumableMonitor(RunChecker):
-    """Runs a monitor, and keeps snapshots of it in `kept`, by the number of steps it has seen.
+    """Runs a monitor along a run, and saves `snapshots` of it, keyed by the number of steps seen.
 
-    It can start from such a snapshot, `watch`, which it does not modify.
+    To resume after `seen` steps, pass the `snapshot` from there. It is not modified.
     """
 
     def __init__(self, prop: Property, seen: int = 0, watch: Snapshot | None = None) -> None:

@@ -1,4 +1,4 @@
-"""One pass of a kernel over the states of an exhaustive search, advanced by an amount of work."""
+"""`Traversal`: one pass of a kernel over the states, with time at a debugger prompt excluded."""
 
 from __future__ import annotations
 

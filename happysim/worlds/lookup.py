@@ -47,7 +47,7 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
 
 
 def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
-    """Like `find`, but make a program rerun the step with only the picks that `wanted` names."""
+    """Like `find`, but run a program's step again, with only the random picks in `wanted`."""
     tables: Any = world.tables
     slot = tables.slot_of.get(wanted.node, -1)
     kind = tables.fixed_kinds[slot] if slot >= 0 else None

@@ -22,7 +22,7 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 
 
 class Past(Generic[_T]):
-    """A value for each node that sums up the states which that node has been in.
+    """A history variable: a value for each node that summarizes the states it has been in.
 
     Example::
 
@@ -110,12 +110,12 @@ class Past(Generic[_T]):
 
 
 def pasts_of(function: object) -> tuple[Past[Any], ...]:
-    """Return the pasts that the function of a property has declared."""
+    """Return the history variables (`Past`) that a property's `function` has declared it reads."""
     return getattr(function, "happysim_pasts", ())
 
 
 def index_of(past: Past[Any], kept: Sequence[Past[Any]]) -> int | None:
-    """Return the place of `past` among those `kept`, or None."""
+    """Return the index of `past`, or of a pickled copy of it, in `kept`. Return None if absent."""
     if past in kept:
         return kept.index(past)
     # An executor's worker gets a copy of a global `Past`, but imports the property that reads it.

@@ -1,4 +1,4 @@
-"""Converts programs between their search and simulation forms; finds deadlocks; confirms runs."""
+"""Programs in a world: converts them between search and simulation, and finds their deadlocks."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from happysim.worlds.world import World
 
 
 def in_form(world: World, form: str = TIMED) -> World:
-    """Return the initial state `world` with its programs in `form`, or unchanged without any.
+    """Return the initial state `world` with its programs set up for `form`: search or simulation.
+
+    A world without programs is returned unchanged.
 
     Raises `ScenarioError` if `world` mixes programs with nodes and is not an initial state.
     """

@@ -1,4 +1,4 @@
-"""A replayed state of a simulation. A property can read the same from it as from the live one."""
+"""`TimedWorld`: a replayed state of a simulation, with the virtual time that properties read."""
 
 from __future__ import annotations
 

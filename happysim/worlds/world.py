@@ -213,7 +213,10 @@ class World(WorldParts, NodesByName):
                 yield choice, self.take(choice, slot, move)
 
     def enabled(self) -> Iterator[tuple[Choice, int, Move | int]]:
-        """For the engine: yield each choice, its slot (or -1), and its move or next ledger."""
+        """For the engine: yield each enabled choice, its process's slot, and its `Move`.
+
+        A partition or a heal has the slot -1, and the next fault state in place of a move.
+        """
         self._read_all()
         tables = self.tables
         costly = []
@@ -241,7 +244,7 @@ class World(WorldParts, NodesByName):
             yield self.tables.envelopes.values[number], copies
 
     def waiting(self) -> Iterator[tuple[str, str, Frozen, Operation | None]]:
-        """For the engine: each message in flight: sender, receiver, content and operation."""
+        """For the engine: yield (sender, receiver, value, operation) for each message in flight."""
         self._read_all()
         names = self.tables.names
         for slot, name in enumerate(names):
@@ -316,7 +319,7 @@ class World(WorldParts, NodesByName):
         )
 
     def own_nodes(self, kind: type[Node] = Node) -> tuple[NodeView, ...]:
-        """For the engine: like `nodes`, but return the node that runs programs instead of them."""
+        """For the engine: like `nodes`, but list the node that hosts programs, not the programs."""
         fixed = self.tables.slots_of(kind)
         if fixed is not None:
             return views_of(self, fixed)
@@ -376,7 +379,10 @@ class World(WorldParts, NodesByName):
         return self.tables.fault_budgets.sides(ledger.cut) if ledger.cut else self._of_programs()[1]
 
     def _of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
-        """Return the budgets and the partition of a world of only programs, which track both."""
+        """Return the remaining budgets and the partition of a world that has only programs.
+
+        Such programs track both themselves. For other worlds, both results are empty.
+        """
         kind, *others = self.tables.fixed_kinds
         if others or not hasattr(kind, "happysim_faults"):
             return {}, ()
@@ -469,7 +475,7 @@ class World(WorldParts, NodesByName):
 
     @property
     def numbers(self) -> tuple[int, ...]:
-        """For the engine: the world as numbers of its tables: cells, the ledger, the history."""
+        """For the engine: this world as a kernel sees it: cells, then fault state, then history."""
         self._read_all()
         return (*self.cells, self.ledger, self.history_number)
 

@@ -63,9 +63,9 @@ class WorldParts:
     def read(self, key: tuple[Any, ...]) -> Any:
         """For the engine: return the frozen value of the part of the world that `key` names.
 
-        Keys: ("field", slot, index), ("status", slot), ("timers", slot), ("inbox", slot), ("past",
-        slot, index), ("ledger",), ("history",), ("quiescent",). A property's result is cached by
-        the parts that it read.
+        The keys are `("field", slot, index)`, `("status", slot)`, `("timers", slot)`,
+        `("inbox", slot)`, `("past", slot, index)`, `("ledger",)` for the fault state, and
+        `("history",)`. A property's result is cached by the parts that it read.
         """
         what = key[0]
         tables = self.tables
@@ -86,7 +86,11 @@ class WorldParts:
         return state.timers if what == "timers" else state.status
 
     def mark(self, key: Sequence[Any]) -> Hashable:
-        """For the engine: return `read(key)`, or a number that identifies that value."""
+        """For the engine: return a cache key for the part `key`: its value, or a number for it.
+
+        Besides the keys of `read`, this takes `("state", slot)` for a whole local state, and
+        `("all",)` for everything but the history.
+        """
         what = key[0]
         if what == "field":
             field: Hashable = self.tables.fields_by_cell[key[1]][self.cells[key[1]]][key[2]]
@@ -117,7 +121,7 @@ class WorldParts:
         return keeper.started(slot, tables.states[slot].values[self._read_state(slot)]).past[0]
 
     def end_watch(self, log: Log) -> None:
-        """For the engine: record any further reads of this world in `log`."""
+        """For the engine: end an evaluation on this world, and send any further reads to `log`."""
         # Dropping the views breaks a reference cycle, so the world is freed at once.
         self._log, self._views = log, None
 

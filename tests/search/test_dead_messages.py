@@ -304,7 +304,7 @@ def test_two_phase_commit_without_dead_messages_has_the_calculated_state_count(
     assert found.worlds == 4**managers + 2**managers + 5**managers
 
 
-# -- what it is not for ----------------------------------------------------------------------------
+# -- unsupported uses --------------------------------------------------------------------------
 
 
 def test_a_property_of_messages_in_flight_is_rejected() -> None:

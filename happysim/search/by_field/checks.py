@@ -18,7 +18,7 @@ _new, _set = object.__new__, object.__setattr__
 
 
 class _FieldWorld(World):
-    """A world that logs which columns are read. Asking for its `cells` reads them all.
+    """A world that logs which columns (fields) a property reads. Reading `cells` reads them all.
 
     Its `state` is the columns of `row` from `offset` on. `open` has those two and the log of
     reads, and is emptied when the evaluation is over.
@@ -74,7 +74,7 @@ def _view_field(values: ValueTable, column: int) -> property:
 
 
 class Checks:
-    """The properties and the bound of a search, each as its checker's `MemoizedProperty`."""
+    """Evaluates a search's properties and state constraint on states of one number per field."""
 
     def __init__(self, states: States, keeps_history: bool) -> None:
         self.states, self.name = states, states.tables.names[0]

@@ -1,4 +1,4 @@
-"""A model in one node as the kernel of `kernel/by_field.py` sees it.
+"""Adapts a one-node model to the kernel of `kernel/by_field.py`.
 
 Actions and properties run on field numbers. Rare cases take the ordinary path through the tables: a
 step that raises, a violation, a state without steps. So errors and findings are the same.
@@ -23,7 +23,10 @@ from happysim.worlds.tables.rows import Move
 
 
 class OneNode:
-    """A `FieldModel` over `states`, whose findings go to `judge`."""
+    """The `FieldModel` of a one-node model: its actions and properties over `states`.
+
+    Violations are recorded in `checker`.
+    """
 
     def __init__(self, states: States, judge: PropertyChecker) -> None:
         self._states, self._judge, self._tables = states, judge, states.tables
@@ -64,7 +67,7 @@ class OneNode:
         return result
 
     def _is_as_ordinary(self, action: Action, state: State, result: Result) -> bool:
-        """Return whether the ordinary path gives the same successors as `result`."""
+        """Return whether an ordinary call of `action` in `state` agrees with `result`."""
         states, expected = self._states, []
         for changes in result[1]:
             after = list(state)
@@ -115,7 +118,10 @@ class OneNode:
         return self._confirm(self._judge.step, index, step[: self.width], step[self.width :])
 
     def _confirm(self, ask: Callable[..., int], index: int, *states: State) -> int:
-        """Have the checker evaluate `states`, in which a check did not pass. It must agree."""
+        """Call the checker's method `ask` on `states`, where a check failed. Return its bits.
+
+        If the checker finds no violation, the two evaluations disagree, and this raises.
+        """
         judge = self._judge
         found = len(judge.findings) + len(judge.cut_off)
         said = ask(index, *map(self._states.numbers_of, states))

@@ -1,4 +1,4 @@
-"""Drives the search by fields, and hands over to the ordinary search where that does not apply."""
+"""Drives the search by fields, and falls back to the ordinary search for unsupported models."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def covers(plan: Plan) -> bool:
 
 
 class OneNodeSearch:
-    """A `Search` with the results of `start_ordinary(plan, progress)`, for a model in one node.
+    """The `Search` of a one-node model. It gives the same results as `start_ordinary`, but faster.
 
     It begins as the ordinary search, and starts over by fields once that has more than `SMALL`
     states. If it then finds an unsupported feature, it starts over as the ordinary search.
@@ -102,7 +102,7 @@ class OneNodeSearch:
 
 
 class _FieldSearch:
-    """A `Search` by a `FieldKernel`. `advance` raises `NotCovered`."""
+    """A `Search` that drives a `FieldKernel`. `advance` may raise `UnsupportedModel`."""
 
     def __init__(
         self,
@@ -121,7 +121,7 @@ class _FieldSearch:
         chosen: Any = getattr(kernel(), "FieldKernel", by_field.FieldKernel)
         self._kernel = chosen(model, plan, by_field.CACHE)
         self._found = Exploration(path=self._path)
-        if judge.tables.first_states is None:  # A repeat that looks for a path sees fewer.
+        if judge.tables.first_states is None:  # A second search, for a path, sees fewer.
             judge.tables.first_states = self._first_states
 
     def advance(self, expanded: int | None = None) -> Exploration:

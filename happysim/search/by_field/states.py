@@ -22,7 +22,9 @@ class NotCovered(BaseException):
 
 
 class States:
-    """The states of the only node of `tables`, which has no messages, timers or faults.
+    """Converts between worlds and tuples of field numbers, for the only node of `tables`.
+
+    That node has no messages, timers or faults.
 
     If the node has not started in one of `starts`, a last column holds its status.
     """

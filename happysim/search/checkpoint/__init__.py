@@ -39,7 +39,7 @@ from happysim.worlds.world import World
 
 
 class LacksCrashPoints(CheckpointError):
-    """A release without crashes inside handlers wrote the checkpoint, and the model has some."""
+    """The checkpoint's release did not explore crashes inside handlers, and the model has some."""
 
 
 @dataclass(frozen=True)
@@ -88,7 +88,7 @@ class Checkpointer:
         self._identity = self.search.as_data()
 
     def head(self, worlds: int) -> bytes:
-        """Return the Python side's state as JSON, for a search that has visited `worlds` states."""
+        """Return the checkpoint's header as JSON, for a search that has visited `worlds` states."""
         journal = self.tables.journal
         for entry in journal[len(self._digests) :]:
             self._digests.append(digest_of(self.tables, entry))

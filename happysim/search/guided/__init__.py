@@ -5,7 +5,7 @@ such schedules without knowing the protocol:
 
 - A *burst* takes one trigger, such as a timer, and delivers the messages that it causes among a
   random group of nodes for a random number of hops (`bursts.py`). One draw thus decides "n1 is
-  elected and tells only n3".
+  elected, and only n3 learns of it".
 - A state that shows something new under some abstraction is archived (`novelty.py`), and runs
   restart from shallow and rarely seen ones (`archive.py`). This is width-based search, or
   Go-Explore.

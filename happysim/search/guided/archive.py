@@ -22,26 +22,28 @@ from happysim.search.guided.stepper import Position
 _FAULT_COST = 3
 # Clients have few requests, so one that changes nothing, such as a rejected one, is mostly wasted.
 _IDLE_CALL_COST = 100
-# An abstraction may hide something relevant, such as which server is the leader. So after this many
-# uses, an entry takes another state that costs at most this much more than its cheapest.
+# An abstraction may hide something relevant, such as which server is the leader. So after
+# `_USES_PER_SNAPSHOT` uses, an entry switches to another concrete state that costs at most `_SLACK`
+# more than its cheapest.
 _TURN, _SLACK = 2.0, 6
 # An entry is used in inverse proportion to a power of 1 + cost / _COST_SCALE.
 _COST_SCALE = 50
-# The square root of how often an abstract state was seen counts as so many restarts from it. A full
-# count would starve the common states through which every deep run has to pass.
+# The weight of the square root of an abstract state's hits, relative to restarts from it. Without
+# the root, the common states that every deep run must pass through would starve.
 _HIT = 1.0
-# A restart that has led to something new counts as this share of one.
+# A restart that found something new counts as only this fraction of a use.
 _FRUITFUL_USE = 0.6
 # A family with fewer entries is drawn less often.
 _FULL_FAMILY = 40
-# An entry whose hits have made its priority so many times the next one's goes back in the queue.
+# An entry is requeued if new hits have made its priority this many times the next entry's.
 _OUTDATED = 2.3
 
 
 class Share(NamedTuple):
-    """How often a family is drawn, and by which `power` it prefers cheap entries.
+    """The sampling parameters of one abstraction's family of archived states.
 
-    If the `columns` of its abstraction change, the family starts over.
+    `weight` is how often the family is drawn, and `power` how strongly it prefers states that are
+    cheap to reach. If the `columns` (fields) of its abstraction change, the family is emptied.
     """
 
     weight: float = 0.0
@@ -50,9 +52,10 @@ class Share(NamedTuple):
 
 
 class Snapshot(NamedTuple):
-    """A point in a run, with the messages `waiting` for later and those `pending` in its burst.
+    """A saved point of a guided run, from which another run can restart.
 
-    `actor` is the slot at which that burst began.
+    `pending` has the messages that its burst of deliveries was about to deliver, and `waiting`
+    those left for later. `actor` is the slot of the process at which that burst began.
     """
 
     at: Position
@@ -63,9 +66,10 @@ class Snapshot(NamedTuple):
 
 @dataclass(slots=True)
 class Entry:
-    """An abstract state. `version` counts how often its least `cost` has fallen.
+    """One abstract state in the archive, with a `snapshot` of a concrete state that shows it.
 
-    `uses_before` of its `uses` were of earlier snapshots.
+    `cost` is the least cost of reaching it so far, and `version` counts how often that has fallen.
+    `uses` counts the restarts from it, of which `uses_before` were from earlier snapshots.
     """
 
     cost: int
@@ -86,7 +90,7 @@ class _Family:
 
 
 class Lease(NamedTuple):
-    """An entry that is out of its queue while a run restarts from it."""
+    """Identifies an archive entry that is taken out of its queue while a run restarts from it."""
 
     family: int
     columns: frozenset[int]
@@ -95,7 +99,10 @@ class Lease(NamedTuple):
 
 
 class Archive:
-    """`size` is the number of entries that were ever added."""
+    """The states from which guided runs restart, grouped by abstraction and queued by priority.
+
+    `draw` returns random floats in [0, 1). `size` is the number of entries that were ever added.
+    """
 
     def __init__(self, draw: Callable[[], float]) -> None:
         self._draw = draw
@@ -105,7 +112,10 @@ class Archive:
     def offer(
         self, index: int, share: Share, key: Hashable, at: Position, save: Callable[[], Snapshot]
     ) -> None:
-        """Archive `at`, by calling `save`, if `key` is new in this family or was more costly."""
+        """Archive the position `at` if its abstract state `key` is new, or now cheaper to reach.
+
+        `index` and `share` identify the abstraction's family. `save` returns the snapshot to store.
+        """
         while len(self._families) <= index:
             self._families.append(_Family())
         if self._families[index].share.columns != share.columns:

@@ -1,4 +1,8 @@
-"""The runs of a guided search: each restarts from the archive and takes a few bursts."""
+"""The runs of a guided search. Each restarts from an archived state and takes a few bursts.
+
+A *burst* is one trigger, such as a timer or a fault, and the deliveries that it causes within a
+random group of nodes.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from happysim.worlds.tables.rows import DROP, DUPLICATE, NOWHERE
 
 # The bursts of a run, and the probability of four times as many, and so on, at most three times.
 _BURSTS, _LONG_RUN = 2, 0.06
-# A burst delivers messages for 2 to 9 hops, and at most so many for each process.
+# A burst delivers messages for 2 to 9 hops, and at most `_DELIVERIES` for each process.
 _HOPS_MIN, _HOPS_SPREAD, _DELIVERIES = 2, 8, 12
 # The most steps with which a run tries to become quiescent.
 _DRAIN_STEPS = 100
@@ -24,25 +28,28 @@ _FROM_START, _RESUME, _USE_UP = 0.02, 0.6, 0.7
 # For a burst: it begins with a crash or a restart (three times as likely while a node is down), a
 # partition or a heal (much less likely if no property can observe it), or an old message.
 _CRASH, _PARTITION, _UNSEEN_PARTITION, _OLD_MESSAGE = 0.1, 0.15, 0.002, 0.18
-# It picks the kind of trigger before the node; it follows each chain of messages to its end.
+# The probabilities that a burst picks the kind of trigger before the node, and that it follows each
+# chain of messages to its end.
 _BY_KIND, _DEPTH_FIRST = 0.5, 0.5
-# Its group is that of the last burst. Otherwise it is everyone, a bare majority, one other node, or
-# each node with the probability `_MEMBER`.
+# The probabilities that a burst's group is that of the last burst; or else everyone, a bare
+# majority, or one other node. In the remaining case each node joins with probability `_MEMBER`.
 _SAME_GROUP, _EVERYONE, _MAJORITY, _ONE_OTHER, _MEMBER = 0.3, 0.1, 0.65, 0.1, 0.6
-# After a broadcast: the group is drawn again; the stale suspects for its sender arrive at once, as
-# they also may when a run restarts.
+# The probabilities, after a broadcast, that the group is drawn again, and that stale messages to
+# the broadcaster arrive at once (see `novelty.py`). The second also applies when a run restarts.
 _REGROUP, _PROBE = 0.3, 0.6
-# A fault concerns a node that is down, if there is one; a node that crashes restarts at once; a
-# handler crashes inside.
+# The probabilities that a fault picks a node that is down, if there is one; that a crashed node
+# restarts at once; and that a node crashes inside a handler.
 _OF_DOWN_NODE, _RESTART_AT_ONCE, _CRASH_INSIDE = 0.8, 0.7, 0.04
-# A message is dropped or duplicated; one that is in the way on an ordered link is dropped.
+# The probabilities that a message is dropped or duplicated, and that one is dropped if it blocks
+# another on an ordered link.
 _MESSAGE_FAULT, _DROP_IN_THE_WAY = 0.08, 0.3
-# An old message is drawn among all in flight, even if it has arrived or was ignored before.
+# The probabilities that an old message is drawn from all in flight, even those already delivered or
+# ignored: on other networks, and on a duplicating one.
 _ANY_MESSAGE, _ANY_DUPLICATE = 0.1, 0.4
 
 
 class GuidedRuns:
-    """The runs of one episode. The native library has a class with the same interface."""
+    """Makes the guided runs of one episode. The native library has an equivalent class."""
 
     def __init__(self, model: Model, seed: int, stream: str) -> None:
         self._draw = Random(seed, stream).unit
@@ -59,7 +66,7 @@ class GuidedRuns:
         self._uses_up = False
 
     def counts(self) -> tuple[int, int, int, int]:
-        """Return the steps, calls and checks of `Stepper`, and the size of the archive."""
+        """Return the counts of steps, handler calls, property evaluations and archive entries."""
         stepper = self._stepper
         return stepper.steps, stepper.calls, stepper.checks, self._archive.size
 
@@ -152,7 +159,7 @@ class GuidedRuns:
         self._spread()
 
     def _trigger(self) -> bool:
-        """Begin a burst. Return False if nothing can happen any more."""
+        """Begin a burst with a fault, an old message or an event. Return False if none is left."""
         stepper, setup = self._stepper, self._setup
         if setup.has_partitions and self._partition():
             return True
@@ -308,7 +315,7 @@ class GuidedRuns:
         return True
 
     def _route(self, messages: list[int] | tuple[int, ...], hop: int) -> None:
-        """Make `messages` part of this burst, or leave them for later."""
+        """Queue `messages`, sent at `hop`, for delivery in this burst, or leave them for later."""
         for each in messages:
             if hop < self._hops and self._group[self._stepper.messages[each].target]:
                 self._pending.append((each, hop + 1))

@@ -19,7 +19,8 @@ from happysim.worlds.tables.rows import Cell, Effect
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import Log
 
-# Beside the bits of `kernel/contract.py`: more has been read, so cached answers are void.
+# An addition to the flags of `kernel/contract.py`: a property has read a new part of the state, so
+# cached results are invalid.
 LEARNED = 16
 
 # The local states, the messages in flight in the order sent, the fault state and the history.
@@ -54,7 +55,7 @@ class _LocalWorld(World):
 
 
 class Reads:
-    """The parts of a state that have been read so far.
+    """The parts of a state that properties have read so far.
 
     `fields` has the indexes of fields by slot, where the `pasts` of a node count as its first
     fields. `whole` says by slot whether its timers or its whole local state were read.
@@ -88,9 +89,9 @@ class Reads:
 
 
 class Checker:
-    """Checks the states and steps of one episode. Its methods return the bits of a `Checker`.
+    """Checks the states and steps of guided runs, and returns the flags of `kernel.contract`.
 
-    `judge` must not be in use elsewhere. Of its properties, one may be a monitor.
+    `property_checker` must not be in use elsewhere. At most one of its properties is a monitor.
     """
 
     def __init__(self, judge: PropertyChecker, novelty: Novelty | None) -> None:
@@ -132,7 +133,7 @@ class Checker:
         return self.judge.raised(0, slot, effect)
 
     def watch(self, memory: int, state: State, slot: int) -> tuple[int, int]:
-        """Notify the monitor that `slot` has moved. Also return the number of its next state.
+        """Run the monitor in state `memory` on a step of `slot`. Return flags and its next state.
 
         A `slot` of -1 creates the monitor in the initial `state`.
         """
@@ -174,7 +175,7 @@ class Checker:
         return bits
 
     def _retried(self, check: Callable[..., int], *states: State) -> int:
-        """Call `check` on `states` without their messages, and with them once they are read."""
+        """Call `check` on `states`. Leave out their messages until a property first reads them."""
         if self.judge.world_class is World:
             return check(*map(self._with_messages, states))
         found = len(self.judge.findings)

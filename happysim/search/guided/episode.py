@@ -1,4 +1,4 @@
-"""An episode: a series of guided runs with one archive, which is a function of its number."""
+"""An episode: a series of guided runs with one archive, determined by the seed and its number."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
-# An episode ends after so many handler calls and evaluations, each of which takes about 1.5 KiB, or
-# after so many steps. A fresh archive also escapes from one that began badly.
+# An episode ends after this many handler calls and evaluations, each of which takes about 1.5 KiB,
+# or after this many steps. Starting a new archive also escapes from one that began badly.
 _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
 # The work of a handler call and of an evaluation; that of a step is 1.
 _CALL, _CHECK = 4, 2
-# Steps beyond so many for each handler call are stale, and count as this much. They are
-# cheap, but they suggest that an exhaustive search will end, so they should take little from it.
+# Steps beyond `_STEPS_PER_CALL` for each handler call count as `_STALE_STEP` units of work. They
+# are cheap, but they suggest that an exhaustive search will end, so it should get the time.
 _STEPS_A_CALL, _STALE_STEP = 12, 256
 _NO_LIMIT = 1 << 62
 
@@ -44,7 +44,7 @@ class Limits(NamedTuple):
 
 @dataclass
 class Tally:
-    """How far some guided runs have come. The last `quiet_runs` of them saw nothing new."""
+    """The counts of some guided runs. The last `quiet_runs` of them saw nothing new."""
 
     runs: int = 0
     steps: int = 0
@@ -73,9 +73,9 @@ class Hit(NamedTuple):
 
 @dataclass
 class Result:
-    """What an episode has done within its `limits`. `hits` are by the index of the property.
+    """The counts and findings of one episode. `hits` is keyed by the index of the property.
 
-    `restart` is the exception by which it asks for the whole search to start again.
+    If `restart` is set, the caller raises that exception to restart the whole search.
     """
 
     limits: Limits
@@ -87,7 +87,10 @@ class Result:
 
 
 class Episode:
-    """Makes runs on the tables of `search`. `judge` is its own."""
+    """A series of guided runs that share one archive, on the tables of `search`.
+
+    `property_checker` must not be in use elsewhere.
+    """
 
     def __init__(
         self, search: CheckedSearch, judge: PropertyChecker, plan: Plan, number: int, limits: Limits
@@ -145,7 +148,7 @@ class Episode:
         return self.audited()
 
     def audited(self) -> Result:
-        """Return the result, unless a handler or a property has kept state between its calls."""
+        """Return the result. Raise if a handler or a property has kept state between its calls."""
         check_hidden_state(self.search.scenario, self.search.tables)
         self.model.checker.judge.check_stateless()
         self.result.handlers = handlers_run(self.search.tables)
@@ -154,7 +157,7 @@ class Episode:
 
 @dataclass(frozen=True)
 class Plan:
-    """All that determines the episodes of a search. It can be sent to the workers of an executor.
+    """The inputs that determine a search's episodes. It can be sent to the workers of an executor.
 
     Each episode has tables of its own, which are freed with it, unless `shares_tables`.
     """

@@ -1,4 +1,4 @@
-"""A scenario in small integers: all that the loop of a guided search asks about it.
+"""The model of a guided search: a scenario's states, steps and messages as small integers.
 
 The loop caches every answer, so nothing is cached here.
 """
@@ -29,7 +29,7 @@ _KEYS_MAX = 16
 
 
 class Setup(NamedTuple):
-    """What is fixed about a scenario and its properties. `nodes` are the slots of nodes."""
+    """The constants of a scenario that guided runs need. `nodes` has the slots that are nodes."""
 
     slots: int
     nodes: list[int]
@@ -47,7 +47,7 @@ class Setup(NamedTuple):
 
 
 class Local(NamedTuple):
-    """A local state. `kind` numbers the node's class, and `fields` the values of all its fields.
+    """A process's local state as numbers: `kind` for its class, and `fields` for its field values.
 
     A *column* is a field of a class that counts for novelty: one that is durable or that a property
     reads, or any field if the class has no durable ones. `columns` has pairs of column and value.
@@ -60,7 +60,7 @@ class Local(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """An `Effect`, flattened. `state` is -1 if the handler raises.
+    """One outcome of a local step (an `Effect`) as integers. `state` is -1 if the handler raises.
 
     `cuts` are the slots to which a crash breaks the link. `step` identifies the step in a schedule.
     """
@@ -85,9 +85,10 @@ class Message(NamedTuple):
 
 
 class Model:
-    """The scenario as one episode sees it. `found` has a start and a schedule by property.
+    """A scenario's states and steps as small integers, for one episode of a guided search.
 
-    With `fills_rows`, all own steps of each local state are computed, as coverage needs them.
+    `found` has the initial state and the schedule of each finding. With `fills_rows`, every
+    spontaneous step of each local state is computed, because coverage needs them.
     """
 
     def __init__(self, starts: Sequence[World], checker: Checker, fills_rows: bool) -> None:
@@ -206,7 +207,7 @@ class Model:
         return tuple(each if isinstance(each, Choice) else each.choice for each in taken)
 
     def note_found(self, start: int, steps: Sequence[int]) -> None:
-        """Keep a run as the schedule of whatever the checker has just found."""
+        """Record `steps` from the initial state `start` as the schedule of each new finding."""
         for prop in self.checker.judge.findings:
             if prop not in self.found:
                 self.found[prop] = start, self.schedule(steps)
@@ -214,14 +215,17 @@ class Model:
     # -- what counts for novelty -----------------------------------------------------------------
 
     def reads(self) -> tuple[list[list[int]], list[bool], bool, bool, bool]:
-        """Return the attributes of `Reads`. Earlier results of `local` are void after this."""
+        """Return the parts of a state that properties have read, as the attributes of `Reads`.
+
+        This invalidates earlier results of `local`.
+        """
         self._watched.clear()
         reads = self.checker.reads
         fields = [list(each) for each in reads.fields]
         return fields, list(reads.whole), reads.history, reads.ledger, reads.messages
 
     def local(self, slot: int, state: int) -> Local:
-        """Describe a local state."""
+        """Return the local `state` of process `slot` as numbers for its class and its fields."""
         process = self._nodes.get(slot)
         if process is None:
             return Local(SCRIPT, True, [], [])
@@ -237,7 +241,7 @@ class Model:
         return Local(self._classes[_family(kind)], value.status == UP, fields, columns)
 
     def _watch(self, kind: type[Node]) -> list[tuple[int, int]]:
-        """Return the columns of `kind` in ascending order, each with the index of its field."""
+        """Return the fields of `kind` that count for novelty, as sorted (column, field index)."""
         read = {
             index
             for slot, process in self._nodes.items()
@@ -267,7 +271,7 @@ class Model:
                 yield column, self.values.numbers[value]
 
     def message(self, number: int) -> Message:
-        """Describe a message."""
+        """Return the route of the message `number`, and numbers for its class and its value."""
         source, target, content = self.tables.envelopes.values[number][:3]
         if source not in self._nodes:
             self.values.add_commands(content)
@@ -276,7 +280,7 @@ class Model:
         )
 
     def shape(self, column: int, value: int) -> Shape:
-        """Return the shape of `value` in `column`, or of a message if that is -1."""
+        """Return the `Shape` of the value numbered `value` in `column`, or -1 for a message."""
         return self.values.shape(
             value, "" if column < 0 else str(self._columns.by_number[column][-1])
         )

@@ -1,9 +1,10 @@
-"""The abstractions under which a state can be new.
+"""Novelty detection: the abstractions by which a guided search decides that a state is new.
 
 Progress is in the fields that change seldom: a log or a commit index takes many steps to change,
-whereas a term takes one. So the columns are ranked by how often they have changed, and a *level* is
-the first few of them. Each level gives several abstractions, such as the set of the nodes' shapes,
-or how the node that moved compares with each of its peers.
+whereas a term takes one. So the *columns* (the fields that are durable or read by a property) are
+ranked by how often they have changed, and a *level* is the first few of them. Each level gives
+several abstractions, such as the set of the nodes' shapes, or how the node that moved compares with
+each of its peers.
 
 Many bugs need an old message at the right moment. A message is *stale* if its receiver's *clock*,
 the column that grows most often and never falls, is ahead of what its sender's was. Once a stale
@@ -39,11 +40,11 @@ _LEVEL_SIZES, _LEVEL_WEIGHTS, _LAST_WEIGHT = (1, 2, 3, 5), (0.4, 1.0, 1.0, 0.5),
 _SUSPECT_LEVELS, _SCENE_LEVEL, _MIXED_LEVELS = (1, 2), 1, (0, 1)
 # The level whose counters may say how much of a sequence is final, as a commit index does.
 _SUPPORT_LEVEL = 1
-# A change of a flag or a role that is not an increase counts so many times, because it may cycle.
+# A change of a flag or a role that is not an increase counts this many times, because it may cycle.
 _REVERSAL = 3
 # The ranking is updated whenever the number of changes has doubled, up to this.
 _RANKED_UNTIL = 4096
-# The clock is not trusted before so many changes.
+# The column that acts as a logical clock is not trusted before this many changes.
 _CLOCK_KNOWN = 100
 
 # The templates of a node's columns, and their integers.
@@ -66,7 +67,7 @@ class Step(NamedTuple):
 
 @dataclass
 class _Counts:
-    """The changes of a column. It is ranked by its `score`."""
+    """How often one field (column) has changed. Columns are ranked by `score`, lowest first."""
 
     changes: int = 0
     score: int = 0
@@ -74,7 +75,7 @@ class _Counts:
 
 
 class Novelty:
-    """Offers each position to the archive, under each abstraction that a step has changed."""
+    """Abstracts each state of a guided run in several ways, and offers them to the archive."""
 
     def __init__(self, stepper: Stepper, offer: Offer) -> None:
         self.stepper, self._offer = stepper, offer
@@ -86,7 +87,7 @@ class Novelty:
         self._suspects: set[int] = set()
 
     def is_stale_suspect(self, message: int) -> bool:
-        """Return whether `message` is of a suspect class, and stale in the present state."""
+        """Return whether `message` is stale, and of a class whose stale messages had effects."""
         _, target, kind, _ = self.stepper.messages[message]
         return kind in self._suspects and self._is_stale(message, self.stepper.current(target))
 
@@ -96,7 +97,7 @@ class Novelty:
         return bool(self._suspects)
 
     def observe(self, step: Step, waiting: Sequence[int]) -> None:
-        """Look at the position after `step`. `waiting` are the messages left for later."""
+        """Archive the abstractions that `step` changed. `waiting` has the delayed messages."""
         stepper, at, slot = self.stepper, self.stepper.at, step.slot
         context = self._context(at)
         is_new_context = context != self._context(step.before)
@@ -145,7 +146,7 @@ class Novelty:
     # -- a node that has changed -----------------------------------------------------------------
 
     def _observe_node(self, step: Step, old: Local, new: Local, is_fault: bool) -> list[int]:
-        """Offer the abstractions that do not depend on a level. Return the changed columns."""
+        """Archive abstractions of a node's change, `old` to `new`. Return the changed columns."""
         stepper, values = self.stepper, dict(old.columns)
         changed = [(column, value) for column, value in new.columns if values.get(column) != value]
         if changed and not is_fault:
@@ -172,7 +173,7 @@ class Novelty:
         return [column for column, _ in changed]
 
     def _count(self, changed: list[tuple[int, int]], values: dict[int, int]) -> None:
-        """Count changes from these old `values`, and rank the columns again if that is due."""
+        """Count the `changed` columns, whose old `values` are given, and rank them again if due."""
         self._changes += 1
         is_due = self._changes <= _RANKED_UNTIL and self._changes.bit_count() == 1
         for column, value in changed:
@@ -204,7 +205,7 @@ class Novelty:
         self._add(_PEERS, (_joint([self._project(slot, level)]), *relations), index)
 
     def _observe_support(self, slot: int, changed: list[int]) -> None:
-        """Count the nodes that have the element of a sequence to which a changed counter points."""
+        """Archive how many nodes hold the entry that a `changed` counter of `slot` points to."""
         stepper = self.stepper
         mine = dict(stepper.current(slot).columns)
         for moved in changed:
@@ -261,7 +262,10 @@ class Novelty:
 
 
 def _joint(projections: Iterable[_Projection]) -> Hashable:
-    """Return the templates, and the ranks of all integers within their sorts, 0 included."""
+    """Abstract `projections` jointly: keep the templates, and replace integers by their ranks.
+
+    Integers are ranked within their sort (see `Shape`), together with 0.
+    """
     templates, integers = list[Hashable](), list[int]()
     for each in projections:
         templates.append(each[0])

@@ -1,4 +1,4 @@
-"""A whole guided search: its episodes, in this process or on workers, read in their order.
+"""Drives a guided search: runs its episodes here or on workers, and merges their results in order.
 
 Where an episode runs changes nothing in its result, so the search does not depend on the workers.
 """
@@ -38,7 +38,7 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
-# A search on its own starts workers only after so many steps, about a second at most.
+# A standalone search starts workers only after this many steps, which take a second at most.
 _STEPS_BEFORE_WORKERS = 15_000
 _ENDLESS = 1 << 30
 # If the last half of the runs, or this many, saw nothing new, the search counts as saturated.
@@ -47,7 +47,7 @@ _QUIET_RUNS = 1000
 
 @dataclass(frozen=True)
 class Options:
-    """See `guided`. `tick` is called after each run that this process makes."""
+    """The arguments of `guided`, and `tick`, which is called after each run in this process."""
 
     seed: int
     novelty: Novelty | None = None
@@ -60,8 +60,8 @@ class Options:
 class GuidedSearch:
     """A `Sampler` of guided runs. `handlers` says which handlers have run in any episode.
 
-    If `judge` is given, the first episode uses it and the tables of `search`. What it computes is
-    then not computed again by an exhaustive search with the same tables.
+    If `property_checker` is given, the first episode uses it and the tables of `search`. An
+    exhaustive search with the same tables then need not compute those steps again.
     """
 
     def __init__(
@@ -108,7 +108,7 @@ class GuidedSearch:
 
     @property
     def outlook(self) -> str:
-        """Whether more runs are likely to help."""
+        """A phrase for the verdict that says whether the runs were still finding new states."""
         tally = self.tally
         if tally.quiet_runs < max(1, min(_QUIET_RUNS, tally.runs // 2)):
             return "new states were still turning up"
@@ -133,7 +133,10 @@ class GuidedSearch:
             yield from self._whole_episodes((work - self._finished.work) // each)
 
     def run(self) -> Iterator[None]:
-        """Search until a limit is reached or all is found, and yield whenever `found` may grow."""
+        """Search until a limit is reached or all properties are decided.
+
+        Yield after each run or episode, so that the caller can read `found`.
+        """
         yield from self._advance_first(
             lambda tally: (
                 tally.steps < _STEPS_BEFORE_WORKERS and time.perf_counter() < self.deadline
@@ -221,7 +224,7 @@ class GuidedSearch:
                 self.found[prop] = self._verdict(prop, hit)
 
     def _verdict(self, prop: Property, hit: Hit) -> Verdict:
-        """Replay `hit` on worlds, which take their steps by other code, and return its verdict."""
+        """Confirm `hit` by replaying it with `World`, and return the verdict on `prop`."""
         search = self.search
         start, world = list(search.starts.items())[hit.start]
         with search.tables.using_up(True):
@@ -233,6 +236,6 @@ class GuidedSearch:
 
 
 def explored_by(tally: Tally, limits: Limits) -> Exploration:
-    """Return `tally` as a search reports its progress."""
+    """Convert the `tally` of guided runs to the counts that a `progress` callback receives."""
     worlds = min(tally.steps, limits.steps)
     return Exploration(worlds, max(0, worlds - tally.runs), tally.depth + 1, tally.runs)

@@ -19,7 +19,7 @@ from happysim.worlds.tables.rows import DROP, NOWHERE
 
 @dataclass(slots=True)
 class Position:
-    """A global state, and the way to it.
+    """A global state of a guided run, with the steps that led to it.
 
     `memory` is the state of the monitor, and `novelty` the value of the user's function. `steps`
     lead here from the initial state numbered `start`, and `faults` of them were faults.
@@ -49,7 +49,7 @@ class Position:
 
 
 class Stepper:
-    """Moves the position `at`.
+    """Takes the steps of a guided run from its current position `at`, and checks each new state.
 
     `steps` counts the steps tried. `calls` and `checks` count the handler calls and the
     evaluations of properties that they would take if nothing were cached outside this episode.
@@ -79,7 +79,7 @@ class Stepper:
                 self.starts.append(first)
 
     def _relearn(self) -> None:
-        """Discard what depends on the parts of a state that properties read."""
+        """Reload which parts of a state properties read, and clear the dependent caches."""
         self._fields, self._whole, *rest = self.model.reads()
         self.reads_history, self.reads_ledger, self.reads_messages = rest
         self.local = cache(self.model.local)
@@ -93,7 +93,7 @@ class Stepper:
                 self.messages[message] = self.model.message(message)
 
     def current(self, slot: int) -> Local:
-        """Describe the present local state of `slot`."""
+        """Return the class and the field values of process `slot` in the current state."""
         return self.local(slot, self.at.states[slot])
 
     def outcomes(self, slot: int, what: int, which: int) -> list[Outcome]:
@@ -115,7 +115,10 @@ class Stepper:
         return self.model.pay(self.at.ledger, cost) >= 0
 
     def head(self, message: int) -> int:
-        """Return the next message on the link of `message`, or `NOWHERE` if that one is gone."""
+        """Return the message that must arrive next on the link of `message`, which may be itself.
+
+        Return `NOWHERE` if `message` is no longer in flight.
+        """
         if message not in self.at.flight:
             return NOWHERE
         if not self.setup.is_ordered:
@@ -171,7 +174,10 @@ class Stepper:
         return target == slot or (source == slot and target in crash.cuts)
 
     def drop_or_duplicate(self, message: int, cost: int) -> Position | None:
-        """Take the fault with this `cost` on `message`, the next on its link, if it is allowed."""
+        """Drop or duplicate `message`, as `cost` says, if the budget allows that.
+
+        Return the position before the fault, or None. `message` must be the next on its link.
+        """
         if not self.can_pay(cost) or (step := self._message_fault(message, cost)) < 0:
             return None
         flight, index = self.at.flight[:], self.at.flight.index(message)
@@ -179,7 +185,7 @@ class Stepper:
         return self.take_fault(self.model.pay(self.at.ledger, cost), step, flight)
 
     def take_fault(self, ledger: int, step: int, flight: list[int]) -> Position | None:
-        """Take a `step` of the network, which leads to this `ledger` and `flight`."""
+        """Take the network fault `step`, which leads to `fault_state` and the messages `flight`."""
         before = self.at
         at = self.at = before.copy()
         at.ledger, at.flight, at.faults = ledger, flight, at.faults + 1
@@ -233,7 +239,7 @@ class Stepper:
         self._conclude(bits)
 
     def _key(self, at: Position) -> Hashable:
-        """Return a value that is equal for positions that agree on all that has been read."""
+        """Return a cache key for the position `at`: the parts of it that properties have read."""
         parts: list[Hashable] = []
         for slot, state in enumerate(at.states):
             if self._whole[slot]:

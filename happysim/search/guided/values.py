@@ -48,7 +48,7 @@ class Shape(NamedTuple):
 
 
 class Values:
-    """The values that one episode has seen."""
+    """Numbers the values that one episode has seen, and computes their shapes."""
 
     def __init__(self, names: Collection[str]) -> None:
         self.numbers = Numbers()

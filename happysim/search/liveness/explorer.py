@@ -1,8 +1,9 @@
 """Builds the state graph breadth first: natively if a state is just a world, else in Python.
 
-A view is an assumption, so it is tested before the verdict is `Holds`: each state that was merged
-with another, and `_FURTHER` (2,000) states beyond those, must have the same steps as that other.
-Otherwise the verdict is `Unknown`.
+A *view* is the user's abstraction function: states with equal views are merged. That is an
+assumption, so it is tested before the verdict is `Holds`: each state that was merged with another,
+and `_FURTHER` (2,000) states beyond those, must have the same steps as that other. Otherwise the
+verdict is `Unknown`.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ _FURTHER = 2000
 
 
 class PlainExplorer:
-    """Keeps the first state of each key. It specifies the native one, `graph/explorer.rs`."""
+    """Builds the state graph of `space` in Python. It is the reference for `graph/explorer.rs`.
+
+    Of the states that have the same key, only the first is kept.
+    """
 
     def __init__(self, space: Space, graph: Graph) -> None:
         self.space, self.graph = space, graph
@@ -63,9 +67,10 @@ class PlainExplorer:
             self.graph.add_steps(steps)
 
     def differences(self) -> Iterator[str]:
-        """For each state merged by the view, yield a step that only one of the two has, or "".
+        """Test that the states which the user's view merged behave alike.
 
-        Then do the same for some of their successors, which the search never generated.
+        For each such state, yield the text of a step that only one of the two has, or "". Then do
+        the same for some of their successors, which the search never generated.
         """
         space = self.space.unbounded()
         waiting = deque(self._merged.values())
@@ -124,7 +129,7 @@ class _Predicate(PropertyChecker):
 
 
 class NativeExplorer:
-    """As `PlainExplorer`, for a space whose states are worlds."""
+    """Like `PlainExplorer`, but in Rust. It needs a space whose states are only worlds."""
 
     objected = None
 

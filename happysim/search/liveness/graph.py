@@ -37,7 +37,7 @@ Path = list[tuple[int, int]]
 
 
 class Debts:
-    """Computes the labels that a cycle starves, as its states and steps are added."""
+    """Tracks the fairness obligations of a cycle, as its states and steps are added."""
 
     def __init__(self, flags: Sequence[int]) -> None:
         self.flags = flags
@@ -58,7 +58,10 @@ class Debts:
 
 
 class Graph:
-    """Worlds and labels by number. The first `expanded` worlds have their steps."""
+    """A state graph with fairness labels on its edges, and the search for a fair cycle in it.
+
+    States and labels are numbers. Only the first `expanded` states have their edges yet.
+    """
 
     def __init__(self) -> None:
         self._marks, self._flags = bytearray(), bytearray()
@@ -82,7 +85,7 @@ class Graph:
         return len(self._flags) - 1
 
     def add_variant(self, base: int, renews: Sequence[int]) -> int:
-        """Add a label for the steps of `base` that reset the timers with the labels `renews`."""
+        """Add and return a label for those steps of `base` that reset the timers in `resets`."""
         variant = self.add_label(self._flags[base])
         self._paid[variant] = base, *renews
         return variant
@@ -109,10 +112,11 @@ class Graph:
         return None if found is None else found[:2]
 
     def lasso(self, starts: int, asks_at_start: bool) -> tuple[int, Path, Path] | None:
-        """Return a counterexample with a shortest stem, as (initial state, stem, cycle), or None.
+        """Find a fair run that never reaches the goal, with a shortest stem.
 
-        The cycle is empty if the run can stop. With `asks_at_start`, a run is also asked to reach
-        the goal in its initial state and after each fault.
+        Return (initial state, stem, cycle), or None. The first `starts` states are initial. The
+        cycle is empty if the run can stop. With `asks_at_start`, the goal is also required from the
+        initial state and after each fault.
         """
         fair = self._fair_components()
         found = self._nearest(
@@ -132,7 +136,7 @@ class Graph:
         return list(zip(self._to[span], self._labels[span], strict=True))
 
     def _offered(self, world: int) -> list[tuple[int, int]]:
-        """Like `_of`, but replace each variant by its base label."""
+        """Return the steps of `world` as (target, label), with base labels for variants."""
         return [(to, self._paid[label][0]) for to, label in self._of(world)]
 
     def _due(self, world: int) -> list[int]:
@@ -143,7 +147,7 @@ class Graph:
         return world < self.expanded and not self._due(world)
 
     def _fair_components(self) -> dict[int, set[int]]:
-        """Map each state on a fair cycle of hot states to its fair component."""
+        """Map each state on a fair cycle that never meets the goal to its component."""
         fair: dict[int, set[int]] = {}
         waiting = [[world for world in range(self.expanded) if self._marks[world] & HOT]]
         while waiting:
@@ -173,7 +177,10 @@ class Graph:
     def _nearest(
         self, starts: int, asks_at_start: bool, is_goal: Callable[[int, bool], bool]
     ) -> tuple[int, Path, int] | None:
-        """Search (state, is waiting) pairs breadth first. Return the start, path and goal."""
+        """Search breadth first for a pair (state, waits for the goal) that satisfies `is_goal`.
+
+        Return the initial state, the path and that state, or None.
+        """
 
         def state(world: int, asked: object) -> tuple[int, bool]:
             marks = self._marks[world]
@@ -198,7 +205,11 @@ class Graph:
         return None
 
     def _cycle(self, entry: int, component: set[int]) -> Path:
-        """Build a fair cycle: go to the nearest step that serves a starved label, then return."""
+        """Build a fair cycle from `entry` within `component`.
+
+        Go to the nearest step that serves a starved label until none is left, then return to
+        `entry`.
+        """
         path, here, debts = Path(), entry, Debts(self._flags)
         debts.visit(self._offered(entry))
         while (starved := debts.starved()) or here != entry:

@@ -25,7 +25,8 @@ _WORLDS_A_TICK = 256
 _FIRST_JUDGED, _GROWTH = 1024, 4
 # Interleaved random runs get one step for this many states.
 _WORLDS_A_RANDOM_STEP = 64
-# Their extra steps if messages can pile up: once early, and once before a bounded verdict.
+# The extra steps of random runs if undeliverable messages can pile up. They are taken once early,
+# and once before a bounded verdict.
 _STEPS_FOR_PILES = 2000
 # The work of guided runs that takes about as long as one state with a monitor.
 _WORK_A_STATE = 6
@@ -36,9 +37,10 @@ _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave
 
 
 class GraphSearch:
-    """Grows and checks the graph. With `random`, interleaved runs look for distant cycles.
+    """Grows the state graph of `search`, and looks for a fair cycle in it at intervals.
 
-    With `guided`, guided runs look for deep violations of a monitor once the graph is large.
+    With `random`, interleaved runs look for distant cycles. With `guided`, guided runs look for
+    deep violations of a monitor once the graph is large.
     """
 
     def __init__(
@@ -115,7 +117,10 @@ class GraphSearch:
             steps -= 1 + self.search.random_run(self.random, needs_proof=True)
 
     def _look_for_piles(self) -> None:
-        """Use random runs to find growing piles, which form no cycle and leave every bound."""
+        """Use random runs to find endless retries to an unreachable node.
+
+        Their messages pile up, so they form no cycle in the graph and leave every bound.
+        """
         if self.space.has_piles and self.search.prop.is_of_liveness and not self.search.found:
             self._run_at_random(_STEPS_FOR_PILES)
 
@@ -147,7 +152,10 @@ class GraphSearch:
         return path and self._walk(*path)
 
     def _walk(self, start: int, path: Path) -> tuple[str, Walk] | None:
-        """Return the initial state's name and the run along `path`; None if the view is unsound."""
+        """Replay the graph's `path` from `start`. Return that initial state's name and the run.
+
+        Return None if it cannot be replayed, which shows that the user's view is unsound.
+        """
         space, (name, first) = self.space, self.search.firsts[self.starts[start]]
         walk = Walk(space.unbounded(), first)
         for world, place in path:

@@ -35,7 +35,10 @@ _FAILED = "(failed)"
 
 
 class Label(NamedTuple):
-    """`name` is the class of a message, or a timer or an action; `is_optional` is never owed."""
+    """The identity of an action for fairness: steps with equal labels count as the same action.
+
+    `name` is the class of a message, a timer or an action. No fairness applies if `is_optional`.
+    """
 
     kind: Kind
     node: str
@@ -123,7 +126,7 @@ class Labels:
         return timers and tuple(each for each in timers if self.of(each) not in self._insistent)
 
     def variant(self, label: int, put_off: tuple[Choice, ...]) -> int:
-        """Return the graph's label for a step with `label` that resets the timers `put_off`."""
+        """Return the graph's label for a step with `label` that resets `reset_timers`."""
         if not put_off:
             return label
         key = label, *sorted({*map(self.of, put_off)})
@@ -138,7 +141,7 @@ class Labels:
         return self._variants[key]
 
     def of_cell(self, slot: int, cell: int) -> list[int]:
-        """For the native library: the labels of `Tables.moves`, free ones first."""
+        """For the native library: return the labels of `Tables.moves(slot, cell)`, in order."""
         free, others = self.tables.moves(slot, cell)
         return [
             self.variant(
@@ -149,12 +152,15 @@ class Labels:
         ]
 
     def of_ledger(self, ledger: int) -> list[int]:
-        """For the native library: the labels of partitions and heals."""
+        """For the native library: return the label of each partition or heal in `fault_state`."""
         faults = self.tables.fault_budgets.network_faults(ledger)
         return [self.of(choice, after) for after, choice in faults]
 
     def waits_for(self, timer: int, other: int) -> bool:
-        """Return whether the patient `timer` cannot fire while the step `other` is enabled."""
+        """Return whether the timer labelled `timer` must wait while the step `other` is enabled.
+
+        `timer` must be covered by a `patient` rule, which lets messages arrive before it fires.
+        """
         step, node, awaits = (
             self.values[other],
             self.values[timer].node,

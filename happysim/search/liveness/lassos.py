@@ -36,7 +36,7 @@ def run_of(verdict: Broken | Holds) -> Run:
 def follow_lasso(
     world: World, schedule: Sequence[Choice | str], prop: Property, cycle: int, hot: int = 0
 ) -> Run:
-    """Replay a lasso on the current code, skipping the choices that are not enabled.
+    """Replay `schedule`, whose last `cycle` steps repeat, and skip choices that are not enabled.
 
     If it is no longer a counterexample, the run continues round its cycle and then fairly, because
     the bug may still exist but need other steps.
@@ -59,7 +59,11 @@ def follow_lasso(
 def stuttering_step(
     world: World, schedule: Sequence[Choice | str], prop: Property, cycle: int
 ) -> Choice | None:
-    """Return a step of the cycle that would make a lasso fair, but for changing nothing."""
+    """Return a no-op step in the last `cycle` steps of `schedule` whose action is starved.
+
+    Such a step explains why the cycle is not fair, because a stuttering step does not count as
+    taking its action. Return None if there is none.
+    """
 
     def look(space: Space) -> Choice | None:
         walk = Walk(space, space.first(world))
@@ -160,7 +164,10 @@ def _in_space(
     within: Callable[[World], bool] | None,
     work: Callable[[Space], _T],
 ) -> _T:
-    """Call `work` without the history, which keeps cycles of calls open, unless it is read."""
+    """Call `work` with the state space of `prop`, and return its result.
+
+    The clients' history is left out unless it is read, because a growing history closes no cycle.
+    """
     with world.tables.using_up(True):
         try:
             return work(Space(prop, world.tables, within, history=False))

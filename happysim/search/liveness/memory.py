@@ -29,7 +29,7 @@ class Memory:
 
     @cached_property
     def hot(self) -> str | None:
-        """What the monitor is waiting for, which may be "", or None if it is not hot."""
+        """The monitor's text on what it awaits, which may be empty; None if it awaits nothing."""
         if not self.prop.is_of_liveness:
             return None
         try:

@@ -1,4 +1,4 @@
-"""Piles: copies of messages that cannot arrive because their receiver is down or partitioned.
+"""Cycle detection in spite of *piles*: copies of messages to a crashed or partitioned node.
 
 A process that keeps retrying to such a node never returns to the same state, because the pile
 grows. But the size of a pile matters only to a fault, a restart or a heal. So other steps that lead
@@ -15,14 +15,14 @@ from happysim.worlds.world import World
 
 
 def can_pile_up(tables: Tables) -> bool:
-    """Return whether some state of `tables` can have a pile."""
+    """Return whether the faults of `tables` let undeliverable copies of a message accumulate."""
     faults = tables.faults
     is_cut = faults.crashes or faults.fills or faults.partitions
     return bool(is_cut) and tables.network.kind != "duplicating"
 
 
 def but_for_piles(world: World) -> Hashable:
-    """Return a key for `world` that ignores the number of copies of each message in a pile."""
+    """Return a key for `world` that ignores how many copies of an undeliverable message it has."""
     tables, cells = world.tables, []
     for slot, cell in enumerate(world.cells):
         state, inbox = tables.cells[slot].values[cell]

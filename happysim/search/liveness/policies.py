@@ -1,4 +1,4 @@
-"""Checks monitors and liveness properties, each in its own search, as a policy declares it.
+"""Gives each monitor and liveness property its own search, of the kind that the strategy declares.
 
 Such a search uses no symmetry reduction, no `reduce` and no fingerprints. They preserve which
 states are reachable, but not which cycles are fair: up to symmetry, one node that starves looks
@@ -34,9 +34,10 @@ def with_runs(
     bounds: Bounds,
     search: Callable[[Sequence[Property], Bounds], Report],
 ) -> Report:
-    """Return one report on all `properties`. `search` checks some of them, by `bounds.by`.
+    """Check `properties`, with a separate search for each monitor and liveness property.
 
-    If there are several searches, they share the time, and the counts are those of the first.
+    `search` checks a group of them with the strategy `bounds.by`. The searches share the time
+    limit. Return one report, whose counts are those of the first search.
     """
     of_runs = [prop for prop in properties if prop.sort.is_of_runs]
     how = capabilities(bounds.by).liveness_search if of_runs else None
@@ -58,7 +59,10 @@ def with_runs(
 
 
 def _not_in_time(properties: Sequence[Property]) -> list[str]:
-    """Return warnings for what only a search checks; raise `PropertyError` if that is all."""
+    """Return warnings for the parts of `properties` that a simulation cannot check.
+
+    Raises `PropertyError` if it cannot check one of them at all.
+    """
     for prop in properties:
         prop.check_in_time()
     hot = [prop for prop in properties if prop.sort is Sort.MONITOR and prop.is_of_liveness]
@@ -103,7 +107,7 @@ class _OfRuns:
                 Unknown(prop, reason="no initial state satisfies the constraint `within`")
             )
         limitations = [f"{prop.name} was searched {each}" for each in self.how.limitations]
-        # Fairness rules hold some timers back, which guided runs know nothing of.
+        # Fairness rules hold some timers back, and guided runs would ignore that.
         is_safety = not (prop.is_of_liveness or prop.liveness.rules or search.tables.has_programs)
         guided: Any = self.how.monitors if is_safety else None
         if not self.how.is_exhaustive and guided is None:

@@ -17,7 +17,10 @@ _OF_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT)
 
 
 class Renewals:
-    """Caches the resets of each step. Replacing a timer by another of its name counts as one."""
+    """Finds and caches the timers that each step resets.
+
+    Replacing a timer by another of the same name counts as a reset.
+    """
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables

@@ -28,7 +28,10 @@ from happysim.worlds.program_forms import confirm
 
 
 class RunSearch(CheckedSearch):
-    """`found` holds the counterexamples so far, to the property and to `no_handler_raises`."""
+    """The context of the search for one liveness property or monitor `prop`.
+
+    `found` holds the counterexamples so far, to that property and to `no_handler_raises`.
+    """
 
     def __init__(
         self, scenario: Scenario, prop: Property, bounds: Bounds, progress: Progress | None
@@ -83,7 +86,11 @@ class RunSearch(CheckedSearch):
         self.found[self.no_raise] = self.verdict(self.no_raise, finding, schedule, start)
 
     def random_run(self, policy: RandomRuns, *, needs_proof: bool) -> int:
-        """Make the next run of `policy`, extended fairly if it ends hot. Return its length."""
+        """Make the next random run of `policy`, record any violation, and return the run's length.
+
+        A run that ends while it waits for the goal is continued fairly. With `needs_proof`, only a
+        real cycle counts as a violation, and a long wait does not.
+        """
         random = Random(policy.seed, f"run {self.runs}")
         self.runs += 1
         start, first = self.firsts[random.below(len(self.firsts))]
@@ -114,7 +121,8 @@ class RunSearch(CheckedSearch):
     def never_waited(self, marks: int, scope: str) -> list[str]:
         """Return a warning if the property never had to wait for its goal.
 
-        `marks` are those that some state had, and `scope` says which states were looked at.
+        `marks` has the flags of `graph.py` that some state had. `scope` is text for the warning
+        that says which states were visited.
         """
         prop, space = self.prop, self.space
         if self.found or not prop.is_of_liveness or self.exploration.stopped == "interrupt":

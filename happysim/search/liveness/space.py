@@ -34,7 +34,11 @@ from happysim.worlds.world import World
 
 
 class State(NamedTuple):
-    """`fresh` are the numbers of the messages that are owed on a duplicating network."""
+    """A world, together with the monitor's state (`memory`) if the property is a monitor.
+
+    On a duplicating network, `fresh` has the messages that have not arrived since they were last
+    sent. Fairness applies only to these.
+    """
 
     world: World
     memory: Memory | None
@@ -47,9 +51,10 @@ class State(NamedTuple):
 
 
 class Offer(NamedTuple):
-    """An entry of `World.enabled` with its label. `is_held` marks a patient timer that must wait.
+    """An enabled step, as in `World.enabled`, with its fairness label.
 
-    `put_off` has the timers that the step resets, which satisfies their fairness.
+    `reset_timers` has the timers that the step resets, which satisfies their fairness. `is_held`
+    marks a timer that must wait for messages because of a `patient` rule.
     """
 
     choice: Choice
@@ -66,7 +71,10 @@ class Offer(NamedTuple):
 
 
 class Space:
-    """The states and steps for one property. Use it only inside `Tables.using_up(True)`."""
+    """The states and fairness-labelled steps for checking one liveness property or monitor.
+
+    Use it only inside `Tables.using_up(True)`.
+    """
 
     def __init__(
         self,
@@ -136,7 +144,7 @@ class Space:
         return offers if self.view is None else self._least_first(offers)
 
     def variant(self, offer: Offer) -> int:
-        """Return the label of `offer` in the graph."""
+        """Return the graph's label for `offer`, which also identifies the timers that it resets."""
         return self.labels.variant(offer.label, offer.put_off)
 
     def take(self, state: State, offer: Offer) -> State | None:
@@ -158,11 +166,11 @@ class Space:
         return self.inside(world).wrong is None
 
     def lacks(self, state: State) -> str | None:
-        """Return the property's message if `state` is hot, which may be "", and otherwise None."""
+        """Return None if the goal holds in `state`, and otherwise the property's message or ""."""
         return self.good(state.world).wrong if state.memory is None else state.memory.hot
 
     def marks(self, state: State) -> int:
-        """See `graph.py`."""
+        """Return `HOT` if the goal is unmet in `state`, plus `ASKED` if it is required there."""
         is_hot = self.lacks(state) is not None
         if self.stays:
             return HOT | ASKED * (not is_hot)
@@ -174,7 +182,10 @@ class Space:
         return state.world.numbers, state.memory and state.memory.content, state.fresh
 
     def key(self, state: State) -> Hashable:
-        """Return the key by which states merge. A view never hides fault budgets or marks."""
+        """Return the key by which the search merges states: their identity, or the user's view.
+
+        A view never hides the fault state or the marks.
+        """
         if self.view is None:
             return self.identity(state)
         world = state.world
@@ -193,7 +204,7 @@ class Space:
         return seen, world.ledger, world.history_number, memory, self.marks(state), *owed
 
     def cycle_key(self, state: State) -> Hashable:
-        """Return the key by which one run detects a cycle; see `piles.py`."""
+        """Return the key by which a run detects a cycle. It ignores piled-up copies of messages."""
         if not self.has_piles:
             return self.key(state)
         return but_for_piles(state.world), state.memory and state.memory.content
@@ -220,11 +231,11 @@ class Space:
         return any(self.labels.awaits(timer.label, text) for text in queued)
 
     def _least_first(self, offers: list[Offer]) -> list[Offer]:
-        """Among messages with the same weak label, make only the one with the least numbers owed.
+        """Among messages with the same weakly fair label, keep fairness only for the least one.
 
-        Otherwise deliveries of newer messages could hide that one starves. No fair run is lost: if
-        the least is never delivered, it eventually stays the same, unless messages are dropped
-        infinitely often.
+        Messages are ordered by the numbers in them. Otherwise deliveries of newer messages could
+        hide that one starves. No fair run is lost: if the least is never delivered, it eventually
+        stays the same, unless messages are dropped infinitely often.
         """
         faults = self.tables.faults
         texts: dict[int, set[str]] = {}

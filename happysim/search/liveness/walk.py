@@ -31,7 +31,10 @@ _REPAIRS = (Kind.RESTART, Kind.HEAL, Kind.FREE)
 
 
 class Lasso(NamedTuple):
-    """A counterexample; `cycle` and `hot` are those of `Broken`."""
+    """A liveness counterexample: a `schedule` whose last `cycle` steps can repeat forever.
+
+    If `hot` is not 0, there is no cycle, but the goal stayed unmet for that many more fair steps.
+    """
 
     schedule: tuple[Choice, ...]
     reason: str
@@ -40,7 +43,10 @@ class Lasso(NamedTuple):
 
 
 class Walk:
-    """A run that grows step by step. `offers` are those of each of its `states`."""
+    """One run of a liveness check, which grows step by step and detects fair cycles.
+
+    `offers` has the enabled steps of each of its `states`.
+    """
 
     def __init__(self, space: Space, first: State) -> None:
         self.space = space
@@ -90,7 +96,7 @@ class Walk:
         return False
 
     def lasso(self, cycle: int) -> Lasso | None:
-        """Return the run as a lasso if it waits in a fair cycle of its last `cycle` steps."""
+        """Return the run as a lasso if its last `cycle` steps are a fair cycle without the goal."""
         begin = len(self.taken) - cycle
         if not self._closes(begin):
             return None
@@ -110,7 +116,7 @@ class Walk:
         return next((each for each in actions if self.space.labels.of(each) in starved), None)
 
     def _closes(self, begin: int) -> bool:
-        """Return whether the steps from `begin` on are a cycle in which the run waits."""
+        """Return whether the steps from `begin` on form a cycle in which the goal stays unmet."""
         if self.since is None or not self.since <= begin <= self._last_bad:
             return False
         return self._keys[begin] == self._keys[-1]
@@ -136,9 +142,9 @@ class Walk:
         return self.closed() or next(filter(None, found), None)
 
     def go_on_fairly(self, steps: int) -> Lasso | None:
-        """While the run waits, take up to `steps` fair steps, and return a lasso if one closes.
+        """While the goal is unmet, take up to `steps` fair steps, and return a lasso if one closes.
 
-        If it still waits after them, return the run without those steps, marked `hot`.
+        If the goal is still unmet after them, return the run without those steps, with `hot` set.
         """
         flags, random = self.space.labels.flags, Random(0, "draws")
         stem, lacks, owed_since = self.schedule, self.space.lacks(self.states[-1]), dict[int, int]()
@@ -168,7 +174,7 @@ class Walk:
         return Lasso(stem, f"{lacks or self._unmet}; {why}", 0, steps)
 
     def _has_settled(self) -> bool:
-        """Return whether the run has often come back to this state since the last bad one."""
+        """Return whether the run keeps returning to this state without the property being false."""
         places = self._places[self._keys[-1]]
         return len(places) > _RETURNS and places[-_RETURNS] > self._last_bad
 
@@ -194,7 +200,7 @@ class Walk:
         self.offers.append(self.space.offers(state))
 
     def _can_repeat(self, begin: int) -> bool:
-        """Return whether the steps from `begin`, which close a cycle of keys, can repeat."""
+        """Return whether the steps from `begin`, whose ends have equal keys, can repeat forever."""
         space = self.space
         if space.view:
             return self._repeats(begin)
@@ -208,7 +214,7 @@ class Walk:
         return all(read[1] not in ("inbox", "all") for read in reads)
 
     def _repeats(self, begin: int) -> bool:
-        """Return whether the cycle of keys from `begin` really repeats, and starves no message."""
+        """Return whether the steps from `begin` repeat `ROUNDS` times and starve no message."""
         space = self.space.unbounded()
         again = Walk(space, self.states[-1])
         steps = [*zip(self.taken[begin:], self._keys[begin + 1 :], strict=True)] * ROUNDS
@@ -232,7 +238,7 @@ class Walk:
         )
 
     def _owed(self, offer: Offer) -> tuple[int, str] | None:
-        """Return the label of `offer` and the text that the label omits, or None if not owed."""
+        """Return the label of `offer` and its full text, or None if no fairness applies to it."""
         labels, choice = self.space.labels, offer.choice
         is_exact = self.space.tracks_fresh or choice.kind is Kind.ACT
         label = offer.label if is_exact else labels.of(choice, offer.move)

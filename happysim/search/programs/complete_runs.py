@@ -4,8 +4,9 @@ Runs are made in batches. A run depends only on the seed, on its number, and on 
 before its own have seen. Results are read in order, and work is counted in steps. So the series is
 the same in one process, on forked workers, and on an executor.
 
-A run goes on to its end. It is cut short only if it has long stopped coming to new lines of code,
-and is far longer than any run that has ended. That patience varies as in Luby's restart strategy.
+A run goes on to its end. It is cut short only if it has reached no new line of code for a long
+time, and is far longer than any run that has ended. That limit, its *patience*, varies as in Luby's
+restart strategy.
 """
 
 from __future__ import annotations
@@ -34,17 +35,22 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Verdict
 
-# Starting and closing the programs costs about so many steps.
+# Starting and closing the programs costs about as much as this many steps.
 _START_WORK = 4
 # The least patience, in steps.
 _PATIENCE = 16
-# Other processes make a batch only if it would take so many seconds here: without real servers, and
-# if each has to start its own. This decides only where runs are made, so it may depend on a clock.
+# A batch goes to other processes only if it would take this many seconds here: without real
+# servers, and with them, because each process must start its own. This decides only where runs are
+# made, so it may depend on a clock.
 _WORTHWHILE_SECONDS, _WORTHWHILE_WITH_SERVERS = 1.0, 8.0
 
 
 class _Batch(NamedTuple):
-    """The inputs of the runs from number `first` on. `longest` is in steps of a `Mix`."""
+    """The inputs of a batch of runs, numbered from `first` on, which earlier batches determine.
+
+    `longest` is the most scheduling decisions of a finished run. `skip` has the indexes of decided
+    properties.
+    """
 
     first: int
     profile: Profile
@@ -62,7 +68,7 @@ class _Result(NamedTuple):
 
 @dataclass
 class _Plan:
-    """All that determines the runs. It can be sent to the workers of an executor."""
+    """The inputs that determine all runs. It can be sent to the workers of an executor."""
 
     scenario: Scenario
     properties: list[Property]
@@ -93,7 +99,7 @@ class _Plan:
         return _Result(walked, mix.seen, None if self._is_home else self.walker.programs.learned())
 
     def result_on_executor(self, batch: _Batch, offset: int) -> _Result | None:
-        """As `result`, but None on another thread of the search's process.
+        """Like `result`, but return None on another thread of the search's own process.
 
         A run swaps the globals of its process, so two cannot be made there at once.
         """
@@ -106,12 +112,12 @@ class _Plan:
 
 
 class CompleteRuns:
-    """A `Sampler` for a world that `has_live_runs`.
+    """The portfolio's `Sampler` for a world of only programs: random runs that go on to their end.
 
     Attributes:
         decided: Properties that the runs need not check.
         length: The most steps of a run that has ended, or 0.
-        patience_min: No later run is cut short before so many steps.
+        patience_min: The number of steps before which no later run is cut short.
         had_choice: Whether any run could have gone another way.
     """
 
@@ -137,7 +143,7 @@ class CompleteRuns:
 
     @property
     def warnings(self) -> tuple[Note, ...]:
-        """Reasons to distrust a pass."""
+        """Warnings from the runs, such as that a failure did not repeat."""
         return self._plan.walker.warnings
 
     @property

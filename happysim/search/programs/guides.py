@@ -1,4 +1,4 @@
-"""The schedulers of `pct` and `delays` for programs, and the picks that all schedulers share."""
+"""The schedulers of `pct` and `delays` for programs, and the biases that all schedulers share."""
 
 from __future__ import annotations
 
@@ -7,18 +7,19 @@ from collections.abc import Hashable, Sequence
 from happysim.content.prng import Random
 from happysim.model.program_runs import Offer, OfferKind, PickKind
 
-# Of each kind of pick, a run takes the unusual outcome one time in one of these; 0 is never.
+# For each kind of decision, a run draws one n from these, and takes the unusual outcome with
+# probability 1/n. 0 means never.
 _OVERLAP_RARITIES, _LATE_RARITIES = (0, 1, 1, 2, 8), (0, 0, 2, 8)
 _PREEMPTION_RARITIES, _FAULT_RARITIES = (2, 8, 32, 128), (2, 4, 16)
-# One time in so many, `delays` considers a fault in place of a timer.
+# One time in this many, `delays` considers a fault in place of a timer.
 _FAULT_RARITY = 4
 
 
 class Picking:
-    """Makes the picks inside the steps of one run, with a bias that is drawn for the whole run.
+    """Makes the random decisions inside the steps of one run, with biases drawn once for the run.
 
-    This is swarm testing. With a fair coin at each pick, the one
-    preemption would be spent on the first lines, and all timeouts would seldom be equal.
+    This is swarm testing. With a fair coin at each decision, the one allowed preemption would be
+    spent on the first lines, and timeouts would seldom all be equal.
     """
 
     def __init__(self, random: Random) -> None:
@@ -63,7 +64,10 @@ class StrandPriorities(Picking):
 
 
 class StrandDelays(Picking):
-    """Events happen oldest first, but up to `depth` times a strand or a program is held back."""
+    """Delay-bounded scheduling of programs: events happen oldest first, with `depth` exceptions.
+
+    Each exception holds back one thread, task or connection (a *strand*), or a whole program.
+    """
 
     def __init__(self, random: Random, depth: int, steps: int) -> None:
         super().__init__(random)

@@ -1,8 +1,9 @@
 """Random runs of a world that has only programs, on live instances and without fingerprints.
 
-A live run takes the steps of the state search, but in tables of its own, and what it finds is only
-a `Suspect`. That is repeated in the search's own states, and counts only if it fails there too. So
-a counterexample is an ordinary schedule, and a fault of the live run cannot raise a false alarm.
+A live run takes the steps of the state search, but in tables of its own, and a violation that it
+finds is only a `Suspect`. That run is repeated in the search's own states, and counts only if it
+fails there too. So a counterexample is an ordinary schedule, and a bug in the live run cannot raise
+a false alarm.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from happysim.worlds.world import World
 
 # Seconds by which a step may overrun the time limit.
 PATIENCE_SECONDS = 0.5
-# The tables keep every state, so they are replaced after so many steps.
+# The tables keep every state, so they are replaced after this many steps.
 _STEPS_A_TABLE = 4096
 _OWN_STEP = Offer(OfferKind.EVENT, "step", "", "step")
 _NOT_REPEATED = Note(
@@ -40,7 +41,7 @@ _NOT_REPEATED = Note(
 
 
 class Suspect(NamedTuple):
-    """A run that has broken or reached properties. `found` has their reasons, by their indices.
+    """An unconfirmed run that violated or reached properties. `found` has the reasons by index.
 
     `faults` has the crashes and restarts of a program that is a node, by the number of their step.
     """
@@ -53,7 +54,7 @@ class Suspect(NamedTuple):
 
 
 class Walked(NamedTuple):
-    """The result of a live run. It `has_ended` unless its limit has cut it short."""
+    """The result of one random run of programs. `has_ended` is False if a limit cut it short."""
 
     steps: int
     has_ended: bool
@@ -67,7 +68,7 @@ def has_live_runs(tables: Tables) -> bool:
 
 
 class _Walk:
-    """Takes the steps of one run from `world`, and has `judge` check them."""
+    """Takes the steps of one run of programs from `world`, and passes each to `checker`."""
 
     def __init__(self, judge: PropertyChecker, world: World, run: GuidedRun) -> None:
         self.judge, self.run = judge, run
@@ -77,7 +78,7 @@ class _Walk:
         self.is_over = bool(judge.world(0, self.world.numbers) & (OUTSIDE | DONE))
 
     def enabled(self) -> list[Enabled]:
-        """Return the programs' own step and their node's faults. Check a quiescent state."""
+        """Return the programs' next step and their node's faults. Check the state if quiescent."""
         found = [*events_in(self.world)]
         if self.judge.judges_quiescence and not any(_is_own(each[0]) for each in found):
             self.is_over |= bool(self.judge.quiescent(0, self.world.numbers) & DONE)
@@ -101,7 +102,7 @@ class _Walk:
 
 
 class LiveWalker:
-    """Makes live runs for the properties of `search`, and confirms what they find."""
+    """Makes random runs on live programs for `search`, and repeats each violation to confirm it."""
 
     def __init__(self, search: CheckedSearch) -> None:
         assert search.tables.programs is not None
@@ -115,7 +116,10 @@ class LiveWalker:
         self._has_stabilized = False
 
     def beginning(self, random: Random) -> tuple[int, int]:
-        """Draw the `start` and the `sample` of a run. Half of all runs sample large draws."""
+        """Draw the index of a run's initial state, and the `sample` for its large random draws.
+
+        In half of the runs the sample is 0, which means that large draws are not sampled.
+        """
         samples = self.search.bounds.samples != 0 and random.below(2)
         return random.below(len(self.search.starts)), 1 + random.below(1 << 32) if samples else 0
 
@@ -127,7 +131,10 @@ class LiveWalker:
         goes_on: Callable[[int], bool],
         skip: Collection[int],
     ) -> Walked:
-        """Make a run for as long as `goes_on(steps)`. Leave the properties in `skip` unchecked."""
+        """Make one run from the state `start`, scheduled by `guide`, while `goes_on(steps)`.
+
+        The properties whose indexes are in `skip` are not checked.
+        """
         search, starts = self.search, self._starts()
         guide, properties = (scribe := Scribe(guide)), search.properties
         # A checker's cache refers to earlier states, and those of a live run end with the run.
@@ -159,7 +166,7 @@ class LiveWalker:
         return Walked(len(walk.schedule), walk.is_over, had_choice, suspect)
 
     def confirm(self, suspect: Suspect, note: Callable[[int, list[Choice]], None]) -> None:
-        """Repeat `suspect` in the search, and call `note` whenever its judge finds more."""
+        """Repeat the run `suspect` in the state search, and call `note` after each new finding."""
         search, judge = self.search, self.search.judge
         wanted = [search.properties[at] for at in suspect.found]
         run, count = self.programs.repeating(suspect.decisions), len(judge.findings)
@@ -186,7 +193,7 @@ class LiveWalker:
 
 
 class LiveWalks:
-    """The `Walks` of a strategy that has a `guide` for programs."""
+    """Makes the runs of `pct` and `delays` for a world of only programs. It implements `Walks`."""
 
     calls = 0
 

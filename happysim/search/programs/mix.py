@@ -20,10 +20,11 @@ from happysim.content.prng import Random
 from happysim.model.program_runs import Offer, OfferKind, PickKind
 from happysim.search.programs.guides import Picking
 
-# A program that polls never lets time pass, so all biases are dropped after at least so many steps.
+# A program that polls never lets time pass, so all biases are dropped after at least this many
+# steps.
 _FAIR_AFTER = 64
 _CHANGE_POINTS_MAX = 2
-# What is taken first: ordinary events, timers of a run that lets them wait, and stalled events.
+# The tiers of events, highest first: ordinary ones, timers in a run that delays them, stalled ones.
 _USUAL, _PATIENT, _STALLED = 2, 1, 0
 _EVERY_VISIT = 0
 _WORD, _GOLDEN = 1 << 64, 0x9E3779B97F4A7C15
@@ -31,7 +32,10 @@ _WORD, _GOLDEN = 1 << 64, 0x9E3779B97F4A7C15
 
 @dataclass
 class Profile:
-    """The maximum of each count over single runs. The order of the keys is deterministic."""
+    """Statistics of earlier runs, by which a new run places its stalls, preemptions and faults.
+
+    Each count is the maximum over single runs. The order of the keys is deterministic.
+    """
 
     steps: int = 0
     # Events by site; lines before which a thread could be preempted; offers by type of fault.
@@ -45,7 +49,10 @@ class Profile:
 
 
 class Mix(Picking):
-    """A `Guide` for the run `number`. `known` describes earlier runs, and `seen` this one."""
+    """Schedules the run `number` of programs with a random mix of biases. It implements `Guide`.
+
+    `known` has the statistics of earlier runs, and `seen` collects those of this one.
+    """
 
     def __init__(self, random: Random, known: Profile, number: int, seed: int) -> None:
         super().__init__(random)
@@ -152,7 +159,7 @@ class Mix(Picking):
         return self._timers if offer.kind is OfferKind.TIMER else _USUAL
 
     def _is_due(self, fault: Hashable) -> bool:
-        """Count an offer of a type of `fault`, and return whether it is taken."""
+        """Count one opportunity for this type of `fault`, and return whether to inject it now."""
         self.seen.faults[fault] += 1
         if not self._known.steps:  # The first run counts the offers of a whole run.
             return False
@@ -175,7 +182,10 @@ class Mix(Picking):
         return low and low + self.random.below(low)
 
     def _visit(self, counts: Counter[Hashable], place: int) -> tuple[Hashable, int]:
-        """Return the site at `place`, and which visit is meant: every one, the first, or any."""
+        """Choose a code site from `counts` by the 64-bit number `place`, and a random visit to it.
+
+        The visit is `_EVERY_VISIT`, the first, or any other.
+        """
         site = [*counts][place * len(counts) // _WORD]
         return site, self.random.choice((_EVERY_VISIT, 1, 1 + self.random.below(counts[site])))
 

@@ -41,12 +41,13 @@ _FIRST_WORLDS, _SECOND_WORLDS, _GROWTH = 16, 128, 4
 _STEPS_MIN, _STEPS_MAX, _STEPS_IF_ENDLESS = 0.5, 64, 8
 # The work of `MixedRuns` for each state, in a world with both programs and nodes.
 _MIXED_WORK = 8
-# A search that has used up `max_worlds` is followed by one complete run for so many of its states,
-# up to `_LAST_RUNS_MAX`. A program that is alone may take `_LAST_STEPS` to end.
+# If a search uses up `max_worlds`, one complete run follows for each `_WORLDS_PER_LAST_RUN` of its
+# states, up to `_LAST_RUNS_MAX`. A single program may take `_LAST_STEPS` to end.
 _WORLDS_A_LAST_RUN, _LAST_RUNS_MAX, _LAST_STEPS = 4, 32, 4096
 # The states of a narrowed search for each of the full one: if it leaves out values, and if not.
 _NARROWED_FACTORS = {True: 32, False: 4}
-# A counterexample of a run waits for a search of up to so many states, which may find a shorter.
+# A counterexample from a run is not announced until searches of up to this many states have looked
+# for a shorter one.
 _PROOF_WORLDS = 512
 _CUT_SHORT = "seconds", "memory", "interrupt"
 _NO_TIME = 1e-9
@@ -72,7 +73,11 @@ def _nodes(scenario: Scenario) -> list[NodeProcess]:
 
 
 class ProgramRounds:
-    """`found` is what the rounds have broken or reached. `places` are for `CompleteRuns`."""
+    """The default search for programs: ever larger state searches, with random runs in between.
+
+    `found` has the verdicts on the properties violated or reached so far. `places` are the
+    `workers` and the `executor` of `CompleteRuns`.
+    """
 
     def __init__(
         self,
@@ -100,7 +105,7 @@ class ProgramRounds:
         self.narrows = not (self.programs.is_alone or self.programs.has_servers)
 
     def report(self) -> Report:
-        """Search until all is decided or a budget is used up."""
+        """Search until every property is decided or a budget is used up, and return the report."""
         worlds, most = _FIRST_WORLDS, self.bounds.max_worlds
         report = self._search(worlds)
         while report.stopped == "worlds" and not self._is_decided:
@@ -122,7 +127,10 @@ class ProgramRounds:
         return self._joined(report)
 
     def _between(self, report: Report, worlds: int, is_last: bool) -> Report:
-        """Take the turn after a search of so many `worlds`, and return the `report` to keep."""
+        """Make the narrowed search or the random runs that follow a search of `worlds` states.
+
+        Return that search's `report`, with the narrowed search's counts if that decided everything.
+        """
         if self.narrows and not is_last:
             if worlds >= _SECOND_WORLDS:
                 last = self._search_narrowed(worlds)
@@ -139,14 +147,14 @@ class ProgramRounds:
         return report
 
     def _may_be_shorter(self, report: Report, worlds: int) -> bool:
-        """Return whether the next search is small, and likely to be as deep as what was found."""
+        """Return whether the next search is small, and likely to reach a counterexample's depth."""
         reach = 3 * report.depth if worlds == _FIRST_WORLDS else report.depth + 2
         lengths = [len(getattr(each, "schedule", ())) for each in self.found.values()]
         is_small = _GROWTH * max(worlds, report.worlds) <= _PROOF_WORLDS
         return is_small and min(lengths) <= reach
 
     def _joined(self, report: Report) -> Report:
-        """Return the last `report`, with what was found before it."""
+        """Merge the verdicts and counts of earlier rounds into `report`, the last search's."""
         verdicts = dict(report.verdicts)
         is_done = self._is_decided and report.stopped == "worlds"
         # Each search has its own property for this.
@@ -184,7 +192,7 @@ class ProgramRounds:
         return not self._is_decided and self._left().seconds != _NO_TIME
 
     def _tell(self) -> None:
-        """Announce what is found already, before a long search for the rest."""
+        """Pass the verdicts so far to `progress.found`, before a long search for the others."""
         if self.tell is not None:
             for prop in [each for each in self.found if each not in self.told]:
                 self.told.add(prop)
@@ -209,7 +217,10 @@ class ProgramRounds:
         return self.scenario.with_new_tables()
 
     def _search_narrowed(self, worlds: int) -> Report:
-        """Raises `KeyboardInterrupt` if it is interrupted."""
+        """Search with one value for each draw and no overlapping events, and record any findings.
+
+        Its size is a multiple of `worlds`. Raises `KeyboardInterrupt` if it is interrupted.
+        """
         for has_one_value, factor in sorted(_NARROWED_FACTORS.items()):
             if has_one_value != (_ONE_VALUE in self._restrictions):
                 continue
@@ -254,7 +265,7 @@ class ProgramRounds:
         if not runs.had_choice:  # All runs are alike, as far as they went.
             return
         if runs.length:
-            # At its present pace, the search needs so many more rounds to get to the end of a run.
+            # At its present pace, the search needs this many more rounds to reach the end of a run.
             rounds = (runs.length - report.depth) / max(1, report.depth - self._last_depth)
             steps = 2 ** min(rounds - 1, _STEPS_MAX.bit_length())
         else:
@@ -272,7 +283,7 @@ class ProgramRounds:
         runs.patience_min = 0
 
     def _advance(self, work: int, report: Report | None = None) -> None:
-        """Let the runs go on to a total of `work`. `report` has the counts to show meanwhile."""
+        """Make random runs up to a total of `work`, and show the counts of `report` as progress."""
         assert self.sampler is not None
         if not self._goes_on:
             return
@@ -290,7 +301,7 @@ class ProgramRounds:
         return made
 
     def _sample(self, steps: int) -> None:
-        """Try other values of large draws now, because the search may never end."""
+        """Spend `steps` on other values of large draws now, because the search may never end."""
         if kind_of(self.tables.gap) is not NoteKind.SAMPLED or self.bounds.samples == 0:
             return
         samples = self._samples

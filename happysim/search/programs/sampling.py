@@ -24,16 +24,19 @@ from happysim.spec.scenario import Bounds, Scenario, Turn
 from happysim.spec.stopped import INTERRUPTED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
-# Without a budget: at most so many samples, and no further one after so many steps.
+# Without a budget, sampling ends after this many samples, or after this many steps.
 _SAMPLES, _STEPS = 100, 3000
-# A sample may visit twice the states of the first search, and so many more.
+# A sample may visit twice the states of the first search, plus this many.
 _SPARE_WORLDS = 64
-# The samples of a search that is still going on begin here, so that none is tried twice.
+# The number of the first sample taken while a search is still going on, so that none is repeated.
 EARLY = 1 << 32
 
 
 class Samples:
-    """A series of samples. `found` holds the properties that they have broken or reached."""
+    """Repeats a search with other values for the random draws that are too large to enumerate.
+
+    `found` has the verdicts on the properties that a sample has violated or reached.
+    """
 
     def __init__(
         self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds, first: int = 1
@@ -53,7 +56,7 @@ class Samples:
         return raised or (bool(asked) and all(each in self.found for each in asked))
 
     def take(self, worlds_max: int, seconds: float | None) -> str | None:
-        """Try the next sample, and return what stopped its search."""
+        """Search the next sample within these limits, and return why it stopped, or None."""
         assert self.tables.programs is not None
         number = self.first + self.count
         policy: Policy = Bfs() if self.is_searched else uniform(number, 1, worlds_max)
@@ -72,7 +75,10 @@ class Samples:
 
 
 def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> Report:
-    """Continue a search that has only left out values of draws, while its budget lasts."""
+    """If `report` is `Unknown` only because of large random draws, sample more of their values.
+
+    Return the report with the results. Sampling ends with the budgets in `bounds`.
+    """
     if any(prop.sort.is_of_runs for prop in report.verdicts):
         return _without_holds(report)
     is_random = report.stopped == "runs" and capabilities(bounds.by).is_sampling

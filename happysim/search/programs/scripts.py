@@ -1,7 +1,8 @@
-"""The choices of a live run by strand, so that a shrinker can edit them and run them again.
+"""Records and replays the scheduling decisions of a run of programs, so a shrinker can edit them.
 
-A schedule names each step by a text that depends on all earlier steps. A script only says which
-strand goes next, so it stays meaningful after a fault is removed or steps are reordered.
+A schedule names each step by a text that depends on all earlier steps. A `RunScript` only says
+which *strand* (thread, task or connection) goes next, so it stays meaningful after a fault is
+removed or steps are reordered.
 """
 
 from __future__ import annotations
@@ -13,14 +14,17 @@ from happysim.model.program_runs import Guide, Offer, OfferKind, PickKind
 
 
 class Turn(NamedTuple):
-    """An offer that was taken, and the picks of its step."""
+    """One scheduling decision: the event that was chosen, and the random picks inside its step."""
 
     offer: Offer | None
     picks: tuple[tuple[PickKind, int], ...] = ()
 
 
 class Script(NamedTuple):
-    """A run from the initial state numbered `start`. `sample` is as for `ProgramControl`."""
+    """The scheduling decisions of a run from the initial state numbered `start`.
+
+    `sample` selects the values of large random draws; see `ProgramControl`.
+    """
 
     start: int
     sample: int
@@ -28,7 +32,7 @@ class Script(NamedTuple):
 
 
 class Scribe:
-    """A `Guide` that writes down the `turns` of another one."""
+    """A scheduler (`Guide`) that delegates to `guide`, and records its decisions in `turns`."""
 
     def __init__(self, guide: Guide) -> None:
         self._guide, self.turns = guide, [Turn(None)]
@@ -45,9 +49,9 @@ class Scribe:
 
 
 class Actor:
-    """A `Guide` that takes the first of the remaining `turns` that is on offer.
+    """A scheduler (`Guide`) that replays `turns`: it takes the first remaining one that is enabled.
 
-    If none is, it takes the most ordinary offer.
+    If none is, it prefers an event to a repair, that to a timer, and that to a fault.
     """
 
     def __init__(self, turns: Sequence[Turn]) -> None:

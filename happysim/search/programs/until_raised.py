@@ -13,7 +13,10 @@ from happysim.spec.verdict import Verdict
 
 
 def until_raised(scenario: ScenarioLike, **options: Any) -> tuple[Verdict, Report]:
-    """Return the verdict with the report's notes, and the report. `options` go to `explore`."""
+    """Search `scenario` until a handler or a program raises. Return the verdict and the report.
+
+    The verdict also has the report's notes. `options` go to `explore`.
+    """
     subject = scenario_of(scenario)
     prop = no_handler_raises(subject)
     report = explore(subject, prop, **options)

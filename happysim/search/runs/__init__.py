@@ -1,1 +1,1 @@
-"""Random runs: the walkers that make them, and the mix that the portfolio uses."""
+"""Random runs: the classes that take their steps, and the mix that the portfolio uses."""

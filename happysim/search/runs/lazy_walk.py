@@ -22,25 +22,28 @@ from happysim.worlds.tables.rows import CRASH, FREE, NOWHERE, Effect, Move, is_i
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
-# A step of programs is drawn again up to so often if it leaves the bounds or the fault budget.
+# The most attempts to draw a step of programs that stays within the bounds and the fault budget.
 _DRAWS_MAX = 8
-# In one run of programs, a possible fault happens one time in 2, 4, ... or 2 to this power.
+# Each run of programs draws the probability of a fault from 1/2, 1/4, ..., 1 / 2 ** this.
 _FAULT_RARITIES = 5
-# A message that was ignored stays in flight. It is offered again at one step in so many, and if
-# nothing else can happen, because each try in a new local state costs a handler call.
+# An ignored message stays in flight. It is retried in one step out of this many, and if nothing
+# else can happen, because each attempt in a new local state costs a handler call.
 _RETRY_RARITY = 16
 
 
 class _Planned(Move):
-    """Stands for the moves that `compute` returns. It has their sender, and the kind of cost."""
+    """A placeholder for a step whose handler has not run yet. `compute` runs it.
+
+    Only its sender and whether it is a fault are known beforehand.
+    """
 
     compute: Callable[[], list[Move]]
-    # Whether programs draw one of its outcomes themselves.
+    # Whether `compute` returns one random outcome, as it does for programs, instead of all.
     is_drawn = False
 
 
 class LazyWalks(PlainWalks):
-    """The walker for tables with costly steps."""
+    """Random runs that call only the chosen step's handler, for programs and external nodes."""
 
     def run(self, number: int, policy: Drawing) -> None:
         """See `PlainWalks.run`."""
@@ -97,7 +100,7 @@ class LazyWalks(PlainWalks):
             self._ignored.add(choice)
 
     def _outcomes(self, tables: Tables, planned: _Planned) -> Iterator[Move]:
-        """Yield outcomes in random order."""
+        """Run the step `lazy`, and yield its outcomes in random order."""
         for _ in range(_DRAWS_MAX if planned.is_drawn else 1):
             if planned.is_drawn and tables.programs is not None:
                 with tables.programs.drawing(self._random.below, self._fault_rarity):
@@ -112,7 +115,7 @@ class LazyWalks(PlainWalks):
 
 
 def moves_of(event: Enabled) -> list[Move]:
-    """Return the outcomes of one of `events_in`, of a process. Its handler runs now."""
+    """Return the outcomes of `event`, an item of `events_in`. Run its handler if necessary."""
     move = event[2]
     assert isinstance(move, Move)
     return move.compute() if type(move) is _Planned else [move]
@@ -134,7 +137,7 @@ def _is_at_rest(world: World) -> bool:
 
 
 def events_in(world: World) -> Iterator[Enabled]:
-    """Yield what `World.enabled` does, but the steps of costly processes as `_Planned`."""
+    """Like `World.enabled`, but yield placeholders for the steps of programs and external nodes."""
     tables = world.tables
     for slot, cell in enumerate(world.cells):
         if slot in tables.costly_slots:
@@ -151,7 +154,7 @@ def events_in(world: World) -> Iterator[Enabled]:
 
 
 def _plans(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator[Move]:
-    """Yield the moves of one process. Those that run a handler are `_Planned`."""
+    """Yield the moves of process `slot`, with a placeholder for each that would run a handler."""
     name, value = tables.names[slot], tables.states[slot].values[state]
 
     def own(choice: Choice, cost: int, effects: Callable[[], list[Effect]]) -> _Planned:

@@ -45,7 +45,7 @@ _STEPS, _DOUBLINGS, _LONGER_IN_TIME = 25, 4, 40
 
 
 class MixedRuns:
-    """A `Sampler` of random and simulated runs, with the tables and the checker of `search`."""
+    """The portfolio's `Sampler` of random and simulated runs. It shares the tables of `search`."""
 
     def __init__(self, search: CheckedSearch, seed: int) -> None:
         self.search, self.seed = search, seed
@@ -84,7 +84,7 @@ class MixedRuns:
 
     @property
     def _event_work(self) -> int:
-        """The work of a simulated event, based on the untimed runs' count of local states."""
+        """The units of work that one simulated event counts as: few if local states are many."""
         are_many = self._walks.calls >= _MANY_CALLS and 4 * self._stale_runs < self.runs
         return 1 if are_many else _STALE_STEP
 

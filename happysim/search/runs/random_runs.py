@@ -145,7 +145,10 @@ def _undecided(prop: Property, exploration: Exploration) -> Unknown:
 def _make_runs(
     walks: Walks, policy: RandomRuns, bounds: Bounds, progress: Progress | None
 ) -> Exploration:
-    """Make runs until all is decided or a limit is reached. The result's `waiting` counts them."""
+    """Make the runs of `policy` until all properties are decided or a limit is reached.
+
+    The result's `waiting` is the number of runs.
+    """
     found = Exploration()
     began = time.perf_counter()
 

@@ -9,12 +9,12 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
-# An exhaustive search expands so many states before any sampler gets a turn.
+# The number of states that an exhaustive search expands before any sampler gets a turn.
 HEAD_START = 1 << 15
 
 
 class Sampler(Protocol):
-    """An endless, deterministic series of runs.
+    """An endless, deterministic series of random runs, which the portfolio advances in turns.
 
     One unit of work is about what an exhaustive search spends on one state. It must be computed
     from the runs alone, not from a clock or from what the tables have cached, because results must
@@ -39,11 +39,11 @@ class Sampler(Protocol):
 
     @property
     def outlook(self) -> str:
-        """Whether the runs were still finding new states, or an empty string."""
+        """A phrase for the verdict on whether the runs still found new states; may be empty."""
 
     @property
     def handlers(self) -> Mapping[str, bool]:
-        """As `Report.handlers`, of the runs that did not use the scenario's tables."""
+        """Whether each handler has run, as in `Report.handlers`, in runs with their own tables."""
 
     def advance(self, work: int) -> Iterator[None]:
         """Make runs until their total work is at least `work`, and yield after each.

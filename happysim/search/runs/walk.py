@@ -17,7 +17,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
-# An enabled choice, the slot of its process (or -1), and its move or next ledger.
+# An enabled choice, the slot of its process (or -1), and its move or next fault state.
 Enabled = tuple[Choice, int, Move | int]
 
 
@@ -36,7 +36,7 @@ class Picker:
 
 
 class Drawing(Protocol):
-    """How a run is drawn; see `RandomRuns`."""
+    """The part of a random strategy that a run needs: its most steps, and its `Picker`."""
 
     @property
     def steps(self) -> int: ...
@@ -67,7 +67,10 @@ class Walks(Protocol):
 
 
 class PlainWalks:
-    """The Python walker. It checks a state again only if its local states are new."""
+    """Makes random runs in Python, and checks their states. It implements `Walks`.
+
+    A result that depends only on local states and the history is cached.
+    """
 
     def __init__(
         self,
@@ -116,7 +119,7 @@ class PlainWalks:
         return True
 
     def calls_at(self, inbox: Inbox) -> int:
-        """Return the handler calls that a new local state with this `inbox` costs."""
+        """Estimate the handler calls needed to expand a new local state that has this `inbox`."""
         return 1 + len([*self.judge.tables.network.heads(inbox)])
 
     def run(self, number: int, policy: Drawing) -> None:
@@ -148,7 +151,10 @@ class PlainWalks:
             world = after
 
     def advance(self, world: World, enabled: list[Enabled], picker: Picker) -> World | None:
-        """Take one of the choices that stay inside the bounds."""
+        """Take a step that `picker` picks from `enabled`, and return the next world or None.
+
+        If a step leaves the bounds, another is picked.
+        """
         while enabled and not self.stopped:
             picked = enabled.pop(picker.pick(enabled))
             after = self.take(world, picked, partial(picker.took, picked))

@@ -28,13 +28,13 @@ def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
 
 
 def beat(counts: object = None) -> None:
-    """Show that shrinking goes on. As the `progress` of a search, it ignores the `counts`."""
+    """Call the `heartbeat` callback, if any. `counts` is ignored, so this can be a `progress`."""
     if (listener := getattr(_HERE, "beat", None)) is not None:
         listener()
 
 
 class Deadline:
-    """Passes `seconds` from now, or never if that is None."""
+    """A wall-clock deadline `seconds` from now. With None, it never passes."""
 
     def __init__(self, seconds: float | None = None) -> None:
         if seconds is not None and not (isinstance(seconds, int | float) and seconds >= 0):
@@ -49,7 +49,10 @@ class Deadline:
         return None if self._seconds is None else max(1e-3, self._end - time.perf_counter())
 
     def has_passed(self) -> bool:
-        """Return whether to stop. Ask only while there is work left, because `noted` reports it."""
+        """Return whether the time is up, and call the heartbeat.
+
+        Call this only if work is left, because `noted` reports a passed deadline as an early stop.
+        """
         beat()
         self._was_missed = self._was_missed or time.perf_counter() >= self._end
         return self._was_missed

@@ -36,7 +36,7 @@ class _Tally(NamedTuple):
         return cls(tuple(_InFlight(each, 0) for each in _letters(world).elements()), 0)
 
     def taking(self, choice: Choice) -> _Tally:
-        """Return the tally once `choice` is taken, before anything that it sends or loses."""
+        """Return the tally after `choice` overtakes messages, but before it sends any."""
         if choice.kind not in (Kind.DELIVER, Kind.FIRE):
             return self
         waiting, count, taken = list(self.in_flight), self.delayed, None
@@ -53,7 +53,7 @@ class _Tally(NamedTuple):
         return _Tally(tuple(waiting), count)
 
     def sending(self, number: int, before: World, choice: Choice, after: World) -> _Tally:
-        """Return the tally with what step `number`, from `before` to `after`, sends and loses."""
+        """Return the tally with the messages that `choice`, step `number`, has sent and lost."""
         old, new = _letters(before), _letters(after)
         if choice.kind is Kind.DELIVER and before.tables.network.kind != "duplicating":
             old[choice.node, choice.source, choice.what] -= 1

@@ -38,7 +38,7 @@ def _swapped(step: Step, one: int, other: int) -> Step:
 
 
 class Editor:
-    """Draws edits of the plan of a counterexample."""
+    """Makes random edits to a counterexample for the local search: deletions, moves, insertions."""
 
     def __init__(self, matcher: Matcher, random: Random) -> None:
         self._matcher, self._random = matcher, random
@@ -129,7 +129,7 @@ class Editor:
         return [*plan[:at], step._replace(id=self._matcher.new_id()), *plan[at:]]
 
     def _redirect(self, plan: Plan, at: int) -> Plan:
-        """Let another node take a node's part in one burst, such as casting a vote."""
+        """Exchange two nodes in the step at `at` and its causal descendants, such as one vote."""
         one, ids = plan[at].node, _burst(plan, at)
         other = self._peer(one)
         if other == plan[at].source:

@@ -31,7 +31,8 @@ EFFORT_MAX = 150_000
 # It gives up after this many steps times the square of the length without an improvement, because
 # both the number of edits and the cost of each grow with the length.
 _PATIENCE = 100
-# A candidate may be one step longer than the current run one time in this many, and so on.
+# With a probability of 1 / this, a candidate may be one step longer than the current run. The draw
+# is repeated for each further step.
 _UPHILL_ODDS = 7
 # The most steps by which the walk may exceed the best run, or pay for the removal of a fault.
 _DETOUR_MAX = 4
@@ -168,10 +169,10 @@ class LocalSearch:
     def _bound(
         self, plan: Plan, sent: dict[int, tuple[int, ...]], run: PlanRun
     ) -> Iterator[tuple[Step, int]]:
-        """Yield each step to take and its message. The caller extends `run` and `sent` meanwhile.
+        """Yield each step to replay, with the number of the message that it delivers.
 
-        Besides those of `plan`, these are the deliveries that clear a FIFO link for one of them,
-        and a few deliveries at the end.
+        These are the steps of `plan`, the deliveries that clear a FIFO link for one of them, and a
+        few deliveries at the end. The caller extends `run` and `sent` between items.
         """
         matcher = self._matcher
         for step in plan:

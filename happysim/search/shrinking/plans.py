@@ -83,7 +83,7 @@ class PlanRun:
 
 
 class Matcher:
-    """Translates between the steps of plans and the enabled choices of one scenario."""
+    """Matches the steps of a plan, which name messages by their cause, with enabled choices."""
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
@@ -101,7 +101,7 @@ class Matcher:
     # -- from choices to steps -------------------------------------------------------------------
 
     def planned(self, run: Run) -> PlanRun:
-        """Return `run` with a plan that repeats it, in which each `id` is a position."""
+        """Convert `run` to a plan that repeats it. The `id` of each step is its position."""
         matches = []
         for choice, world in zip(run.schedule, run.worlds, strict=False):
             message = NOWHERE
@@ -115,7 +115,7 @@ class Matcher:
         return self.replanned(PlanRun([], matches, list(run.worlds), run.wrong))
 
     def replanned(self, run: PlanRun) -> PlanRun:
-        """Return `run` with new steps that describe what it matched, numbered by position."""
+        """Return `run` with a new plan, made from the choices that it took and numbered from 0."""
         made = PlanRun([], run.matches, run.worlds, run.wrong)
         for at in range(len(run.matches)):
             made.steps.append(self._step(made, at))
@@ -154,7 +154,7 @@ class Matcher:
         return fillers
 
     def options(self, run: PlanRun, at: int, node: int) -> list[Step]:
-        """Return new steps for what `node` can do after `at` steps of `run`, except faults."""
+        """Return a new plan step for each non-fault choice of `node` after `at` steps of `run`."""
         if node == NOWHERE:
             return []
         state, inbox = self._cell(run.worlds[at], node)
@@ -169,9 +169,9 @@ class Matcher:
     def message_for(self, step: Step, sent: Sequence[int], run: PlanRun) -> int:
         """Return the message for `step` at the end of `run`, or `NOWHERE` if none is in flight.
 
-        `sent` is what the step's cause has sent. The first preference is a message of the same
-        class from that cause, the second is its message of another class, such as an
-        acknowledgement for a refusal, and the third is the sender's latest of the same class.
+        `sent` has the messages that the step's cause has sent. The first preference is one of these
+        with the same class. The second is one with another class, such as an acceptance in place of
+        a rejection. The third is the sender's latest message of the same class.
         """
         inbox = self._cell(run.worlds[-1], step.node).inbox
         waiting = dict(self.tables.network.waiting(inbox))

@@ -1,8 +1,9 @@
-"""Shrinks a random run of programs by its script, before its schedule is shrunk.
+"""Simplifies the scheduling decisions of a random run of programs, before delta debugging.
 
-Most steps of a program cannot be deleted, because each thread has to get to its end. What makes a
-random run hard to read is needless faults, overlaps and switches between strands. Each candidate
-without some of them is one live run, and only the best is repeated in the search.
+Most steps of a program cannot be deleted, because each thread has to get to its end. A random run
+is hard to read because of needless faults, overlaps and switches between *strands* (threads, tasks
+and connections). Each candidate without some of them is run on live programs, and only the best is
+repeated in the state search.
 """
 
 from __future__ import annotations
@@ -25,13 +26,13 @@ from happysim.spec.verdict import Broken
 
 # The steps of all candidates together.
 _STEPS_MAX = 2000
-# The picks whose first outcome is the plain one.
+# The kinds of decisions whose outcome 0 is the ordinary one, such as "no fault".
 _PLAIN_FIRST = PickKind.FAULT, PickKind.PREEMPTION, PickKind.OVERLAP, PickKind.CLOCK, PickKind.OTHER
 _WINDOW_MIN = 3
 
 
 def script_of(broken: Broken) -> Script | None:
-    """Return the script of the random run of programs that found `broken`, if one did."""
+    """Return the recorded scheduling decisions of the random run that found `broken`, or None."""
     return next((each.detail for each in broken.notes if type(each.detail) is Script), None)
 
 
@@ -64,7 +65,7 @@ def _without_script(note: Note) -> Note:
 
 
 class _Simplifier:
-    """Looks for simpler scripts that break the first property of `walker` at the same `site`."""
+    """Searches for a simpler `script` that still violates the first property at the same `site`."""
 
     def __init__(
         self, walker: LiveWalker, script: Script, site: object, deadline: Deadline

@@ -25,8 +25,8 @@ from happysim.worlds.tables.renumber import renumber, with_faults
 from happysim.worlds.world import World
 
 Measure = tuple[int, int, int]
-# The states of programs are costly. A search of more than the first so many is unlikely to get more
-# than `_REACH` times as deep.
+# The states of programs are slow to compute, so a first search visits only `_FIRST_WORLDS`. A
+# larger one is unlikely to get more than `_REACH` times as deep.
 _FIRST_WORLDS, _REACH = 128, 2
 
 
@@ -90,7 +90,11 @@ def shortest(
     by: Policy | None,
     deadline: Deadline,
 ) -> Broken:
-    """Return a verdict with a shorter schedule, or `best`, marked `shortest` if there is none."""
+    """Search breadth first, over at most `worlds` states, for a shorter counterexample than `best`.
+
+    Return it, or else `best`, which is marked `shortest` if the search was exhaustive. If it was
+    not, the strategy `by` is tried too.
+    """
     schedule, world = best.schedule or (), first_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
     if is_skipped or deadline.has_passed():

@@ -69,7 +69,10 @@ def _is_better(run: Run, best: Run) -> bool:
 
 
 def _moves(schedule: Sequence[Choice]) -> Iterator[tuple[int, list[Choice]]]:
-    """Yield `schedule` with a delivery moved earlier or a timer later, and the common prefix."""
+    """Yield `schedule` with one delivery moved earlier or one timer later.
+
+    Each comes with the number of leading steps that are unchanged.
+    """
     for here, choice in enumerate(schedule):
         later = range(len(schedule) - 1, here, -1) if choice.kind is Kind.FIRE else ()
         for there in range(here) if choice.kind is Kind.DELIVER else later:
@@ -261,7 +264,7 @@ class _Shrinker:
         return self.broken if self.best is start else self.shrunk()
 
     def run(self) -> None:
-        """Apply every pass until none finds anything."""
+        """Apply the shrinking passes until none of them improves the schedule."""
         passes: list[Callable[[], bool]] = [self.simplify_crashes, self.hasten, self.reorder]
         if not self.is_shortest:
             self.shorten()
@@ -398,7 +401,7 @@ class _Shrinker:
         return False
 
     def places(self, here: int) -> Iterator[int]:
-        """Yield the positions just after an earlier, or just before a later, step of that node.
+        """Yield the positions next to other steps of the same node to move the choice `here` to.
 
         A position is skipped unless it would reduce the switches if the run went as planned.
         """

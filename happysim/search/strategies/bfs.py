@@ -110,7 +110,7 @@ class Bfs:
     def _run(
         self, search: Exhaustive, saved: Checkpoint | None, visit: Callable[[Plan], Exploration]
     ) -> Report:
-        """Plan `search`, have `visit` carry out the plan, and return the report."""
+        """Make the plan of `search`, call `visit` to explore its states, and return the report."""
         plan, warnings = search.plan(), list[str]()
         if search.tables.joint and (self.disk or self.checkpoint or self.executor):
             raise ScenarioError(

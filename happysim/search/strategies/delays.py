@@ -51,7 +51,7 @@ class Delays(RandomRuns):
 
 
 class _Oldest(Picker):
-    """Picks the earliest due message. One is due once it is deliverable, unless it is delayed."""
+    """Picks messages oldest first, except that up to `depth` of them are delayed at random."""
 
     def __init__(self, random: Random, depth: int, steps: int) -> None:
         self.random, self.holds_left, self.steps = random, depth, steps

@@ -28,13 +28,13 @@ from happysim.worlds.world import World
 # The limits of a search that was given none.
 _RUNS, _QUIET_RUNS = 50_000, 2_000
 _RUNS_A_TICK = 64
-# Seconds for which workers may still hand in their results once the time has run out.
+# The seconds that workers get to return their results after the time limit.
 _PATIENCE = 2.0
 
 
 @dataclass(frozen=True)
 class Guided:
-    """Runs of bursts that restart from rarely seen states; see `guided`."""
+    """The guided strategy: random runs that restart from rarely seen states; see `guided`."""
 
     seed: int = 1
     runs: int | None = None
@@ -110,7 +110,7 @@ class Guided:
 
 
 def _run(runs: GuidedSearch, progress: Progress | None) -> str:
-    """Make the runs, announce what they find, and return what has stopped them."""
+    """Make the guided `runs`, pass new verdicts to `progress`, and return why they stopped."""
     announce, announced = announcer_of(progress), set[Property]()
     try:
         with interruptible(_PATIENCE):

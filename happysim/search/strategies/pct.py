@@ -24,7 +24,7 @@ Strand = tuple[int, int, int]
 
 @dataclass(frozen=True)
 class Pct(RandomRuns):
-    """Random runs by priorities that change `depth - 1` times."""
+    """Probabilistic concurrency testing: random priorities that change `depth - 1` times a run."""
 
     seed: int
     runs: int
@@ -45,7 +45,10 @@ class Pct(RandomRuns):
 
 
 def strand(slot: int, move: Move | int) -> Strand:
-    """Return the strand of `move`: a link, a node's own steps or kind of fault, or the network."""
+    """Return the PCT thread (*strand*) that `move` of process `slot` belongs to.
+
+    That is a link, a node's own steps, one kind of fault of a node, or the network's faults.
+    """
     if not isinstance(move, Move):
         return 3, 0, 0
     if move.source >= 0:
@@ -56,7 +59,7 @@ def strand(slot: int, move: Move | int) -> Strand:
 
 
 class Priorities(Picker):
-    """The priorities of one run. A strand draws its own when it is first enabled.
+    """The PCT scheduler of one run. Each strand (thread) gets a random priority when first enabled.
 
     At the i-th of `depth - 1` change points, which are drawn at the start, the strand that has just
     moved drops below all others, to priority `depth - i`. A strand's choices are equally likely.

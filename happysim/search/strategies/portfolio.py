@@ -42,13 +42,15 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import STOPPED, stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
-# A search within a state constraint may well end, so guided runs hold back for so many states.
+# A search with a state constraint is likely to end, so guided runs get less work during its first
+# this many states.
 _BOUNDED_STATES = 1 << 16
-# Guided runs get a turn at these multiples of the head start in visited states. By then at least
-# this fraction of it must be expanded.
+# Guided runs get an early turn when the visited states reach these multiples of the head start,
+# provided that the head start divided by `_EARLY_MARK` is expanded by then.
 _EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
 _RUNS_A_TICK = 16
-# In a search by fields a state costs this much less than the handler calls that runs make for it.
+# Samplers get their work divided by this in a search by fields, whose states are that much cheaper
+# than the handler calls of a run.
 _BY_FIELD = 32
 
 
@@ -123,7 +125,7 @@ class _Interleaving:
         self.policy, self.search = policy, search
         self.properties = search.properties[:-1]
         self.deadline = search.began + (search.bounds.seconds or math.inf)
-        # Of the present turn: the states that are sure to be expanded, and to be visited.
+        # The present turn counts only findings in this many expanded states, and this many visited.
         self.mark, self.visited = policy.head_start, 0
         # Created at the first turn. If several find a property, the first in the list counts.
         self.samplers: list[Sampler] = []
@@ -132,7 +134,10 @@ class _Interleaving:
         self.explored, self.ticks = Exploration(), 0
 
     def visit(self, plan: Plan) -> Exploration:
-        """Alternate between the search and the samplers, until it ends or all is decided."""
+        """Alternate between the search of `plan` and the samplers, and return the search's counts.
+
+        It ends when the search does, or when every property is decided.
+        """
         divisor = _BY_FIELD if self.search.is_by_field(plan) else 1
         with self.search.start(plan) as search:
             try:
@@ -148,9 +153,10 @@ class _Interleaving:
             return search.finish()
 
     def early_turns(self, search: Search) -> Iterator[tuple[int, int]]:
-        """Advance `search` to a few numbers of *visited* states, and yield the work due at each.
+        """Advance `search` to a few early turns, and yield the (random, guided) work due at each.
 
-        With many successors per state, the first mark may be a long way off.
+        These turns come at numbers of *visited* states, because with many successors per state it
+        takes long to expand the head start.
         """
         head_start = self.policy.head_start
         for visited in () if self.search.tables.has_programs else _EARLY_TURNS:
@@ -166,7 +172,7 @@ class _Interleaving:
             yield 0, self.work_due(self.visited // 2)[1]
 
     def regular_turns(self, search: Search) -> Iterator[tuple[int, int]]:
-        """Advance `search` from mark to mark, and yield the work due at each."""
+        """Advance `search` by half its size at a time, and yield the (random, guided) work due."""
         self.visited, self.mark = 0, self.policy.head_start
         while True:
             self.explored = search.advance(self.mark + 1)
@@ -187,9 +193,9 @@ class _Interleaving:
     def guided_search(self) -> GuidedSearch:
         side, policy = self.side_search(), self.policy
         if self.search.symmetry is not None:
-            # The search's judge evaluates whole orbits, which takes whole states.
+            # The search's checker evaluates every symmetric image, which needs whole states.
             side.judge = side.checker_of(side.properties)
-        # A checkpoint has the steps of the tables in order, and so they must be whole rows.
+        # A checkpoint replays the tables' steps in order, so guided runs must not add partial ones.
         has_checkpoints = policy.checkpoint or policy.resume
         limits = Limits(steps=self.search.bounds.max_worlds or Limits().steps)
         options = Options(policy.seed, limits=limits, workers=policy.workers, tick=self.tick)
@@ -214,7 +220,7 @@ class _Interleaving:
         return side
 
     def work_due(self, mark: int) -> tuple[int, int]:
-        """Return the total work of the random runs and of the guided runs at `mark`.
+        """Return the total work due to the random and the guided runs after `mark` expanded states.
 
         Guided runs then take about three quarters of the time, for as long as they keep reaching
         new local states.
@@ -243,12 +249,15 @@ class _Interleaving:
         return bool(self.undecided()) and time.perf_counter() <= self.deadline
 
     def undecided(self) -> set[Property]:
-        """Return the properties that neither a sampler nor the search before the mark has found."""
+        """Return the properties that neither the samplers nor `found_before_mark` have decided."""
         sampled = (each.found for each in self.samplers)
         return set(self.properties).difference(self.found_before_mark(), *sampled)
 
     def found_before_mark(self) -> set[Property]:
-        """Return the properties that the search has violated or reached before the mark."""
+        """Return the properties that the search decided within the states that this turn counts.
+
+        Later findings are ignored, because they depend on how far the kernel ran ahead.
+        """
         findings = self.search.judge.findings
         checked = max(self.mark, self.visited)
         return {
@@ -266,7 +275,7 @@ class _Interleaving:
                 found(prop, partial(sampler.found.__getitem__, prop))
 
     def joined(self, report: Report) -> Report:
-        """Return the `report` of the search with the results of the samplers."""
+        """Merge the samplers' verdicts and counts into `report`, the exhaustive search's."""
         if self.is_interrupted and report.stopped != "interrupt":
             report = report.stopped_by("interrupt")
         verdicts = {prop: self.verdict(report, prop) for prop in report.verdicts}

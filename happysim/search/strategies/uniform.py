@@ -1,4 +1,4 @@
-"""Uniform: random runs, every enabled choice equally likely at each step."""
+"""The uniform strategy: random walks in which every enabled choice is equally likely."""
 
 from __future__ import annotations
 

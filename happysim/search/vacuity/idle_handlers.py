@@ -16,7 +16,7 @@ from happysim.spec.report import Report
 
 
 class Idle(NamedTuple):
-    """The `Note.detail` of such a warning.
+    """The handlers that a warning reports as never run. It is that warning's `Note.detail`.
 
     Attributes:
         handlers: The keys of `Report.handlers` that never ran.
@@ -28,10 +28,11 @@ class Idle(NamedTuple):
 
 
 def idle_handlers(report: Report, classes: Iterable[type[Node]], scope: str) -> Iterator[Note]:
-    """Yield the warnings on the user's handlers of `classes`. `scope` limits each "never".
+    """Yield a warning for each handler of `classes` that never ran in `report`, if that is suspect.
 
-    A single message handler that never runs is ordinary, and is left to `--coverage`. So is a timer
-    that some code sets.
+    `scope` is text that qualifies "never", such as " within the state constraint". A single message
+    handler that never runs is ordinary, and is left to `--coverage`. So is a timer that some code
+    sets.
     """
     for kind in classes:
         declared = kind.happysim_handlers

@@ -36,18 +36,24 @@ _WORLDS = {Sort.ALWAYS: 1, Sort.QUIESCENT: 1, Sort.STEP_ALWAYS: 2}
 
 
 class Absent(NamedTuple):
-    """The `Note.detail` if a property that also reads other nodes finds none of this `kind`."""
+    """The `Note.detail` of a warning that a property asks for a node class that no node has.
+
+    It is set only if the property also reads other nodes.
+    """
 
     kind: type[Node]
 
 
 def is_certain(note: Note) -> bool:
-    """Return whether `note` calls a pass vacuous whatever the model's other scenarios do."""
+    """Return whether `note` marks a pass as vacuous, regardless of the model's other scenarios."""
     return note.kind is NoteKind.VACUOUS and not isinstance(note.detail, Absent | Idle)
 
 
 def starts_of(report: Report) -> list[World]:
-    """Return the initial states of a search; none if it drew arguments that the scenario needs."""
+    """Return the initial states of the search of `report`, or [] if they were never built.
+
+    They are not built if the scenario needs arguments that each run draws.
+    """
     if report.is_simulated and report.stopped == "runs":
         with suppress(ScenarioError):
             return [*report.scenario.worlds.values()]  # Only its workers may have made them.
@@ -78,7 +84,10 @@ def with_vacuity_notes(
 def _scope(
     report: Report, properties: Sequence[Property], bounds: Bounds, start: World
 ) -> str | None:
-    """Return the words that limit what "never" happened; None if the search is too short to say."""
+    """Return the text that qualifies "never" in a warning, such as " within the state constraint".
+
+    Return None if the search was too short to claim that anything never happens.
+    """
     tables = start.tables
     if not (report.is_simulated or any(_follows_runs(each, start) for each in properties)):
         return None
@@ -151,7 +160,7 @@ def _is_true_of_all(goal: Property, starts: list[World]) -> bool:
 
 
 def _reads_nothing(prop: Property, start: World) -> bool:
-    """Return whether `prop` takes a world but reads no part of it, and so is the same in all."""
+    """Return whether `prop` takes a world but reads no part of it, and so is constant."""
     function = prop.function
     if prop.sort not in _WORLDS or not is_users(function) or ignores_arguments(function):
         return False

@@ -1,4 +1,4 @@
-"""Finds code in a property or a script that cannot do what it appears to."""
+"""Finds ineffective code in a property or a client script, such as a check that cannot fail."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ _COLLECTS = frozenset({"add", "append", "extend", "setdefault", "update"})
 
 
 class _Trigger(NamedTuple):
-    """It fires if the expression `node` is as `how` says."""
+    """A condition that guards a check: that `node` is true, false, nonempty or nonzero."""
 
     node: ast.expr
     how: _How
@@ -47,11 +47,17 @@ _Guards = list[_Trigger] | None
 
 
 class _Fired(BaseException):
-    """Ends the copy of a function. The user's `except Exception` does not catch it."""
+    """Raised in the instrumented copy of a property when a guard holds, to end its evaluation.
+
+    The user's `except Exception` does not catch it.
+    """
 
 
 def trigger_witness(function: object) -> Witness | None:
-    """Return the witness that a trigger of `function` fires, if all its checks are behind one."""
+    """Return a `Witness` that holds if some guard of the checks in `function` is satisfied.
+
+    Return None unless every check is behind such a guard (a *trigger*).
+    """
     if not is_users(function) or hasattr(function, "__wrapped__"):
         return None
     own = function.__code__
@@ -87,7 +93,10 @@ def _probe(value: Any, how: _How) -> Any:
 
 @lru_cache(maxsize=1024)
 def _probed(code: CodeType, file: str) -> tuple[CodeType, str] | None:
-    """Return the probed copy of `code`, and what to say if no trigger fires."""
+    """Compile a copy of `code` that raises `_Fired` as soon as one of its guards is satisfied.
+
+    Return it with the warning's text for the case that none ever is, or None if it has no guards.
+    """
     found = definition_of(code, file)
     if found is None or not _of_block(_body(found)):
         return None
@@ -195,7 +204,7 @@ def _of_failure(test: ast.expr) -> _Guards:
 
 
 def _of_count(count: ast.expr, most: int) -> _Guards:
-    """Return the trigger of "at most `most`". A count that has to be 0 has none."""
+    """Return the trigger of `count <= most`, that `count` is not 0. None if `most` is 0."""
     match count:
         case ast.Call(ast.Name("len" | "sum") | ast.Attribute(attr="count")) if most > 0:
             return [_Trigger(count, "nonzero")]
@@ -236,7 +245,7 @@ def _is_negative(test: ast.expr) -> bool:
 
 
 def _is_collection(items: ast.expr) -> bool:
-    """Return whether `items` are those of a field."""
+    """Return whether the expression `items` iterates over a field, such as `node.log`."""
     match items:
         case ast.Call(ast.Attribute(inner, "items" | "keys" | "values"), []):
             return _is_collection(inner)
@@ -254,7 +263,7 @@ def _is_test(node: ast.expr) -> bool:
 
 
 def _has_check(block: Sequence[ast.stmt]) -> bool:
-    """Return whether `block` may pass or fail, as opposed to failing whenever it is entered."""
+    """Return whether `block` has a check that can pass or fail, rather than always failing."""
     for node in (each for statement in block for each in ast.walk(statement)):
         match node:
             case ast.Assert(test) if not isinstance(test, ast.Constant):

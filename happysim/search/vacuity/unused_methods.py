@@ -27,7 +27,10 @@ _NO_DECORATOR = "if it is a handler, decorate it with @action, @on or @on.timer"
 
 
 def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
-    """Yield a warning for each such method of a node class. `users` may call its methods."""
+    """Yield a warning for each method of `kind` that looks like a hook but is never called.
+
+    `users` are other functions that may call its methods.
+    """
     for base, name, method in _own_methods(kind):
         if name in _HOOKS or hasattr(method, "_happysim_handles"):
             continue
@@ -111,7 +114,7 @@ def _methods(classes: Iterable[type]) -> Iterator[object]:
 
 
 def _names_in_family(kind: type) -> set[str]:
-    """Return the names in the user's plain methods of `kind`, which is quick to find out."""
+    """Return the names that the user's methods of `kind` mention, without following calls."""
     methods = filter(is_users, _methods(kind.__mro__))
     return {name for each in methods for name in names_in(each.__code__)}
 

@@ -1,4 +1,4 @@
-"""Vacuity checks: searches for the `Witness` of each invariant beside the invariant itself."""
+"""Vacuity checks: a search also looks for a state in which each invariant checks something."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from happysim.worlds.world import World
 
 
 class Witnesses:
-    """The `reachable` companions of some properties. The caller of a search never sees them."""
+    """Adds a hidden `reachable` property for each `Witness` that a check is not vacuous.
+
+    The caller of a search never sees these *companions*, only a warning if one is not reached.
+    """
 
     def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
         can, by = capabilities(bounds.by), bounds.by
@@ -40,7 +43,7 @@ class Witnesses:
         return _Filtered(progress, self.companions) if is_told else progress
 
     def applied(self, report: Report) -> Report:
-        """Return `report` without the companions, and with a warning for each one not reached."""
+        """Return `report` without the hidden properties, and with a warning for each unreached."""
         if not self.companions:
             return report
         verdicts = {p: each for p, each in report.verdicts.items() if p not in self.companions}
@@ -62,7 +65,10 @@ class Witnesses:
 
 
 def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witness]:
-    """Yield the witnesses that follow from the kind of `prop`, or from its source."""
+    """Yield the conditions that some state must meet if `prop` is not to pass vacuously.
+
+    They are inferred from the kind of `prop`, or from its source.
+    """
     can = capabilities(by)
     # A checkpoint lists the properties of its search.
     if is_of_suite(scenario) or getattr(by, "checkpoint", None) or getattr(by, "resume", None):

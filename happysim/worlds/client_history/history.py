@@ -30,7 +30,7 @@ _first = itemgetter(0)
 
 
 class _Kept:
-    """Slots that cache the frozen form of an immutable value, and its hash."""
+    """A base class with slots that cache an immutable value's frozen form and its hash."""
 
     __slots__ = ("_content", "_hash")
     _content: Any
@@ -238,9 +238,10 @@ class History(_Grown):
         return self._with(client, (*calls[:-1], call))
 
     def recorded(self, what: str, client: str, frozen: Frozen, known: object) -> History:
-        """For the engine: apply `what` ("invoke", "complete" or "abandon") with a frozen value.
+        """For the engine: return this history after `client` did `what`, with the value `frozen`.
 
-        Raises the errors of the method of that name. `known` is unused; older programs pass it.
+        `what` is "invoke", "complete" or "abandon", and the errors are those of the method of that
+        name. `known` is unused; older programs pass it.
         """
         if what == "abandon":
             return self.abandon(client)

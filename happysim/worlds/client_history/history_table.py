@@ -30,7 +30,10 @@ class _LaneKey(tuple[Any, ...]):
 
 
 class HistoryTable:
-    """Numbers histories in order of discovery; 0 is the empty one. `batches` numbers records."""
+    """Gives each distinct client history a number, in order of discovery; 0 is the empty one.
+
+    `batches` numbers the lists of events (records) that a step appends to a history.
+    """
 
     def __init__(self, batches: Numbering) -> None:
         self.values = [History()]

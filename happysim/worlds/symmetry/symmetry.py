@@ -179,12 +179,12 @@ class Symmetry:
     # -- images ----------------------------------------------------------------------------------
 
     def slot(self, swap: int, slot: int) -> int:
-        """Return the slot that process `slot` has after `swap`."""
+        """Return the slot (the index of a process) that `swap` moves process `slot` to."""
         one, other = self.swaps[swap]
         return other if slot == one else one if slot == other else slot
 
     def state(self, swap: int, slot: int, state: int) -> int:
-        """Return the image of the local `state`, in the numbering of the image of `slot`."""
+        """Return the number that the local `state` of `slot` has in its new slot after `swap`."""
         known = self._known[swap].get(("state", slot, state))
         if known is None:
             tables = self.tables
@@ -194,7 +194,7 @@ class Symmetry:
         return known
 
     def envelope(self, swap: int, number: int) -> int:
-        """Return the number of the image of message `number`."""
+        """Return the number of the message that `swap` maps the message `number` to."""
         known = self._known[swap].get(("envelope", number))
         if known is None:
             names, each = self._names[swap], self.tables.envelopes.values[number]
@@ -208,7 +208,7 @@ class Symmetry:
         return known
 
     def cell(self, swap: int, slot: int, cell: int) -> int:
-        """Return the image of `cell`, in the numbering of the image of `slot`."""
+        """Return the number that `cell` of `slot` has in its new slot after `swap`."""
         known = self._known[swap].get(("cell", slot, cell))
         if known is None:
             at = self.tables.cells[slot].values[cell]
@@ -227,14 +227,14 @@ class Symmetry:
         return made
 
     def batch(self, swap: int, number: int) -> tuple[Any, ...]:
-        """Return the image of batch `number` (messages or a link cut) as a value, not a number."""
+        """Return the messages, or the link cut, of batch `number` after `swap`, as a value."""
         batch = self.tables.batches.values[number]
         if batch and batch[0] == "cut":
             return ("cut", self.slot(swap, batch[1]))
         return tuple(self.envelope(swap, each) for each in batch)
 
     def records(self, swap: int, number: int) -> tuple[Any, ...]:
-        """Return the image of the batch `number` of history records as a value, not a number."""
+        """Return the history records of batch `number` after `swap`, as a value."""
         names = self._names[swap]
         return tuple(
             (what, names.get(client, client), rename(frozen, names))
@@ -242,7 +242,7 @@ class Symmetry:
         )
 
     def history(self, swap: int, history: int) -> int:
-        """Return the number of the image of `history`."""
+        """Return the number of the client history that `swap` maps `history` to."""
         known = self._known[swap].get(("history", history))
         if known is None:
             value = rename_history(self.tables.histories.values[history], self._names[swap])
@@ -250,7 +250,10 @@ class Symmetry:
         return known
 
     def ledger(self, swap: int, ledger: int) -> int:
-        """Return the image of `ledger`. Raises `ScenarioError` if its partition is undeclared."""
+        """Return the number of the fault state that `swap` maps `fault_state` to.
+
+        Raises `ScenarioError` if its partition is not declared.
+        """
         known = self._known[swap].get(("ledger", ledger))
         if known is None:
             value: FaultState = self.tables.fault_budgets.values[ledger]
@@ -260,7 +263,10 @@ class Symmetry:
         return known
 
     def world(self, swap: int, numbers: tuple[int, ...]) -> tuple[int, ...]:
-        """Return the image of the world `numbers`. A history of -1 (not tracked) stays -1."""
+        """Return the world `numbers` with the two processes of `swap` exchanged.
+
+        A history of -1 (not tracked) stays -1.
+        """
         made = [*numbers]
         for slot, cell in enumerate(numbers[:-2]):
             made[self.slot(swap, slot)] = self.cell(swap, slot, cell)

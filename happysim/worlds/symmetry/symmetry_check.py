@@ -26,7 +26,7 @@ _Content = tuple[Any, ...]
 
 
 class SymmetryCheck:
-    """Compares the local steps of one `Tables` with their images, as they are computed."""
+    """Checks that each new local step commutes with every swap of two symmetric processes."""
 
     def __init__(self, tables: Tables, symmetry: Symmetry) -> None:
         self.tables, self.symmetry = tables, symmetry

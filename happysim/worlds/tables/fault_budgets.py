@@ -1,4 +1,4 @@
-"""The fault state of a world, called its ledger: the remaining budgets and the partition."""
+"""The fault state of a world: its remaining fault budgets, nodes down, and partition."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ from happysim.worlds.tables.rows import (
 
 
 class FaultBudgets(Numbering):
-    """Numbers the ledgers of one `Tables`. In ledger 0, no budget has been used."""
+    """Numbers the fault states of one `Tables`, and computes the faults that lead between them.
+
+    In fault state 0, no budget has been used.
+    """
 
     def __init__(self, processes: Sequence[Process], faults: Faults) -> None:
         super().__init__(FaultState(faults.budgets))
@@ -35,7 +38,7 @@ class FaultBudgets(Numbering):
         self.known_moves: dict[int, tuple[int, ...]] = {}
 
     def pay(self, ledger: int, cost: int) -> int:
-        """Return the ledger after a fault of this `cost`, or -1 if no budget is left."""
+        """Return the fault state after a fault of this `cost`, or -1 if its budget is used up."""
         known = self.paid.get((ledger, cost))
         if known is None:
             known = self.paid[ledger, cost] = self._pay(self.values[ledger], cost)
@@ -64,7 +67,7 @@ class FaultBudgets(Numbering):
         )
 
     def network_faults(self, ledger: int) -> list[tuple[int, Choice]]:
-        """Return the enabled partitions and heals, each as (next ledger, choice)."""
+        """Return the enabled partitions and heals, each as (next fault state, choice)."""
         value: FaultState = self.values[ledger]
         made = []
         if value.budgets[PARTITION - 1] and not value.cut:
@@ -78,7 +81,7 @@ class FaultBudgets(Numbering):
         return made
 
     def moves(self, ledger: int) -> tuple[int, ...]:
-        """Return the ledgers that a partition or a heal leads to from `ledger`."""
+        """Return the fault states that a partition or a heal leads to from `fault_state`."""
         known = self.known_moves.get(ledger)
         if known is None:
             known = tuple(after for after, _ in self.network_faults(ledger))

@@ -1,10 +1,10 @@
 """The tables for searching worlds that mix programs with nodes and scripts.
 
 Each program is a process with its own inbox, choices and faults. But programs share a clock and
-connections, so the local state of each one names their joint state, the *moment*. A step of one
-program updates the others through a batch that has no messages. Steps of two processes therefore
-need not commute, and the features that rely on commuting steps (the native kernel, symmetry
-reduction, dead-message elimination, proofs) are not used for these worlds.
+connections, so the local state of each one names their *joint state*. A step of one program updates
+the others through a batch that has no messages. Steps of two processes therefore need not commute,
+and the features that rely on commuting steps (the native kernel, symmetry reduction, dead-message
+elimination, proofs) are not used for these worlds.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class _Waiting(NodeState):
 
 
 class _Moved(tuple[int, ...]):
-    """A batch that moves a program to the joint state `moment`."""
+    """A batch without messages, which tells a program the new `joint_state` of all programs."""
 
     moment: str
 
@@ -58,7 +58,10 @@ class _JointHost(Host):
 
 @dataclass
 class JointProcess(NodeProcess):
-    """A program; see `happysim.programs.schedulers.search.with_nodes` for its class's hooks."""
+    """A program as one process of a world that also has nodes or scripts.
+
+    `happysim.programs.schedulers.search.with_nodes` defines the hooks that it calls on `kind`.
+    """
 
     kind: Any
 
@@ -67,7 +70,7 @@ class JointProcess(NodeProcess):
         self._known: dict[str, tuple[NodeState, set[str]]] = {}
 
     def at_moment(self, moment: Any) -> tuple[NodeState, set[str]]:
-        """Return this program's local state at `moment`, and the kinds of choices it has there."""
+        """Return this program's local state in `joint_state`, and its kinds of enabled choices."""
         if moment not in self._known:
             values, has = self.kind.happysim_at(moment)
             fields = tuple(freeze(values[name]) for name in self.kind.happysim_fields)
@@ -105,7 +108,10 @@ class JointProcess(NodeProcess):
 
 
 class _JointBudgets(FaultBudgets):
-    """Adds costs above `IGNORED` for programs. Each is (budgets used, partition afterwards)."""
+    """Fault budgets for steps of programs, which may inject several faults at once.
+
+    Each cost above `IGNORED` stands for a pair of the budgets used and the partition afterwards.
+    """
 
     def __init__(self, processes: Sequence[Process], faults: Faults, programs: _Side) -> None:
         super().__init__(processes, faults)
@@ -137,7 +143,7 @@ class _JointBudgets(FaultBudgets):
 
 
 class JointTables(Tables):
-    """Tables with programs among their processes."""
+    """The tables of a world that has both programs and nodes or client scripts."""
 
     fault_budgets: _JointBudgets
     joint: dict[int, JointProcess]

@@ -119,11 +119,11 @@ def _entry_text(tables: Tables, entry: Entry) -> str:
     return name
 
 
-# -- ledgers, which are small enough to be saved by value ------------------------------------------
+# -- fault states, which are small enough to be saved by value --------------------------------
 
 
 def ledgers_as_data(tables: Tables) -> dict[str, Any]:
-    """Return the numbered ledgers and the transitions between them, as JSON data."""
+    """Return the numbered fault states and the transitions between them, as JSON data."""
     ledgers = tables.fault_budgets
     values = [
         [[None if math.isinf(each) else each for each in value.budgets], value.down, [*value.cut]]
@@ -137,7 +137,7 @@ def ledgers_as_data(tables: Tables) -> dict[str, Any]:
 
 
 def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
-    """Restore the numbering of ledgers from `data`. Raises `CheckpointError` on a mismatch."""
+    """Restore the numbered fault states from `data`. Raises `CheckpointError` on a mismatch."""
     ledgers = tables.fault_budgets
     for number, (budgets, down, cut) in enumerate(data["values"]):
         left = tuple(math.inf if each is None else each for each in budgets)

@@ -58,7 +58,10 @@ class KernelView:
         return False
 
     def batch(self, number: int) -> tuple[tuple[int, ...], int]:
-        """Return (messages, -1) for batch `number`, or ((), slot) if it cuts that slot's link."""
+        """Return (its messages, -1) for batch `number`, or ((), slot) if it empties a link.
+
+        That is the link from the process `slot`, which has crashed.
+        """
         numbers = self.tables.batches.values[number]
         if numbers and numbers[0] == "cut":
             return (), numbers[1]

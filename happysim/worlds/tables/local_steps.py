@@ -116,14 +116,14 @@ class LocalSteps:
         return tuple(found)
 
     def _hides_crashes(self, slot: int) -> bool:
-        """Return whether `World.of` has run an `on_start` of this node that has crash points."""
+        """Return whether `World.of` ran an `on_start` of this node that has crash points."""
         own, faults = self._own[slot].get(0, ([], []))
         starts = [each for each in faults if each.choice.kind is Kind.START]
         return len(own) == 1 and bool(starts) and not self.faults.partial_sends
 
     @property
     def gap(self) -> str:
-        """Why the exploration is incomplete, so that no property can hold; empty if it is not."""
+        """Why programs were explored incompletely, so that no property can hold; or empty."""
         return joined(kind.happysim_gap() for kind in self._program_kinds())
 
     def _program_kinds(self) -> list[type[ProgramNode]]:
@@ -145,7 +145,10 @@ class LocalSteps:
             self.uses_up = before
 
     def crash_effects(self, slot: int, state: int, wanted: str | None = None) -> list[Effect]:
-        """Return a process's possible crashes, if budgeted, or only the one with text `wanted`."""
+        """Return the possible crashes of process `slot` in `state`, if crashes have a budget.
+
+        If `wanted` is given, return only the crash with that text.
+        """
         made: list[Effect] = []
         value = self.states[slot].values[state]
         fails = isinstance(value, NodeState) and value.status == FAILING
@@ -240,7 +243,7 @@ class LocalSteps:
             yield from ((state, NOWHERE, effect) for effect in own)
 
     def own_effects(self, slot: int, state: int) -> tuple[list[Effect], list[Effect]]:
-        """Return the steps that a process can take by itself, and its faults, such as crashes."""
+        """Return the cached steps of `slot` in `state` that need no message, and its faults."""
         known = self._own[slot].get(state)
         if known is None:
             value = self.states[slot].values[state]
@@ -327,7 +330,7 @@ class LocalSteps:
         return crashes if wanted else made
 
     def _cache_by_field(self) -> None:
-        """Put a `FieldCache` in front of each node that has come to have many local states."""
+        """Put a `FieldCache` in front of each node that has at least `MANY_STATES` local states."""
         for slot, process in enumerate(self.processes):
             is_large = len(self.states[slot]) >= MANY_STATES
             if is_large and self._runners[slot] is process and can_cache(process):

@@ -1,4 +1,4 @@
-"""Keeps the value of each `Past` in the local states of a search."""
+"""Updates the history variables (`Past`) that are stored in the local states of a search."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _Reads = frozenset[int]
 
 
 class PastKeeper:
-    """Numbers local states, after updating their `past`. `states` has a numbering for each slot."""
+    """Updates the history variables `pasts` in each new local state, and then numbers that state.
+
+    `states` has the numbering of each process.
+    """
 
     def __init__(
         self, pasts: Sequence[Past[Any]], processes: Sequence[Process], states: Sequence[Numbering]
@@ -31,7 +34,10 @@ class PastKeeper:
         self._shared: dict[tuple[_Reads, ...], tuple[_Reads, ...]] = {}
 
     def started(self, slot: int, state: Any, earlier: Sequence[Past[Any]] = ()) -> Any:
-        """Return an initial `state` with its past. It may have values for the `earlier` pasts."""
+        """Return the initial `state` of process `slot` with values for its history variables.
+
+        `state` may already have values for the variables `earlier`, which are carried over.
+        """
         if not isinstance(state, NodeState):
             return state
         known = dict(zip(earlier, state.past, strict=False))
@@ -80,7 +86,7 @@ def _differ(old: NodeState, new: NodeState, reads: _Reads) -> bool:
 
 
 class _LocalView(NodeView):
-    """A node in a local state that belongs to no world yet."""
+    """A read-only view of a node that has only a local state, for the `update` of a `Past`."""
 
     __slots__ = ()
     _happysim_at: tuple[str, NodeState, set[int]]

@@ -26,7 +26,7 @@ COSTS = {name: at for at, name in enumerate(BUDGETS, 1) if name != "partial_send
 FAIL = len(COSTS) + 1
 # The delivery of an ignored message. It uses no budget, and does not prevent quiescence.
 IGNORED = FAIL + 1
-# The first of the costs that combine others. The costs of programs lie below it (`joint.py`).
+# The first of the costs that combine others. Those of programs lie below it (`joint_tables.py`).
 _COMBINED = 1 << 24
 NOWHERE = -1
 

@@ -1,8 +1,9 @@
 """Tables: every part of a world as a small number, as in SPIN's COLLAPSE compression.
 
-A process's *cell* is its local state together with its inbox. A world is one cell number for each
-process, one number for the *ledger* (remaining fault budgets, partition) and one for the history.
-A step of a world is a few lookups, built from the cached steps of `local_steps.py`.
+A process's *cell* is its local state together with its inbox, and its *slot* is its index. A world
+is one cell number for each process, one number for the *fault state* (remaining fault budgets,
+partition) and one for the history. A step of a world is a few lookups, built from the cached steps
+of `local_steps.py`.
 
 Numbers are private to one `Tables` and depend on the order of discovery. Nothing that a user sees
 may depend on them, so everything is ordered by value.
@@ -63,7 +64,8 @@ class Tables(LocalSteps):
         # How many local states of each process the search had visited before random runs added
         # more. None if there were no random runs.
         self.states_in_order: list[int] | None = None
-        # Set if a search stores the only node's states itself. Returns the first n of them.
+        # Set by a search by fields, which keeps the node's local states out of these tables. It
+        # returns the first n of them.
         self.first_states: Callable[[int], list[Any]] | None = None
         self.cells = [Numbering() for _ in slots]
         self.fields_by_cell = list(map(FieldsByCell, self.cells, self.states))
@@ -109,8 +111,8 @@ class Tables(LocalSteps):
         }
         # See `Scenario`.
         self.kept_apart: dict[str, str] = {}
-        # The programs that share a state, by slot (`joint.py`), and a function that returns the
-        # initial state with the programs in a given form.
+        # The programs that share a state, by slot (`joint_tables.py`), and a function that returns
+        # the initial state with the programs set up for a search or for a simulation.
         self.joint: dict[int, Any] = {}
         self.in_form: Callable[[str], Any] | None = None
         self.symmetric = symmetric
@@ -158,7 +160,7 @@ class Tables(LocalSteps):
     # -- moves of a cell -------------------------------------------------------------------------
 
     def moves(self, slot: int, cell: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
-        """Return the free steps and the faults of process `slot` from `cell`, in value order."""
+        """Return the ordinary steps and the faults of `slot` from `cell`, in value order."""
         moves = self._moves[self.uses_up][slot]
         known = moves.get(cell)
         if known is None:
@@ -166,7 +168,7 @@ class Tables(LocalSteps):
         return known
 
     def message_named(self, source: int, slot: int, text: str, inbox: Inbox) -> int:
-        """Return the message that a choice with this text means in `inbox`, or `NOWHERE`."""
+        """Return the number of the message with `text` from `source` to `slot`, or `NOWHERE`."""
         return self.envelopes.with_text(source, slot, text)
 
     def fault_texts(self, slot: int, cell: int, kind: Kind) -> list[str]:
@@ -257,7 +259,7 @@ class Tables(LocalSteps):
         return self.cells[slot].number(Cell(state, inbox))
 
     def can_take(self, ledger: int, move: Move, slot: int) -> bool:
-        """Return whether no partition blocks `move`, and `ledger` has the budget for it."""
+        """Return whether no partition blocks `move`, and `fault_state` has the budget for it."""
         if self.blocked(ledger, move.source, slot):
             return False
         return not move.cost or self.pay(ledger, move.cost) >= 0

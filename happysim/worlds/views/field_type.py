@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 if TYPE_CHECKING:
 
     class _Value(Any):  # type: ignore[misc]
-        """Fits every type, as `Any` does, but comparing it gives a `bool`."""
+        """Compatible with every type, as `Any` is, but its comparisons give a `bool`."""
 
         def __eq__(self, other: object) -> bool: ...
         def __ne__(self, other: object) -> bool: ...

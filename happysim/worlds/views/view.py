@@ -180,7 +180,10 @@ def _view_class(kind: type[Node]) -> type[NodeView]:
 
 
 def view_class_with(kind: type[Node], fields: dict[str, Any]) -> type[NodeView]:
-    """Return a view class whose `fields` have other descriptors. Set `_happysim_at` on a view."""
+    """Return a view class for `kind` that reads its fields through the descriptors `fields`.
+
+    The caller must set `_happysim_at` on each view.
+    """
     made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields | NO_CONTENT)
     return made
 

@@ -114,7 +114,7 @@ def test_both_kernels_make_the_same_runs(monkeypatch, case):
 @pytest.mark.slow
 @one_kernel
 def test_rejected_requests_do_not_exhaust_the_search():
-    # The client must reach the leader three times in a row, and most runs get a refusal instead.
+    # The client must reach the leader three times in a row, and in most runs it is rejected.
     def initial_state():
         tables = leases.reads_by_lease().tables
         return World(tables, tables.first[:-2], *tables.first[-2:])

@@ -216,7 +216,7 @@ def assert_is_minimal(broken: Broken) -> None:
         assert not breaks(broken.of, schedule[:at] + schedule[at + 1 :]), schedule[at]
 
 
-# -- what comes out ------------------------------------------------------------------------------
+# -- the result ------------------------------------------------------------------------------
 
 
 @pytest.mark.thinned
@@ -324,7 +324,7 @@ def test_an_exception_stays_in_the_same_handler() -> None:
     assert small.reason == broken.reason
 
 
-# -- how it gets there ---------------------------------------------------------------------------
+# -- progress and determinism ----------------------------------------------------------------
 
 
 @pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]])
@@ -375,7 +375,7 @@ def test_the_result_is_the_same_in_every_process() -> None:
     assert len(outs[0].splitlines()) == sized(1, 3)
 
 
-# -- what it says of the result ------------------------------------------------------------------
+# -- the flags of the result -----------------------------------------------------------------
 
 
 class Count(Node):
