@@ -17,7 +17,7 @@ from happysim.programs.errors import ProgramError
 
 _PACKAGE = Path(__file__).parents[1]
 _FOLDERS = tuple(f"{_PACKAGE / each}{Path('/')}" for each in ("programs", "sandbox"))
-ACCIDENTS = frozenset(
+INTERNAL_ERROR_TYPES = frozenset(
     {TypeError, AttributeError, KeyError, IndexError, NameError, UnboundLocalError, AssertionError}
 )
 # These raise on purpose, pass arguments on, or receive an exception from a future.
@@ -42,7 +42,7 @@ def own_error(error: BaseException | None) -> BaseException | None:
     for each in found:
         if each is None:
             continue
-        if is_accident(each) or _is_missing_from_shim(each):
+        if is_internal_error(each) or _is_missing_from_shim(each):
             return each
         inner = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
         for other in (each.__cause__, *inner, None if each.__suppress_context__ else _seen(each)):
@@ -57,10 +57,14 @@ def _seen(error: BaseException) -> BaseException | None:
     return error.__context__ if trace and not is_ours(trace.tb_frame.f_code) else None
 
 
-def is_accident(error: BaseException) -> bool:
+def is_internal_error(error: BaseException) -> bool:
     """Return whether the emulation has raised `error` without meaning to."""
     trace = _innermost(error)
-    if type(error) not in ACCIDENTS or trace is None or not is_ours(trace.tb_frame.f_code):
+    if (
+        type(error) not in INTERNAL_ERROR_TYPES
+        or trace is None
+        or not is_ours(trace.tb_frame.f_code)
+    ):
         return False
     code = trace.tb_frame.f_code
     names = (dis.opname[each] for each in code.co_code[trace.tb_lasti :: -2])

@@ -59,9 +59,11 @@ def _records_metrics(code: CodeType) -> bool:
     return any(name.startswith("record_") for name in code.co_names)
 
 
-def monotonic_start_ns(start: ProgramConfig) -> int:
-    """Return the first reading of the monotonic clock of the program `start`."""
-    return start.real_clocks.monotonic_ns if start.real_clocks else UPTIME_NS * bool(start.servers)
+def monotonic_start_ns(config: ProgramConfig) -> int:
+    """Return the first reading of the monotonic clock of the program `config`."""
+    return (
+        config.real_clocks.monotonic_ns if config.real_clocks else UPTIME_NS * bool(config.servers)
+    )
 
 
 class Clock:
@@ -70,8 +72,8 @@ class Clock:
     def __init__(self, loop: Any) -> None:
         self._loop = loop
         self.looks = NEVER
-        self._is_shared = bool(loop.start.servers)
-        self.origin_ns = monotonic_start_ns(loop.start)
+        self._is_shared = bool(loop.config.servers)
+        self.origin_ns = monotonic_start_ns(loop.config)
         self._origin_us = self.origin_ns // _NS_PER_US
         # With `real_clocks` but no server, each reading takes a microsecond of this clock alone.
         self._ticks = 0
@@ -116,7 +118,7 @@ class Clock:
             self._end_spinning()
             if self._is_shared:
                 return self._stamp()
-            self._ticks += self._loop.start.real_clocks is not None
+            self._ticks += self._loop.config.real_clocks is not None
         return self._now_us(self.looks)
 
     def _stamp(self) -> int:

@@ -21,10 +21,13 @@ WINDOW = 256 * 1024
 
 
 @dataclass
-class Remarks:
-    """The notes for a verdict: assumptions (`fixed`), and `gaps` that keep it from holding."""
+class VerdictNotes:
+    """The notes that a search collects for its verdict.
 
-    fixed: set[str] = field(default_factory=set)
+    `assumptions` say what was held fixed. `gaps` say what was not explored, and rule out `Holds`.
+    """
+
+    assumptions: set[str] = field(default_factory=set)
     gaps: set[str] = field(default_factory=set)
     # Pairs of a program and a fact about it. Some facts make a gap only together.
     facts: set[tuple[str, str]] = field(default_factory=set)
@@ -72,7 +75,7 @@ class ProgramConfig:
     # Also true if the program crashes as a node, which `faults` does not show.
     may_crash: bool = False
     allows: frozenset[str] = frozenset()
-    remarks: Remarks = field(default_factory=Remarks)
+    notes: VerdictNotes = field(default_factory=VerdictNotes)
     # Its nodes and scripts, and its scripts alone.
     others: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
@@ -80,13 +83,13 @@ class ProgramConfig:
     servers: Mapping[str, Any] = field(default_factory=dict)
 
 
-def in_one_world(starts: Sequence[ProgramConfig], **world: Any) -> list[ProgramConfig]:
-    """Return `starts` as programs of one world, with its other fields given by name."""
-    names = tuple(each.name for each in starts)
-    ownership = reduce(or_, (each.ownership for each in starts))
-    shared: dict[str, Any] = {"names": names, "ownership": ownership, "remarks": Remarks()}
-    shared["servers"] = {each.name: each.server for each in starts if each.server is not None}
-    return [replace(each, **shared, **world) for each in starts]
+def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[ProgramConfig]:
+    """Return `configs` as programs of one world, with its other fields given by name."""
+    names = tuple(each.name for each in configs)
+    ownership = reduce(or_, (each.ownership for each in configs))
+    shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
+    shared["servers"] = {each.name: each.server for each in configs if each.server is not None}
+    return [replace(each, **shared, **world) for each in configs]
 
 
 def seconds(time_us: float) -> str:

@@ -44,7 +44,7 @@ def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> Frame
 def ownership_in(task: asyncio.Task[Any]) -> Ownership:
     """Return the ownership of the program that runs `task`."""
     loop: Any = task.get_loop()
-    ownership: Ownership = loop.start.ownership
+    ownership: Ownership = loop.config.ownership
     return ownership
 
 
@@ -148,7 +148,7 @@ def name_of(task: object) -> str:
     # `get_name` of a subclass may assign a serial number, which is part of the state.
     name = asyncio.Task.get_name(task)
     loop: Any = task.get_loop()
-    is_ours = name == loop.start.name or (loop.start.is_app and name == "request")
+    is_ours = name == loop.config.name or (loop.config.is_app and name == "request")
     return "" if is_ours or re.fullmatch(r"None|Task-\d+", name) else name
 
 
@@ -175,8 +175,8 @@ def error_stack(title: str, error: BaseException, ownership: Ownership) -> Stack
 def logged_stack(message: str, error: BaseException, loop: Any, task: object = None) -> Stack:
     """Describe an error that the program of `loop` has only logged, as `message`."""
     name, first = name_of(task), message.partition("\n")[0]
-    title = f"program {loop.start.name} logged: {first}{name and f' (task {name!r})'}"
-    return error_stack(title, error, loop.start.ownership)
+    title = f"program {loop.config.name} logged: {first}{name and f' (task {name!r})'}"
+    return error_stack(title, error, loop.config.ownership)
 
 
 def logged_kinds(loop: Any) -> list[str]:
@@ -190,4 +190,4 @@ def logged_kinds(loop: Any) -> list[str]:
 def with_traceback(at: str, error: BaseException, loop: Any, name: str = "") -> Place:
     """Add the traceback of `error` and the logged errors to `at`. `name` is that of its task."""
     title = f"traceback{name and f' of task {name!r}'}"
-    return Place.of(at, [error_stack(title, error, loop.start.ownership), *loop.logged])
+    return Place.of(at, [error_stack(title, error, loop.config.ownership), *loop.logged])

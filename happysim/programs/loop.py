@@ -29,7 +29,7 @@ from happysim.programs.pending import Pending
 from happysim.programs.scheduler import PACES, STEPWISE
 from happysim.programs.tasks import Future, Task, eager_task
 from happysim.programs.threads.executor import TransientWorkers
-from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
 from happysim.programs.timers import TimedLoop
 from happysim.sandbox.cpython import names_in
@@ -53,9 +53,9 @@ class Loop(TimedLoop):
 
     _stopping: bool
 
-    def __init__(self, start: ProgramConfig) -> None:
-        super().__init__(start)
-        self.threads = Threads(self)
+    def __init__(self, config: ProgramConfig) -> None:
+        super().__init__(config)
+        self.threads = ThreadScheduler(self)
         self.tasks: list[Any] = []
         # Tasks whose exception has not been retrieved yet.
         self.failed: list[Any] = []
@@ -68,13 +68,13 @@ class Loop(TimedLoop):
         # Whether it may notice the idle workers of the default executor.
         self.keeps_workers = True
         # If a real loop would already have checked its timers, an arrival waits for the next turn.
-        self.has_rung = False
+        self.has_fired_timer = False
         # The callbacks that are left of a turn, if it has stopped to let a thread run.
         self.left = 0
         # Whether a turn stops for a thread that can run.
         self.yields = False
         # True while no thread is free to run a turn.
-        self.is_blocked = start.is_plain
+        self.is_blocked = config.is_plain
         # True if a thread has scheduled a callback, and has not woken the loop.
         self.is_asleep = False
         # Whether `new_event_loop` has given this loop to a plain function.
@@ -82,7 +82,7 @@ class Loop(TimedLoop):
         # `is_entered` is False between steps, when garbage may be collected. `is_over` is True once
         # the run is discarded.
         self.is_entered = self.is_over = False
-        self.refused: HappysimError | None = None
+        self.aborted_by: HappysimError | None = None
         # An error that ends the program although its main task has not raised it.
         self.failure: BaseException | None = None
         # The last errors that asyncio or `threading` would have logged, with their tracebacks.
@@ -91,9 +91,9 @@ class Loop(TimedLoop):
 
     def reject(self, what: str, instead: str) -> NoReturn:
         """Raise `ProgramError` with the calling line. The step fails even if it is caught."""
-        at = place(own_caller(self.start.ownership))
-        error = ProgramError(f"program {self.start.name} {what}{at and f' ({at})'}: {instead}")
-        self.refused = self.refused or error
+        at = place(own_caller(self.config.ownership))
+        error = ProgramError(f"program {self.config.name} {what}{at and f' ({at})'}: {instead}")
+        self.aborted_by = self.aborted_by or error
         raise error
 
     # -- asyncio's event loop interface ----------------------------------------------------------
@@ -148,7 +148,7 @@ class Loop(TimedLoop):
         if type(executor).__module__ == "concurrent.futures.process":
             self.note(
                 approximation(
-                    f"the process pool jobs of program {self.start.name} ran in threads",
+                    f"the process pool jobs of program {self.config.name} ran in threads",
                     "process pools run in threads",
                 )
             )
@@ -215,11 +215,11 @@ class Loop(TimedLoop):
         if isinstance(error, BaseException):
             is_noted = "future" not in context or isinstance(context["future"], asyncio.Task)
             task = context.get("future") or context.get("task")
-            self.unheard(error, str(message), is_noted, task)
+            self.log_error(error, str(message), is_noted, task)
         if not is_assertion(error):
             super().call_exception_handler(context)
 
-    def unheard(
+    def log_error(
         self,
         error: BaseException,
         message: str,
@@ -229,14 +229,14 @@ class Loop(TimedLoop):
     ) -> None:
         """Record an error that Python would only log. A failed assertion fails the program."""
         if not self.is_over and (own := own_error(error)) is not None:
-            self.refused = self.refused or rejection(self.start.name, own)
+            self.aborted_by = self.aborted_by or rejection(self.config.name, own)
         elif is_assertion(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
             self.logged.append(logged_stack(message, error, self, task))
             if is_noted:
-                what = f"program {self.start.name} raised {type(error).__name__}"
-                at = place_of_error(error, self.start.ownership)
+                what = f"program {self.config.name} raised {type(error).__name__}"
+                at = place_of_error(error, self.config.ownership)
                 text = f"{what} in a task or callback that was never awaited"
                 text = f"{what} in a thread{at and f' ({at})'}" if in_thread else text
                 self.note(Note(NoteKind.UNHANDLED, text))
@@ -245,13 +245,13 @@ class Loop(TimedLoop):
 
     def lend(self) -> asyncio.AbstractEventLoop:
         """Emulate `asyncio.new_event_loop`: return this loop, unless it is in use."""
-        if self.is_lent or not self.start.is_plain:
+        if self.is_lent or not self.config.is_plain:
             return OtherLoop(self)
         self.is_lent = True
         return self
 
     def is_running(self) -> bool:
-        return not self.start.is_plain or self.threads.host is not None
+        return not self.config.is_plain or self.threads.host is not None
 
     def _check_running(self) -> None:
         if self.is_running():
@@ -262,7 +262,7 @@ class Loop(TimedLoop):
         self.serve()
 
     def stop(self) -> None:
-        if not self.start.is_plain:
+        if not self.config.is_plain:
             self.reject("stops its loop", "return from the main coroutine instead")
         self._stopping = True
 
@@ -315,7 +315,7 @@ class Loop(TimedLoop):
         if self.left or self.is_blocked:
             self.due += [(_FIRED if what.is_timer else _ARRIVED, each) for each in handles]
         else:
-            self.has_rung = what.is_timer and bool(handles)
+            self.has_fired_timer = what.is_timer and bool(handles)
             self._ready.extend(handles)
         return False
 
@@ -327,7 +327,7 @@ class Loop(TimedLoop):
         if self.is_asleep and not was_asleep:
             message = f"{thread.title.capitalize()} did not wake the event loop"
             error = RuntimeError("asyncio is not thread-safe; use loop.call_soon_threadsafe()")
-            self.unheard(error, message, is_noted=False)
+            self.log_error(error, message, is_noted=False)
 
     def between_turns(self, arrival: Callable[[Any], None], what: Any) -> None:
         """Call `arrival(what)`. What it schedules during a turn waits for the next one."""
@@ -350,7 +350,7 @@ class Loop(TimedLoop):
         ready, threads = self._ready, self.threads
         count, self.left = self.left, 0
         if not count:
-            self.has_rung = False
+            self.has_fired_timer = False
             if "time" in self.__dict__:
                 self.follow_patched_clock()
             if self.due:

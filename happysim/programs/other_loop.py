@@ -29,7 +29,7 @@ class OtherLoop(asyncio.BaseEventLoop):
     _scheduled: Any
     _stopping: bool
 
-    start, tasks, made, hashed = map(_of_main, ("start", "tasks", "made", "hashed"))
+    config, tasks, made, hashed = map(_of_main, ("config", "tasks", "made", "hashed"))
     lists_tasks = True
 
     def __init__(self, main: Any) -> None:
@@ -64,7 +64,7 @@ class OtherLoop(asyncio.BaseEventLoop):
         self.main.note(
             assumption(
                 "only one order was tried for the timers of additional event loops in program "
-                f"{self.start.name}",
+                f"{self.config.name}",
                 "one order of timers in other loops",
             )
         )

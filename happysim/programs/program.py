@@ -274,21 +274,21 @@ async def recorded(operation: Any, call: Awaitable[_T]) -> _T:
         operation: The operation to record, such as `Write(1)`. It must be immutable.
         call: The awaitable that performs it. Its result must be immutable.
     """
-    around = here.sandbox
-    if not isinstance(around, ProgramSandbox):
+    sandbox = here.sandbox
+    if not isinstance(sandbox, ProgramSandbox):
         return await call
-    name = around.loop.start.name
+    name = sandbox.loop.config.name
     check_immutable(operation, f"program {name}: the operation")
-    lane = next(each for n in count(1) if (each := name + f"/{n}" * (n > 1)) not in around.calls)
-    around.calls.add(lane)
-    around.records.append(("invoke", lane, operation))
+    lane = next(each for n in count(1) if (each := name + f"/{n}" * (n > 1)) not in sandbox.calls)
+    sandbox.calls.add(lane)
+    sandbox.records.append(("invoke", lane, operation))
     try:
         result = await call
     except BaseException:
-        around.records.append(("abandon", lane, None))
+        sandbox.records.append(("abandon", lane, None))
         raise
     finally:
-        around.calls.discard(lane)
+        sandbox.calls.discard(lane)
     check_immutable(result, f"program {name}: the result")
-    around.records.append(("complete", lane, result))
+    sandbox.records.append(("complete", lane, result))
     return result

@@ -150,7 +150,7 @@ def server(
     def prepare(machine: Machine, state: State) -> State:
         state = state if before is None else before(machine, state)
         try:
-            return state if setup is None else _run(start, state, _isolation(start, setup, ()))[1]
+            return state if setup is None else _run(config, state, _isolation(config, setup, ()))[1]
         except HappysimError:
             raise
         except Exception as error:
@@ -160,13 +160,13 @@ def server(
                 f"{at and f' ({at})'}"
             ) from error
 
-    start = replace(
+    config = replace(
         made.happysim_config,
         server=Machine(kind, name, prepare),
         is_app=True,
         ownership=Ownership.of(caller),
     )
-    vars(made)["happysim_config"] = replace(start, main=partial(_result, start, {}))
+    vars(made)["happysim_config"] = replace(config, main=partial(_result, config, {}))
     return made
 
 
@@ -209,7 +209,7 @@ def _isolation(of: ProgramConfig, function: Any, arguments: tuple[Any, ...]) -> 
 
 def _run(of: ProgramConfig, state: State, isolation: Isolation) -> tuple[Any, State]:
     """Run a program against `state`. Return its result and the next state."""
-    served = in_one_world([isolation.start, replace(of, latency=(0, 0))])[1]
+    served = in_one_world([isolation.config, replace(of, latency=(0, 0))])[1]
     while True:
         run = ServerRun([Instance(isolation, TURNS_MAX)], 0, [served], state)
         try:

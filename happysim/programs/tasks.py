@@ -50,7 +50,7 @@ class Task(asyncio.Task[Any]):
 
     def __init__(self, loop: Any, coroutine: Any, **more: Any) -> None:
         self._happysim_number = loop.made = loop.made + 1
-        if loop.start.cancels:
+        if loop.config.cancels:
             self.creator = _creator(loop)
         more["name"] = more.get("name") or _NO_NAME
         given = more.get("context")
@@ -90,7 +90,7 @@ def _creator(loop: Any) -> str:
     for frame in callers():
         if frame.f_code in _KEEPERS:
             return PRIVATELY
-        owner = loop.start.ownership.of_frame(frame)
+        owner = loop.config.ownership.of_frame(frame)
         if owner not in (Owner.PYTHON, Owner.ENGINE):
             return BY_USER if owner is Owner.USER else BY_LIBRARY
     return BY_LIBRARY

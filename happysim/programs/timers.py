@@ -36,16 +36,16 @@ class TimedLoop(asyncio.BaseEventLoop):
 
     _ready: Any
 
-    def __init__(self, start: ProgramConfig) -> None:
-        self.start = start
+    def __init__(self, config: ProgramConfig) -> None:
+        self.config = config
         super().__init__()
         self.scheduler: Scheduler = UNSCHEDULED
-        self.note = start.remarks.fixed.add
+        self.note = config.notes.assumptions.add
         self.clock = Clock(self)
         self.pending: dict[int, tuple[Pending, Any]] = {}
         self.expected = 0
         # Whether a timer may fire, or something arrive, before any time passes.
-        self.may_ring = self.may_arrive = False
+        self.may_fire = self.may_arrive = False
         # Handles for the start of the next turn, each with the number that orders it there.
         self.due: list[tuple[float, asyncio.Handle]] = []
         # The keys of timers that others may join: by deadline, and by delay in microseconds.
@@ -121,7 +121,7 @@ class TimedLoop(asyncio.BaseEventLoop):
             if key not in self.pending:
                 text = f"{seconds(least)} are over{self._inside()}"
                 key = self.expect(Pending(text, least, most, True), [])
-            if least == most and not self.start.reorders_timers:
+            if least == most and not self.config.reorders_timers:
                 self.by_delay[least] = key
             handle.key = key
             self.pending[key][1].append(handle)
@@ -129,13 +129,13 @@ class TimedLoop(asyncio.BaseEventLoop):
     def _inside(self) -> str:
         """Name the function, but not its line: a trace has to survive edits elsewhere."""
         task = asyncio.current_task(self)
-        frame = None if task is None else own_frame(task) or own_caller(self.start.ownership)
+        frame = None if task is None else own_frame(task) or own_caller(self.config.ownership)
         return "" if frame is None else f", in {frame.f_code.co_name}"
 
     def longer_sleep(self) -> int:
         """Return how many microseconds longer the sleep that starts now may take."""
-        slow, name = self.start.slow, self.start.name
-        frame = own_caller(self.start.ownership) if slow else None
+        slow, name = self.config.slow, self.config.name
+        frame = own_caller(self.config.ownership) if slow else None
         function = "" if frame is None else frame.f_code.co_name
         longer = slow.get(function, slow.get(EVERYWHERE, 0))
         how = f"up to {seconds(longer)} longer than" if longer else "exactly as long as"
@@ -154,14 +154,14 @@ class TimedLoop(asyncio.BaseEventLoop):
         self.expected += 1
         self.pending[self.expected] = what, payload
         if not what.least:
-            self.may_ring |= what.is_timer
+            self.may_fire |= what.is_timer
             self.may_arrive |= not what.is_timer
         return self.expected
 
     def arrive(self, text: str, callback: Callable[[], None]) -> None:
         """Call `callback` after the program's latency. `text` names the event."""
         handle = asyncio.Handle(callback, (), self, Context())
-        self.expect(Pending(text, *self.start.latency, False), [handle])
+        self.expect(Pending(text, *self.config.latency, False), [handle])
 
     def take(self, key: int) -> tuple[Pending, Any]:
         """Remove a pending event, and return it."""
@@ -175,7 +175,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         """Python leaves the order of timers with one deadline undefined."""
         if len(handles) == 1:
             return handles
-        if not self.start.reorders_timers or len(handles) > _PERMUTED_MAX:
+        if not self.config.reorders_timers or len(handles) > _PERMUTED_MAX:
             self.note(
                 assumption(
                     "timers with the same deadline fired in the order in which they were set",

@@ -117,9 +117,9 @@ class Repetition:
                 if has_raised or _has_advanced(state, _state(self.run.worlds[step], slot)):
                     self._answer(step, process, process.answer_in(event))
             elif is_program(process.kind):
-                programs = cast("Any", tables.programs).states.values()
-                for states, move in moves_in(programs, partial(take_again, world, choice)):
-                    self.programs.repeat(states, move, self.observer.during(step, Part.PROGRAM))
+                programs = cast("Any", tables.programs).caches.values()
+                for cache, move in moves_in(programs, partial(take_again, world, choice)):
+                    self.programs.repeat(cache, move, self.observer.during(step, Part.PROGRAM))
             else:
                 self._call(step, process, state, event, choice)
         except Diverged as error:

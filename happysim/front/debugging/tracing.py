@@ -42,8 +42,8 @@ class _Tracer:
         classes = [kind for each in run.worlds[0].node_classes.values() for kind in each]
         functions = () if prop is None else (prop.function, prop.scenario.function)
         self.ownership = Ownership.of(*functions, *classes)
-        for states in tables.programs.states.values() if tables.programs else ():
-            self.ownership |= states.start.ownership
+        for cache in tables.programs.caches.values() if tables.programs else ():
+            self.ownership |= cache.config.ownership
 
     def event(self, frame: FrameType, event: str, argument: Any) -> None:
         raise NotImplementedError

@@ -138,8 +138,8 @@ def _of_buffer(buffer: Any) -> Any:
 
 def _of_reply_reader(reader: Any) -> None:
     """hiredis hides a half-parsed reply. A real server's replies arrive whole, or are `cuts`."""
-    start = getattr(asyncio._get_running_loop(), "start", None)
-    if reader.has_data() or start is None or not start.servers or start.cuts:
+    config = getattr(asyncio._get_running_loop(), "config", None)
+    if reader.has_data() or config is None or not config.servers or config.cuts:
         raise Opaque("a hiredis.Reader")
 
 
@@ -154,7 +154,7 @@ def tell_parts() -> None:
         "happysim.programs.config.ProgramConfig",
         "happysim.programs.threads.locks.Locks",
         "happysim.programs.threads.strand.Strand",
-        "happysim.programs.threads.switching.Threads",
+        "happysim.programs.threads.switching.ThreadScheduler",
         "happysim.programs.shims.repeatable.Serial",
         "_json.Scanner",
         "_pytest.capture.EncodedFile",

@@ -217,7 +217,7 @@ class Endpoint:
                 raise error_of(self.take_error())
             network.ends.pop(self.end, None)
         self.is_reset = self.is_unused = False
-        if server in network.loop.start.servers:
+        if server in network.loop.config.servers:
             network.connect_server(self, server)
             return
         number = network.loop.scheduler.connection_number(server, port)
@@ -262,7 +262,7 @@ class Endpoint:
         loop, end = self.network.loop, self.end
         if end and end.client == end.server and self.is_connected and not self.is_reset:
             self._check_local_peer()
-        may_be_reset = self.is_peer_gone and self.awaits_reset and not loop.start.latency[0]
+        may_be_reset = self.is_peer_gone and self.awaits_reset and not loop.config.latency[0]
         may_be_reset &= not loop.is_over
         if may_be_reset and loop.scheduler.choose((_NOT_YET, _IS_RESET)) == _IS_RESET:
             self._reset()
@@ -273,7 +273,7 @@ class Endpoint:
             raise error_of(errno.EAGAIN)
         if data and self.is_peer_gone and not self.awaits_reset:
             self.awaits_reset = True
-            if loop.start.is_plain:  # It may have no loop to run a callback.
+            if loop.config.is_plain:  # It may have no loop to run a callback.
                 self.network.send(Packet(packets.RESET, self.far.other))
             else:
                 loop.arrive("a write to a closed connection fails", self._reset)
@@ -292,7 +292,7 @@ class Endpoint:
 
     def _put(self, data: bytes) -> int:
         """Send what the window takes. The rest goes whole, so that its size adds no states."""
-        network, window, size = self.network, self.network.loop.start.window, len(data)
+        network, window, size = self.network, self.network.loop.config.window, len(data)
         written = 0 if self.twin else network.written.get(self.far, 0)
         if self.twin is not None:
             self.is_full = len(self.twin.buffer) + size > window

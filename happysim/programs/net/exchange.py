@@ -31,7 +31,7 @@ class Exchange(Endpoint):
         self.unanswered = [respond]
         self.is_connected = True
         self.buffer = request.data if isinstance(request, TcpRequest) else self._http(request)
-        self.peer = f"198.51.100.{network.loop.start.others.index(sender) + 1}", 32768
+        self.peer = f"198.51.100.{network.loop.config.others.index(sender) + 1}", 32768
         if listener := self._listener():
             if listener.expects_tls:
                 self.buffer = tls.CLIENT_HELLO + tls.NO_TOKEN + tls.encoded(self.buffer)

@@ -54,7 +54,12 @@ class _UnlessMocked:
         # The methods of a real socket are in C, and do not call each other.
         is_inner = sys._getframe(1).f_globals.get("__name__") in _OF_SOCKETS
         is_inner &= issubclass(self.emulated, Socket)
-        if instance is None or loop is None or is_inner or not is_fake(found, loop.start.ownership):
+        if (
+            instance is None
+            or loop is None
+            or is_inner
+            or not is_fake(found, loop.config.ownership)
+        ):
             found = self.own
         else:
             self._redirect_spy(found)
@@ -96,7 +101,7 @@ class _UnlessConnectIsMocked(_UnlessMocked):
 
     def __get__(self, instance: Any, kind: type | None = None) -> Any:
         found, loop = _look_up(socket.socket, "connect"), getattr(here.sandbox, "loop", None)
-        if loop is not None and is_fake(_behind_shims(found), loop.start.ownership):
+        if loop is not None and is_fake(_behind_shims(found), loop.config.ownership):
             return self._stock_method().__get__(instance, kind)
         return super().__get__(instance, kind)
 

@@ -88,7 +88,7 @@ def copy_listener(network: Network, is_datagram: bool, port: Port) -> None:
     if descriptor is None or descriptor in network.setting("inherited", {}):
         return
     thread = sandboxed(None, _other_thread)
-    if network.loop.start.names[1:] or thread is not None:
+    if network.loop.config.names[1:] or thread is not None:
         network.loop.reject(
             f"connects to {port}, on which a real socket of this process is listening",
             "start that server inside the program, in an async fixture, or as a program()",

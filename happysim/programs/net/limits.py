@@ -33,7 +33,7 @@ def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
         endpoint.reuses_address = bool(value)
     if name not in rows.OPTIONS.names or (endpoint.is_datagram and endpoint.reuses_address):
         loop.note(rows.OPTION.note(name))
-    elif name == "SO_KEEPALIVE" and value and loop.start.faults.partitions:
+    elif name == "SO_KEEPALIVE" and value and loop.config.faults.partitions:
         loop.note(rows.KEEPALIVE.note())
 
 
@@ -42,12 +42,12 @@ def after_bind(endpoint: Any, address: Any) -> None:
     network, (host, port) = endpoint.network, parts_of(address)
     if not isinstance(port, int):
         return
-    start = network.loop.start
+    config = network.loop.config
     if host not in (*_ONE_ADDRESS, network.name, network.address_of(network.name)):
         network.loop.note(rows.ADDRESSES.note())
     if port > 0 and not endpoint.is_datagram:
         # After a crash, the earlier socket was made by the same code.
-        first = endpoint.reuses_address if start.may_crash or start.faults.crashes else None
+        first = endpoint.reuses_address if config.may_crash or config.faults.crashes else None
         earlier = network.setting("closed ports", {}).get(port, first)
         if earlier is not None and not (earlier and endpoint.reuses_address):
             network.loop.note(rows.TIME_WAIT.note())

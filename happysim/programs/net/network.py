@@ -29,7 +29,7 @@ class Network:
     """The sockets of a program, and what it has `sent` in this step."""
 
     def __init__(self, loop: Loop) -> None:
-        self.loop, self.name = loop, loop.start.name
+        self.loop, self.name = loop, loop.config.name
         self.ends: dict[End, Endpoint] = {}
         # By whether it is for datagrams, and the port.
         self.bound: dict[tuple[bool, Port], Endpoint] = {}
@@ -81,12 +81,12 @@ class Network:
 
     def address_of(self, name: str) -> str:
         """Return the address of the program `name`, in a range reserved for documentation."""
-        return f"192.0.2.{self.loop.start.names.index(name) + 1}"
+        return f"192.0.2.{self.loop.config.names.index(name) + 1}"
 
     def named(self, host: Any) -> str | None:
         """Return the program at `host`, or None for the loopback. Rejects any other host."""
         host = host.decode() if isinstance(host, bytes) else host
-        names = self.loop.start.names
+        names = self.loop.config.names
         for name in () if is_loopback(host) else names:
             if host.lower().removeprefix("::ffff:") in (name.lower(), self.address_of(name)):
                 return name
@@ -99,13 +99,13 @@ class Network:
 
     def servers_of_caller(self) -> list[str]:
         """Return the real servers whose driver is calling."""
-        servers = self.loop.start.servers
+        servers = self.loop.config.servers
         caller = driver_calling() if servers else ""
         return [name for name, each in servers.items() if caller in each.kind.drivers]
 
     def server_for(self, host: Any, port: Port = 0) -> str | None:
         """Return the real server whose driver is calling, or else the one whose `port` this is."""
-        servers = self.loop.start.servers.items()
+        servers = self.loop.config.servers.items()
         found = self.servers_of_caller() or [name for name, e in servers if e.kind.port == port]
         return self.one_of(found, host) if found else None
 
@@ -115,7 +115,7 @@ class Network:
             return str(host)
         if len(servers) == 1:
             return servers[0]
-        title = self.loop.start.servers[servers[0]].kind.title
+        title = self.loop.config.servers[servers[0]].kind.title
         self.loop.reject(
             f"connects to {title} by an address that does not say to which server",
             f"the world has several {title} servers, so use {' or '.join(servers)} as the host",
@@ -132,7 +132,7 @@ class Network:
         return name or self.name
 
     def first_port(self, name: str) -> int:
-        return _FIRST_FREE_PORT + _PORTS_EACH * self.loop.start.names.index(name)
+        return _FIRST_FREE_PORT + _PORTS_EACH * self.loop.config.names.index(name)
 
     def first_client_port(self, name: str) -> int:
         return self.first_port(name) + _PORTS_EACH // 2
@@ -148,7 +148,7 @@ class Network:
 
     def send(self, packet: Packet) -> None:
         self.sent.append(packet)
-        if packet.end.client == packet.end.server and not self.loop.start.latency[0]:
+        if packet.end.client == packet.end.server and not self.loop.config.latency[0]:
             self.loop.may_arrive = True
 
     def receive(self, packet: Packet) -> None:

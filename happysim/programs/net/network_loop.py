@@ -221,7 +221,7 @@ class SocketMethods(asyncio.BaseEventLoop):
     # -- calls that are not emulated -------------------------------------------------------------
 
     def add_signal_handler(self, *args: Any) -> None:
-        if "processes" not in self.network.loop.start.allows:
+        if "processes" not in self.network.loop.config.allows:
             self.network.loop.reject(
                 "installs a signal handler",
                 "signals are never delivered, so do not wait for one. To allow "
@@ -263,8 +263,8 @@ for _name in (
 class ProgramLoop(SocketMethods, Loop):
     """The loop of one program."""
 
-    def __init__(self, start: ProgramConfig) -> None:
-        Loop.__init__(self, start)
+    def __init__(self, config: ProgramConfig) -> None:
+        Loop.__init__(self, config)
         self.network = Network(self)
         self.network.on_unknown_port = inherited.copy_listener
         self.network.connect_server = server_link.connect

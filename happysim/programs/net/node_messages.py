@@ -70,7 +70,7 @@ class Received:
         if self._operation is not None:
             check_immutable(value, f"program {self._mail.name}: the answer")
             self._mail.send(self.sender, Response(self._operation.number, value))
-        elif self.sender not in self._mail.loop.start.scripts:
+        elif self.sender not in self._mail.loop.config.scripts:
             self._mail.send(self.sender, value)
 
 
@@ -95,7 +95,7 @@ class Mail:
     """The calls of one program that are open, by number, and the messages that it has not read."""
 
     def __init__(self, loop: Any) -> None:
-        self.loop, self.name = loop, loop.start.name
+        self.loop, self.name = loop, loop.config.name
         self.open: dict[int, asyncio.Future[Any]] = {}
         self.received = asyncio.Queue[Received]()
         self.is_read = False
@@ -153,9 +153,9 @@ class Mail:
         self.send(asked.to, asked.message, self.posted[1])
 
     def send(self, to: str, message: Any, operation: Operation | None = None) -> None:
-        start = self.loop.start
-        if to not in start.others:
-            nodes = ", ".join(each for each in start.others if each not in start.scripts)
+        config = self.loop.config
+        if to not in config.others:
+            nodes = ", ".join(each for each in config.others if each not in config.scripts)
             self.loop.reject(
                 f"sends a message to {to!r}",
                 f"the nodes in its world are: {nodes or 'none'}; use a socket to reach another "
@@ -179,7 +179,7 @@ class Mail:
             network = self.loop.network
             self.exchanges.append(Exchange(network, received.sender, message, received.reply))
         else:
-            if self.loop.start.is_app and operation is not None and not self.is_read:
+            if self.loop.config.is_app and operation is not None and not self.is_read:
                 self.loop.note(
                     f"app {self.name} was called with a message that is not an HttpRequest"
                 )

@@ -116,7 +116,7 @@ class ServerEndpoint(Endpoint):
 
     def _frame(self, data: bytes) -> None:
         loop = self.network.loop
-        machine = loop.start.servers[self.far.server]
+        machine = loop.config.servers[self.far.server]
         self.unsent += data
         try:
             while not loop.is_over and (size := machine.kind.split(self.unsent, self.handshake)):
@@ -135,7 +135,7 @@ class ServerEndpoint(Endpoint):
         self.subscribes = self.subscribes or machine.kind.subscribes(request)
         self.has_session = self.has_session or machine.kind.opens_session(request)
         self.unanswered += not self.has_session
-        if names := self.network.loop.start.droppable:
+        if names := self.network.loop.config.droppable:
             self.is_spared = not any(each.f_code.co_name in names for each in callers())
         line = _line(self.network.loop)
         self.network.send(Packet(packets.DATA, self.far, packed(self.handshake, request), line))
@@ -155,7 +155,7 @@ def _line(loop: Any) -> str:
         waiting = frames_of(other) if other is not task else []
         if waiting and waiting[0].f_code is _WAIT_FOR and locals_of(waiting[0]).get("fut") is task:
             frames += waiting
-    return place(nearest_own(chain(callers(), frames), loop.start.ownership))
+    return place(nearest_own(chain(callers(), frames), loop.config.ownership))
 
 
 @cache
@@ -171,34 +171,34 @@ def driver_version(package: str) -> str:
         return ""
 
 
-def prepare(around: Any) -> None:
+def prepare(sandbox: Any) -> None:
     """Give a run that begins the URLs of its servers, and its own copies of `Engine.cached`."""
-    for name, machine in reversed([*around.loop.start.servers.items()]):
+    for name, machine in reversed([*sandbox.loop.config.servers.items()]):
         kind = machine.kind
         for package in kind.drivers.intersection(sys.modules):
             driver_version(package)
-        change_variable(around, None, os.environ, kind.variable, kind.url.format(name=name))
+        change_variable(sandbox, None, os.environ, kind.variable, kind.url.format(name=name))
         for module, owner, attribute in (re.split("[:.](?=[^:]*$)", each) for each in kind.cached):
             if module in sys.modules:
-                around.patches.follow(getattr(sys.modules[module], owner), attribute)
+                sandbox.patches.follow(getattr(sys.modules[module], owner), attribute)
 
 
 def connect(endpoint: Endpoint, server: str) -> None:
     """Connect `endpoint` to the real server called `server`, at once."""
     network = endpoint.network
     # With a port for each thread, the order in which threads connect does not show in the numbers.
-    port = network.loop.start.servers[server].kind.port + network.loop.threads.number
+    port = network.loop.config.servers[server].kind.port + network.loop.threads.number
     number = network.loop.scheduler.connection_number(server, port)
     endpoint.__class__ = ServerEndpoint
     endpoint.join(End(network.name, server, port, number, serves=False))
     endpoint.hear(packets.ACCEPT)
-    if limit := network.loop.start.servers[server].kind.connection_limit:
+    if limit := network.loop.config.servers[server].kind.connection_limit:
         _count_connections(network, server, *limit)
 
 
 def _count_connections(network: Any, server: str, most: int, beyond: Behavior) -> None:
     """Note if the programs may have over `most` connections to `server`, by their peaks."""
-    facts, kind = network.loop.start.remarks.facts, f"connections to {server}"
+    facts, kind = network.loop.config.notes.facts, f"connections to {server}"
     fact = f"{network.name} {sum(end.server == server for end in network.ends)}", kind
     if fact not in facts:
         facts.add(fact)

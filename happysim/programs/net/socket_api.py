@@ -190,9 +190,9 @@ class Socket(socket.socket):
     def bind(self, address: Any) -> None:
         self._switch()
         endpoint = self.opened()
-        path, start = parts_of(address)[1], self.network.loop.start
+        path, config = parts_of(address)[1], self.network.loop.config
         # A program that may crash can only write to files that it has declared.
-        has_file = not (start.may_crash or start.faults.crashes)
+        has_file = not (config.may_crash or config.faults.crashes)
         if isinstance(path, str) and path[:1] not in "\0" and has_file and not endpoint.port:
             create_socket_file(path, path in self.network.setting("paths", ()))
         endpoint.bind(address)
@@ -322,7 +322,7 @@ class Socket(socket.socket):
         self.options = self.options | {option: int(value) if type(value) is bool else value}
 
     def getsockopt(self, level: int, name: int, buflen: int = 0) -> Any:
-        endpoint, window = self.opened(), self.network.loop.start.window
+        endpoint, window = self.opened(), self.network.loop.config.window
         known: dict[int, int] = {
             socket.SO_TYPE: int(self.type),
             socket.SO_ACCEPTCONN: int(endpoint.is_listening),

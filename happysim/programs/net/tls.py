@@ -106,7 +106,7 @@ class _Session:
         """Greet the server. By the token, one in the same program finds this client's context."""
         network = self.network
         offers = network.setting("tls offers", {})
-        first = 1 + _TOKENS_EACH * network.loop.start.names.index(network.name)
+        first = 1 + _TOKENS_EACH * network.loop.config.names.index(network.name)
         tokens = (b"%04d" % each for each in range(first, first + _TOKENS_EACH))
         token = next((each for each in tokens if each not in offers), NO_TOKEN)
         self._push(CLIENT_HELLO + token)

@@ -42,7 +42,7 @@ class _Transport:
         finally:
             sock.__class__ = kind
         self._sendfile_compatible = constants._SendfileMode.FALLBACK
-        if loop.start.window < HIGH_WATER:
+        if loop.config.window < HIGH_WATER:
             self.set_write_buffer_limits(0)  # type: ignore[attr-defined]
 
     def __repr__(self) -> str:

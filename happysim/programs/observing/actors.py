@@ -90,12 +90,12 @@ def arguments_of(frame: FrameType) -> tuple[str, ...]:
     return code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + sum(map(bool, starred))]
 
 
-def stack_of(task: Any, running: list[FrameType] | None = None) -> list[FrameType]:
+def stack_of(task: Any, active: list[FrameType] | None = None) -> list[FrameType]:
     """Return the frames of `task`, innermost first, through each `wait_for` that it takes part in.
 
-    `running` are its frames if it is not suspended.
+    `active` are its frames if it is not suspended.
     """
-    frames = [*chain_of(task.get_coro())][::-1] if running is None else running
+    frames = [*chain_of(task.get_coro())][::-1] if active is None else active
     caller = _caller_of(task)
     while caller is not None:
         frames, caller = [*frames, *reversed([*chain_of(caller.get_coro())])], _caller_of(caller)

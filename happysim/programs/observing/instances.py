@@ -23,12 +23,12 @@ class _Taken(list[Recorded]):
     """Collects the moves of one program in a list that all programs share, to keep their order."""
 
     def __init__(
-        self, states: TransitionCache, shared: list[tuple[TransitionCache, Recorded]]
+        self, cache: TransitionCache, shared: list[tuple[TransitionCache, Recorded]]
     ) -> None:
-        self.states, self.shared = states, shared
+        self.cache, self.shared = cache, shared
 
     def append(self, move: Recorded) -> None:
-        self.shared.append((self.states, move))
+        self.shared.append((self.cache, move))
 
 
 def moves_in(
@@ -36,13 +36,13 @@ def moves_in(
 ) -> list[tuple[TransitionCache, Recorded]]:
     """Return what `programs` do while `take` takes a step."""
     moves, programs = list[tuple[TransitionCache, Recorded]](), [*programs]
-    for states in programs:
-        states.taken = _Taken(states, moves)
+    for cache in programs:
+        cache.taken = _Taken(cache, moves)
     try:
         take()
     finally:
-        for states in programs:
-            states.taken = None
+        for cache in programs:
+            cache.taken = None
     return moves
 
 
@@ -60,51 +60,51 @@ class Instances:
         self.latest: Instance | None = None
         self.error: Exception | None = None
         # With the state that it is in, or None if it cannot go on from there.
-        self._running: dict[TransitionCache, tuple[Instance, LocalState | None]] = {}
+        self._instances: dict[TransitionCache, tuple[Instance, LocalState | None]] = {}
 
     def repeat(
-        self, states: TransitionCache, move: Recorded, observed: AbstractContextManager[object]
+        self, cache: TransitionCache, move: Recorded, observed: AbstractContextManager[object]
     ) -> None:
         """Make `move` inside `observed`. Raises `HappysimError` if the program diverges."""
-        running, local = self._running.get(states, (None, None))
-        if running is None or local is not move.before or move.happened[0] == BEGIN:
-            running = self._rebuilt(states, move)
-        self.latest = running
-        self._running[states] = running, move.after if move.continues else None
-        with running, observed:
-            self.error = happen(running, move.happened, recorder(running, move.answers))
+        instance, local = self._instances.get(cache, (None, None))
+        if instance is None or local is not move.before or move.step_input[0] == BEGIN:
+            instance = self._rebuilt(cache, move)
+        self.latest = instance
+        self._instances[cache] = instance, move.after if move.continues else None
+        with instance, observed:
+            self.error = happen(instance, move.step_input, recorder(instance, move.answers))
             if type(self.error) is not type(move.error):
                 raise Diverged(f"it raised {self.error!r} instead of {move.error!r}")
             if self.error is None:
-                if len(running.keys) != len(move.order):
+                if len(instance.keys) != len(move.order):
                     raise Diverged("it waits for other events")
-                mark_threads(running, move.before, move.happened, move.answers)
-                put_in_order(running, move)
+                mark_threads(instance, move.before, move.step_input, move.answers)
+                put_in_order(instance, move)
 
-    def _rebuilt(self, states: TransitionCache, move: Recorded) -> Instance:
-        self._close(states)
-        running = Instance(states.isolation)
-        self._running[states] = running, None
-        prepare = running.loop.threads.prepare
+    def _rebuilt(self, cache: TransitionCache, move: Recorded) -> Instance:
+        self._close(cache)
+        instance = Instance(cache.isolation)
+        self._instances[cache] = instance, None
+        prepare = instance.loop.threads.prepare
         assert prepare is not None
 
         def prepare_thread() -> None:
             prepare()
             self.on_thread()
 
-        running.loop.threads.prepare = prepare_thread
-        self.on_instance(running)
-        if move.happened[0] != BEGIN:
-            with running:
-                replay(running, move.before.first_way())
-        return running
+        instance.loop.threads.prepare = prepare_thread
+        self.on_instance(instance)
+        if move.step_input[0] != BEGIN:
+            with instance:
+                replay(instance, move.before.first_path())
+        return instance
 
-    def _close(self, states: TransitionCache) -> None:
-        if states in self._running:
-            with self._running.pop(states)[0] as running:
-                running.close()
+    def _close(self, cache: TransitionCache) -> None:
+        if cache in self._instances:
+            with self._instances.pop(cache)[0] as instance:
+                instance.close()
 
     def close(self) -> None:
         """Discard all instances."""
-        for states in list(self._running):
-            self._close(states)
+        for cache in list(self._instances):
+            self._close(cache)

@@ -46,22 +46,22 @@ class _Observation:
     def step(self, take: Callable[[], object], reads_values: bool) -> Activity:
         causes: list[Cause | None] = []
         slices: list[Slice] = []
-        for states, move in moves_in(self._programs, take):
-            name = states.start.name
-            if move.happened[0] == BEGIN or name not in self._actors:
-                self._actors[name] = Actors(name, self._starts[name], states.start.ownership)
+        for cache, move in moves_in(self._programs, take):
+            name = cache.config.name
+            if move.step_input[0] == BEGIN or name not in self._actors:
+                self._actors[name] = Actors(name, self._starts[name], cache.config.ownership)
                 self._starts[name] += 1
             with self._profiled():
                 observed = self._observed(name, move, reads_values, causes)
-                self.instances.repeat(states, move, observed)
+                self.instances.repeat(cache, move, observed)
             if (failure := self._observers[name].failure) is not None:
                 raise HappysimError(f"happysim could not observe it: {failure!r}") from failure
             slices += self._slices
         return Activity(next(iter(causes), None), tuple(slices))
 
-    def _attach(self, running: Instance) -> None:
-        name = running.start.name
-        self._current = self._observers[name] = Observer(running, self._actors[name], self._slices)
+    def _attach(self, instance: Instance) -> None:
+        name = instance.config.name
+        self._current = self._observers[name] = Observer(instance, self._actors[name], self._slices)
 
     def _profile(self, frame: FrameType, event: str, argument: Any) -> None:
         if self._current is not None:
@@ -88,7 +88,7 @@ class _Observation:
         self._slices.clear()
         with observer.guarded():
             observer.read_values(reads_values)
-            causes.append(observer.cause(*move.happened[:2]))
+            causes.append(observer.cause(*move.step_input[:2]))
         yield
         with observer.guarded():
             observer.flush()

@@ -37,27 +37,27 @@ from happysim.programs.observing.values import Entry, Reader, Scope, Snapshot, d
 from happysim.programs.shims.sqlite.session import Session
 from happysim.programs.states.details import chain_of, holder_for
 from happysim.programs.states.instance import CANCEL, DUE, Instance
-from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.ownership import Owner
 from happysim.sandbox.stacks import variables_of
 
 _RUN_HANDLE = asyncio.Handle._run.__code__
-_SLEEPS = (asyncio.sleep.__code__, Threads.stall.__code__)
+_SLEEPS = (asyncio.sleep.__code__, ThreadScheduler.stall.__code__)
 _Effect = Called | Sent | Executed | Written
 # The class of an exception, and its frames, innermost first.
 _Raised = tuple[str, list[FrameType]]
 
 
 class Observer:
-    """Observes `running`, and appends to `slices`. `failure` is an error of its own."""
+    """Observes `instance`, and appends to `slices`. `failure` is an error of its own."""
 
-    def __init__(self, running: Instance, actors: Actors, slices: list[Slice]) -> None:
-        self.running, self.actors, self.slices = running, actors, slices
+    def __init__(self, instance: Instance, actors: Actors, slices: list[Slice]) -> None:
+        self.instance, self.actors, self.slices = instance, actors, slices
         self.failure: Exception | None = None
-        self._loop, self._ownership = running.loop, running.start.ownership
-        self._reader = Reader(self._ownership, bool(running.start.servers))
+        self._loop, self._ownership = instance.loop, instance.config.ownership
+        self._reader = Reader(self._ownership, bool(instance.config.servers))
         self._effects: list[_Effect] = []
         # The task or callback that the event loop runs, and the thread on which it does.
         self._handle: tuple[Actor, ProgramThread | None] | None = None
@@ -71,7 +71,7 @@ class Observer:
         self._timers: dict[int, Cause] = {}
         self._modules: dict[int, dict[str, Any]] = {}
         self._values: Snapshot | None = None
-        running.sandbox.output.collect = self._write
+        instance.sandbox.output.collect = self._write
 
     # -- called between moves --------------------------------------------------------------------
 
@@ -98,7 +98,7 @@ class Observer:
             return Cause(self.actors.of_task(task), site, was_woken=bool(waiter and waiter.done()))
         if kind != DUE:
             return None
-        key = self.running.keys[what]
+        key = self.instance.keys[what]
         pending, payload = self._loop.pending[key]
         if pending.is_thread:
             return Cause(self._actor_on(payload), Site())
@@ -184,11 +184,11 @@ class Observer:
         thread: ProgramThread = variables_of(frame)["thread"]
         actor, frames = self._actor_on(thread), thread.strand.frames()
         if thread.strand.is_done:
-            error = None if thread.number else self.running.main._exception
+            error = None if thread.number else self.instance.main._exception
             self._end_with(actor, self._errors.pop(thread.number, None) or _raised(error))
         elif frames[0].f_code is not Loop.serve.__code__:
             is_blocked = thread.is_ready is not None and not thread.is_ready()
-            holder = holder_for(thread, self.running.sandbox.locks) if is_blocked else None
+            holder = holder_for(thread, self.instance.sandbox.locks) if is_blocked else None
             ending = Ending.WAITS if is_blocked else Ending.PREEMPTED
             self._end(actor, ending, self._frames(frames[0], actor))
             self.slices[-1] = self.slices[-1]._replace(
@@ -206,7 +206,7 @@ class Observer:
 
     def _send(self, frame: FrameType, _: object) -> None:
         packet = variables_of(frame)["packet"]
-        machine = self.running.start.servers.get(packet.end.server)
+        machine = self.instance.config.servers.get(packet.end.server)
         is_request = machine is not None and packet.kind == packets.DATA
         commands = commands_in(packet, machine) if is_request else ()
         self._effects.append(Sent(packet, self._site(frame), commands))
@@ -320,12 +320,12 @@ def _of_module(space: dict[str, Any]) -> Scope:
 
 _RESUME, _RESUMED = opmap["RESUME"], 0b11
 _YIELDS = {opmap["YIELD_VALUE"], _RESUME}
-_BOTTOMS = (_RUN_HANDLE, Instance.happen.__code__, Threads._live.__code__)
+_BOTTOMS = (_RUN_HANDLE, Instance.happen.__code__, ThreadScheduler._live.__code__)
 _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(_RUN_HANDLE), "call"): Observer._begin_handle,
     (id(_RUN_HANDLE), "return"): Observer._end_handle,
-    (id(Threads._hand_over.__code__), "return"): Observer._hand_back,
-    (id(Threads._report.__code__), "call"): Observer._report,
+    (id(ThreadScheduler._hand_over.__code__), "return"): Observer._hand_back,
+    (id(ThreadScheduler._report.__code__), "call"): Observer._report,
     (id(Network.send.__code__), "call"): Observer._send,
     (id(Loop.expect.__code__), "return"): Observer._expect,
     (id(Session._recorded.__code__), "call"): Observer._execute,

@@ -30,13 +30,13 @@ class _OfProgram(Handlers):
 
 
 def _shown(name: str) -> property:
-    return property(lambda self: getattr(ProgramView(self._states, self.happysim_local()), name))
+    return property(lambda self: getattr(ProgramView(self._cache, self.happysim_local()), name))
 
 
 class Member(ProgramNode, Node):
     """A program as a node. It accepts every message. `own` is the name of its local state."""
 
-    _states: ClassVar[TransitionCache]
+    _cache: ClassVar[TransitionCache]
 
     tasks: tuple[str, ...] = ()
     own: str = ""
@@ -46,11 +46,11 @@ class Member(ProgramNode, Node):
 
     def happysim_local(self) -> LocalState:
         """Return its local state."""
-        return self._states.known[self.own]
+        return self._cache.known[self.own]
 
     def happysim_deadlock(self) -> Raised | None:
         """Return the deadlock or failure to report if no further event happens, or None."""
-        error = self.happysim_local().stuck
+        error = self.happysim_local().deadlock
         if error is None:
             return None
         at = vars(error)["happysim_place"]
@@ -58,9 +58,9 @@ class Member(ProgramNode, Node):
         return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
 
     @classmethod
-    def of(cls, states: TransitionCache, **held: Any) -> Any:
-        """Return a subclass for the program of `states`, with the class attributes `held`."""
-        kind: Any = type("Program", (cls,), {"_states": states, "__module__": __name__, **held})
+    def of(cls, cache: TransitionCache, **held: Any) -> Any:
+        """Return a subclass for the program of `cache`, with the class attributes `held`."""
+        kind: Any = type("Program", (cls,), {"_cache": cache, "__module__": __name__, **held})
         kind.happysim_handlers = _OfProgram(**vars(kind.happysim_handlers))
         kind.happysim_family = kind
         return kind
@@ -68,5 +68,7 @@ class Member(ProgramNode, Node):
 
 def check_alive(local: LocalState) -> None:
     """Raise `Stuck` if `local` is blocked and no external event can wake it."""
-    if local.stuck is not None and not (local.ends or local.ports or local.awaits or local.reads):
-        raise local.stuck.with_traceback(None)
+    if local.deadlock is not None and not (
+        local.ends or local.ports or local.awaits or local.reads
+    ):
+        raise local.deadlock.with_traceback(None)

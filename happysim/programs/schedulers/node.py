@@ -26,10 +26,10 @@ from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.search.branches import branches
 from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSearch, Reached
+from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSearch, Visited
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.schedulers.search.with_servers import ServerSearch, faults_with_servers
-from happysim.programs.servers.states import ServerStates
+from happysim.programs.servers.states import ServerCache
 from happysim.programs.states.view import ProgramView
 
 # The name of the node of several programs.
@@ -38,17 +38,17 @@ SEVERAL = "programs"
 
 # Runs must be closed before they are garbage collected, or their `finally` blocks would change real
 # globals. A finalizer cannot do that, because it may run at any line.
-_SYSTEMS: dict[ProgramSearch, weakref.ref[type]] = {}
+_SEARCHES: dict[ProgramSearch, weakref.ref[type]] = {}
 
 
 @atexit.register
 def _close_runs(of_all: bool = True) -> None:
-    for system, node in list(_SYSTEMS.items()):
+    for search, node in list(_SEARCHES.items()):
         if of_all or node() is None:
-            system.close()
-            del _SYSTEMS[system]
-        elif any(each.has_threads for each in system.states.values()):
-            system.close()  # Its paused runs are only a cache, and they hold OS threads.
+            search.close()
+            del _SEARCHES[search]
+        elif any(each.has_threads for each in search.caches.values()):
+            search.close()  # Its paused runs are only a cache, and they hold OS threads.
 
 
 def _of_the_only(name: str) -> property:
@@ -64,7 +64,7 @@ class Program(ProgramNode, Node):
     happysim_is_searched: ClassVar[bool] = True
     happysim_is_costly: ClassVar[bool] = True
     happysim_config: ClassVar[ProgramConfig]
-    _system: ClassVar[ProgramSearch]
+    _search: ClassVar[ProgramSearch]
 
     tasks: tuple[str, ...] = ()
     state: str = ""
@@ -76,15 +76,15 @@ class Program(ProgramNode, Node):
     @on.timer("next")
     def go_on(self, host: Host) -> None:
         """Take one event, and run the programs until the next choice."""
-        picks = Picks(host, self._system.mode)
-        reached, change = self._after(self.name, self.state, vars(self).get("disks", ()), picks)
-        vars(self).update(zip(self.happysim_fields, map(thaw, self._fields(reached)), strict=True))
+        picks = Picks(host, self._search.mode)
+        visited, transition = self._after(self.name, self.state, vars(self).get("disks", ()), picks)
+        vars(self).update(zip(self.happysim_fields, map(thaw, self._fields(visited)), strict=True))
         if "disks" in vars(self):
             host.sync()
-        for record in change.records:
+        for record in transition.records:
             host._record_for(*record)
-        if reached.options:
-            host.set_timer("next", seconds=reached.wait)
+        if visited.options:
+            host.set_timer("next", seconds=visited.wait)
 
     @classmethod
     def happysim_branches(cls, name: str, fields: tuple[Frozen, ...]) -> Iterator[Branched]:
@@ -93,34 +93,36 @@ class Program(ProgramNode, Node):
         disks = thaw(fields[-1]) if not state and "disks" in cls.happysim_fields else ()
         for branch in branches():
             try:
-                reached, change = cls._after(name, state, disks, Picks(branch, cls._system.mode))
+                visited, transition = cls._after(
+                    name, state, disks, Picks(branch, cls._search.mode)
+                )
             except HappysimError:
                 raise
             except Exception as error:
                 yield ", ".join(branch.texts), error, (), None
             else:
-                wait = reached.wait if reached.options else None
-                yield ", ".join(branch.texts), cls._fields(reached), change.records, wait
+                wait = visited.wait if visited.options else None
+                yield ", ".join(branch.texts), cls._fields(visited), transition.records, wait
 
     @classmethod
-    def _after(cls, name: str, state: str, disks: Any, picks: Picks) -> tuple[Reached, Transition]:
-        system = cls._system
+    def _after(cls, name: str, state: str, disks: Any, picks: Picks) -> tuple[Visited, Transition]:
+        search = cls._search
         with own_errors_rejected(name):
             if not state:
-                return system.begin(disks, picks)
-            return system.after(state, system.event(state, picks), picks)
+                return search.begin(disks, picks)
+            return search.after(state, search.event(state, picks), picks)
 
     @classmethod
-    def _fields(cls, reached: Reached) -> tuple[Frozen, ...]:
+    def _fields(cls, visited: Visited) -> tuple[Frozen, ...]:
         """Return the frozen fields in a state, in their order of declaration."""
-        parts, programs = [], reached.moment.programs
-        options = (tuple, *reached.options)
+        parts, programs = [], visited.state.programs
+        options = (tuple, *visited.options)
         if not cls.happysim_members:
-            return freeze(programs[0].tasks), reached.name, options
-        found: list[Frozen] = [(tuple,), reached.name, options]
-        for states, local in zip(cls._system.states.values(), programs):  # noqa: B905
+            return freeze(programs[0].tasks), visited.name, options
+        found: list[Frozen] = [(tuple,), visited.name, options]
+        for cache, local in zip(cls._search.caches.values(), programs):  # noqa: B905
             if local.frozen is None:
-                local.frozen = freeze(local.tasks), local.name, states.down(local.disk).name
+                local.frozen = freeze(local.tasks), local.name, cache.down(local.disk).name
             parts.append(local.frozen)
             found += local.frozen[:2]
         if len(found) < len(cls.happysim_fields):
@@ -129,27 +131,27 @@ class Program(ProgramNode, Node):
 
     def happysim_member(self, name: str) -> Any:
         """Return a read-only view of the program `name`."""
-        system = self._system
-        states = system.states[name]
-        first = system.first[list(system.states).index(name)]
+        search = self._search
+        cache = search.caches[name]
+        first = search.first[list(search.caches).index(name)]
         if field := self.happysim_members.get(name):
-            local = states.known.get(getattr(self, f"{field}_state"), first)
-            if isinstance(states, ServerStates):
-                return states.view(local)
-            return ProgramView(states, local)
+            local = cache.known.get(getattr(self, f"{field}_state"), first)
+            if isinstance(cache, ServerCache):
+                return cache.view(local)
+            return ProgramView(cache, local)
         return ProgramView(
-            states, system.known[self.state].moment.programs[0] if self.state else first
+            cache, search.known[self.state].state.programs[0] if self.state else first
         )
 
     def happysim_faults(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
         """Return what is left of the programs' budgets, and the sides of their partition."""
-        system = self._system
-        moment = system.known[self.state].moment if self.state else None
-        spent, side = (moment.spent, moment.side) if moment else ((), ())
-        budgets = [*zip(BUDGETS, system.faults.budgets, strict=True)]
-        budgets.append(("pauses", system.faults.pauses))
+        search = self._search
+        global_state = search.known[self.state].state if self.state else None
+        spent, side = (global_state.spent, global_state.side) if global_state else ((), ())
+        budgets = [*zip(BUDGETS, search.faults.budgets, strict=True)]
+        budgets.append(("pauses", search.faults.pauses))
         left = {name: budget - spent.count(name) for name, budget in budgets if budget}
-        far = tuple(name for name in system.states if name not in side)
+        far = tuple(name for name in search.caches if name not in side)
         return left, (side, far) if side else ()
 
     app, arguments, globals = map(_of_the_only, ("app", "arguments", "globals"))
@@ -157,11 +159,11 @@ class Program(ProgramNode, Node):
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:
-        return cls._system.assumptions()
+        return cls._search.assumptions()
 
     @classmethod
     def happysim_gap(cls) -> str:
-        return joined(cls._system.remarks.gaps)
+        return joined(cls._search.notes.gaps)
 
     @classmethod
     def happysim_join(
@@ -191,9 +193,9 @@ class Program(ProgramNode, Node):
             outer = faults if others else replace(faults, drops=0, duplicates=0)
         else:
             outer = _of_nodes(faults, nodes) if others else Faults()
-        starts = [each.happysim_config for each in given]
+        configs = [each.happysim_config for each in given]
         world = {"faults": inner, "allows": allows, "may_crash": bool(faults.crashes)}
-        made = _node(in_one_world(starts, **world), is_node)
+        made = _node(in_one_world(configs, **world), is_node)
         others.insert(processes.index(given[0]), made)
         return tuple(others), outer
 
@@ -203,16 +205,16 @@ def _as_members(
 ) -> tuple[Any, ...]:
     by_name = {getattr(each, "name", ""): each for each in processes}
     names = tuple(name for name, each in by_name.items() if isinstance(each, Program))
-    starts = in_one_world(
+    configs = in_one_world(
         [by_name[name].happysim_config for name in names],
         faults=faults,
         allows=allows,
         others=tuple(name for name in by_name if name not in names),
         scripts=tuple(name for name, each in by_name.items() if not isinstance(each, Node)),
     )
-    system, made = (timed if form == TIMED else joint)(starts)
+    search, made = (timed if form == TIMED else joint)(configs)
     _close_runs(of_all=False)
-    _SYSTEMS[system] = weakref.ref(type(made[0]))
+    _SEARCHES[search] = weakref.ref(type(made[0]))
     return tuple(made.pop(0) if isinstance(each, Program) else each for each in processes)
 
 
@@ -243,20 +245,20 @@ def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
     return Faults(droppable=faults.droppable, **{name: getattr(faults, name) for name in kept})
 
 
-def _node(starts: Sequence[ProgramConfig], is_node: bool) -> Program:
-    timing = PausingSearch if starts[0].faults.pauses else ProgramSearch
-    system = (ServerSearch if starts[0].servers else timing)(starts, renumbers=True)
+def _node(configs: Sequence[ProgramConfig], is_node: bool) -> Program:
+    timing = PausingSearch if configs[0].faults.pauses else ProgramSearch
+    search = (ServerSearch if configs[0].servers else timing)(configs, renumbers=True)
     members: dict[str, str] = {}
-    for at, start in enumerate(() if is_node else starts):
-        field = re.sub(r"\W|^(?=\d)", "_", start.name, flags=re.ASCII)
-        members[start.name] = f"{field}_{at}" if field in members.values() else field
+    for at, config in enumerate(() if is_node else configs):
+        field = re.sub(r"\W|^(?=\d)", "_", config.name, flags=re.ASCII)
+        members[config.name] = f"{field}_{at}" if field in members.values() else field
     fields: dict[str, Any] = {}
     for field in members.values():
         fields |= {f"{field}_tasks": (), f"{field}_state": ""}
-    if any(each.folder for each in starts):
+    if any(each.folder for each in configs):
         fields["disks"] = durable(())
-    held = {"_system": system, "happysim_members": members, "__module__": __name__}
-    held["happysim_control"] = system
+    held = {"_search": search, "happysim_members": members, "__module__": __name__}
+    held["happysim_control"] = search
     held["happysim_hidden"] = frozenset(
         {"state", "disks", *(f"{field}_state" for field in members.values())}
     )
@@ -264,6 +266,6 @@ def _node(starts: Sequence[ProgramConfig], is_node: bool) -> Program:
         "Program", (Program,), {**held, **fields, "__annotations__": dict.fromkeys(fields, Any)}
     )
     _close_runs(of_all=False)
-    _SYSTEMS[system] = weakref.ref(kind)
-    made: Program = kind(starts[0].name if is_node else SEVERAL)
+    _SEARCHES[search] = weakref.ref(kind)
+    made: Program = kind(configs[0].name if is_node else SEVERAL)
     return made

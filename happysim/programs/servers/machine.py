@@ -254,19 +254,19 @@ class Machine:
         return move
 
     def _go(self, live: _Live, state: State) -> None:
-        way, base = [], state
+        path, base = [], state
         while base is not live.at and base.first_move and not _is_saved(base, live):
-            way.append(base.first_move)
+            path.append(base.first_move)
             base = base.first_move.before
         was_at, live.at = live.at, None
         if base is not was_at:
             snapshot = base.saved[1] if base.saved and _is_saved(base, live) else None
             live.engine.restore(base.now, snapshot)
-        self._replay(live.engine, way[::-1])
+        self._replay(live.engine, path[::-1])
         live.at = state
 
-    def _replay(self, engine: Engine, way: Sequence[Move]) -> None:
-        for move in way:
+    def _replay(self, engine: Engine, path: Sequence[Move]) -> None:
+        for move in path:
             again = _apply(engine, move.given, move.now, move.pick)
             if again.replies != move.effect.replies:
                 one, other = (self.replies_text(move.given, each) for each in (move.effect, again))
@@ -276,13 +276,13 @@ class Machine:
                     "this request, or make its result repeatable"
                 )
 
-    def confirm(self, way: Sequence[Move]) -> None:
+    def confirm(self, path: Sequence[Move]) -> None:
         """Repeat the moves of one run without caches. Raises `ServerError` if a reply differs."""
         with _live(self.kind) as live:
             live.at = None
-            self._go(live, way[0].before)
+            self._go(live, path[0].before)
             live.at = None
-            self._replay(live.engine, way)
+            self._replay(live.engine, path)
 
     def query(self, state: State, arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
         """Return the answer of `Engine.query` in `state`."""

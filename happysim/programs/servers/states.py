@@ -28,9 +28,9 @@ from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.virtual_system import WALL_START_NS
 
 
-def wall_start_us(starts: list[ProgramConfig]) -> int:
+def wall_start_us(configs: list[ProgramConfig]) -> int:
     """Return the time at which the wall clocks of a world start, in microseconds since 1970."""
-    real = (each.real_clocks.wall_ns for each in starts if each.real_clocks)
+    real = (each.real_clocks.wall_ns for each in configs if each.real_clocks)
     return next(real, WALL_START_NS) // 1000
 
 
@@ -73,12 +73,12 @@ class ServerLocal(LocalState):
         return () if self.state is None else self.state.survey.events
 
 
-class ServerStates(TransitionCache):
+class ServerCache(TransitionCache):
     """The machine caches the steps. `origin` is the time at which the world starts."""
 
-    def __init__(self, start: ProgramConfig, origin: int) -> None:
-        super().__init__(start)
-        self.machine: Machine = start.server
+    def __init__(self, config: ProgramConfig, origin: int) -> None:
+        super().__init__(config)
+        self.machine: Machine = config.server
         self.origin: int = origin
         self.initial: State = self.machine.initial(origin)
         # The last move, and all since `taken` was set.
@@ -88,8 +88,8 @@ class ServerStates(TransitionCache):
     def down(self, disk: Disk) -> LocalState:
         return self.known.setdefault("down", ServerLocal("down", ends=_Sessions()))
 
-    def step(self, local: Any, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        kind, what = happened[:2]
+    def step(self, local: Any, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
+        kind, what = step_input[:2]
         if kind == BEGIN:
             if self.initial.may_hold_times(self.origin):
                 scheduler.clock(False)
@@ -102,12 +102,12 @@ class ServerStates(TransitionCache):
             return self.origin + (scheduler.stamp() if ticks else scheduler.clock(True))
 
         if given.request and self.machine.kind.lists_peers(given.request):
-            given = given._replace(peers=scheduler.connections_to(self.start.name))
+            given = given._replace(peers=scheduler.connections_to(self.config.name))
         move = self.machine.step(local.state, given, clock, scheduler.sample, scheduler.vary)
         self.last = move
         for note in move.effect.notes:
-            remarks = self.start.remarks
-            (remarks.gaps if kind_of(note) is NoteKind.SAMPLED else remarks.fixed).add(note)
+            notes = self.config.notes
+            (notes.gaps if kind_of(note) is NoteKind.SAMPLED else notes.assumptions).add(note)
         if self.taken is not None:
             self.moves.append(move)
         return self._step(local, move.after, replies_of(move), given.event)
@@ -144,10 +144,10 @@ class ServerView:
 
     is_up, is_done, result = True, False, None
 
-    def __init__(self, states: ServerStates, local: ServerLocal) -> None:
-        self._states, self._local = states, local
-        self._state = local.state or states.initial
-        self.name, self.tasks = states.start.name, local.tasks
+    def __init__(self, cache: ServerCache, local: ServerLocal) -> None:
+        self._cache, self._local = cache, local
+        self._state = local.state or cache.initial
+        self.name, self.tasks = cache.config.name, local.tasks
 
     def happysim_local(self) -> LocalState:
         """Return its state."""
@@ -158,7 +158,7 @@ class ServerView:
 
     def query(self, *arguments: Any, **options: Any) -> Any:
         """Run one command or statement in this state, and return its result. Nothing changes."""
-        machine = self._states.machine
+        machine = self._cache.machine
         result = copy.deepcopy(sandboxed(None, machine.query, self._state, arguments, options))
         if (log := LOG.get()) is not None:
             text = f"query({', '.join(map(repr, arguments))})"
@@ -167,7 +167,7 @@ class ServerView:
 
     def happysim_data(self) -> dict[str, Frozen] | None:
         """Return its keys or tables by name, or None if an open transaction has locked one."""
-        machine = self._states.machine
+        machine = self._cache.machine
 
         def query(*arguments: Any) -> Any:
             return sandboxed(None, machine.query, self._state, arguments, {})
@@ -182,4 +182,4 @@ class ServerView:
 
         It may be a coroutine function, and may use any driver. What it writes is discarded.
         """
-        return sandboxed(None, self._states.start.main, self._state, function, arguments)
+        return sandboxed(None, self._cache.config.main, self._state, function, arguments)

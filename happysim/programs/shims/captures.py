@@ -70,7 +70,7 @@ def _is_called_by_author() -> bool:
 
 def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
     """Log `record`, unless the run is discarded, or is a replay that captures no logs."""
-    if around.loop.refused or around.loop.is_over:  # Its threads end by an exception of ours.
+    if around.loop.aborted_by or around.loop.is_over:  # Its threads end by an exception of ours.
         return
     error = record.exc_info and record.exc_info[1]
     if error and record.levelno >= logging.ERROR and logger.name != "asyncio":

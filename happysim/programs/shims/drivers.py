@@ -86,7 +86,7 @@ _importing = _Importing()
 def _guarded_loop() -> Any:
     """Return the loop of the program that this thread runs, unless it may use the network."""
     around: Any = here.sandbox or _importing.around
-    is_guarded = type(around) is Around and "network" not in around.loop.start.allows
+    is_guarded = type(around) is Around and "network" not in around.loop.config.allows
     return around.loop if is_guarded else None
 
 
@@ -97,8 +97,8 @@ def _served_loop() -> Any:
 
 
 def _reject(loop: Any, call: str) -> None:
-    if isinstance(loop.refused, StartAgain):  # The next run would not repeat an import.
-        loop.refused = None
+    if isinstance(loop.aborted_by, StartAgain):  # The next run would not repeat an import.
+        loop.aborted_by = None
     loop.reject(f"uses the real network through {call}", _INSTEAD)
 
 

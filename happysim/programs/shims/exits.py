@@ -30,7 +30,7 @@ def _register(around: Around, real: Any, function: Any, /, *args: Any, **how: An
         return real(function, *args, **how)
     around.loop.note(
         assumption(
-            f"the atexit functions of program {around.loop.start.name} were not run", "no atexit"
+            f"the atexit functions of program {around.loop.config.name} were not run", "no atexit"
         )
     )
     return function
@@ -39,7 +39,7 @@ def _register(around: Around, real: Any, function: Any, /, *args: Any, **how: An
 def _new_finalizer(around: Around, real: Any, finalizer: Any, /, *args: Any, **how: Any) -> None:
     # The first one registers the exit function that serves all of them.
     real(finalizer, *args, **how)
-    if not is_aside() and "network" not in around.loop.start.allows:
+    if not is_aside() and "network" not in around.loop.config.allows:
         entry = finalizer._registry[finalizer]
         entry.func = _Callback(around, entry.func)
 

@@ -84,7 +84,7 @@ def _certificates(around: Around, real: Any) -> str:
 
 
 def _package_version(around: Around, real: Any, *args: Any, **how: Any) -> Any:
-    is_known = around.loop.start.servers and args == ("redis",)
+    is_known = around.loop.config.servers and args == ("redis",)
     return (is_known and server_link.driver_version("redis")) or real(*args, **how)
 
 

@@ -12,7 +12,7 @@ from functools import cache
 from types import CodeType
 from typing import Any
 
-from happysim.programs.blame import ACCIDENTS, is_accident, is_ours, rejection
+from happysim.programs.blame import INTERNAL_ERROR_TYPES, is_internal_error, is_ours, rejection
 from happysim.sandbox.intercept import here
 
 # Python reserves the others for debuggers, coverage, profilers and optimizers.
@@ -21,8 +21,8 @@ _TOOL_IDS = (4, 3)
 
 def reject_if_accident(loop: Any, error: BaseException) -> None:
     """Make the step of `loop` end in a `ProgramError` if `error` is a bug of a shim."""
-    if loop.refused is None and not loop.is_over and is_accident(error):
-        loop.refused = rejection(loop.start.name, error)
+    if loop.aborted_by is None and not loop.is_over and is_internal_error(error):
+        loop.aborted_by = rejection(loop.config.name, error)
 
 
 @cache
@@ -37,7 +37,7 @@ def watch_accidents() -> None:
 
 
 def _unwinds(code: CodeType, offset: int, error: BaseException) -> None:
-    if type(error) in ACCIDENTS and is_ours(code):
+    if type(error) in INTERNAL_ERROR_TYPES and is_ours(code):
         caller, loop = sys._getframe(1).f_back, getattr(here.sandbox, "loop", None)
         if loop is not None and caller is not None and not is_ours(caller.f_code):
             reject_if_accident(loop, error)

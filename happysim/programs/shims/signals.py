@@ -43,7 +43,7 @@ class _Handler:
                 # The program may catch it, so `leave` raises it again.
                 _RAISED[:] = [error]
                 for loop in _ENTERED:
-                    loop.refused = error
+                    loop.aborted_by = error
             if not is_swapping:
                 raise
 
@@ -67,7 +67,7 @@ def enter(loop: Any) -> None:
     """Record that the run of `loop` is entered."""
     _ENTERED.append(loop)
     if _RAISED:
-        loop.refused = _RAISED[0]
+        loop.aborted_by = _RAISED[0]
 
 
 def leave(loop: Any) -> None:

@@ -18,7 +18,7 @@ from happysim.programs.heap.stable_hashes import replace_identity_hash
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.executor import WORKERS
 from happysim.programs.threads.reductions import jobs_of_map, note_identity
-from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.stacks import keeping_on_stack
@@ -76,7 +76,7 @@ def _native_id(around: Around, real: Any) -> int:
     return around.pid() + around.loop.threads.number
 
 
-def _has_ended(threads: Threads, face: Any) -> bool:
+def _has_ended(threads: ThreadScheduler, face: Any) -> bool:
     return threads.of(face) is None
 
 
@@ -235,14 +235,14 @@ def _get_loop(around: Around, real: Any, policy: Any) -> Any:
         return me.event_loop
     if me is not None and me.number:
         raise RuntimeError(f"There is no current event loop in thread {me.face.name!r}.")
-    loop.is_lent = loop.start.is_plain
+    loop.is_lent = loop.config.is_plain
     return loop
 
 
 def _set_loop(around: Around, real: Any, policy: Any, loop: Any) -> None:
     me = around.loop.threads.current
     # The main thread of an async program always has its running loop.
-    if me is not None and (me.number or around.loop.start.is_plain):
+    if me is not None and (me.number or around.loop.config.is_plain):
         me.event_loop = loop
 
 

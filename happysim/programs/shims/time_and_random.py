@@ -48,8 +48,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.loop = loop
         self.locks = Locks(loop.threads)
         self.monotonic_start_ns = loop.clock.origin_ns
-        if loop.start.real_clocks is not None:
-            self.wall_start_ns = loop.start.real_clocks.wall_ns
+        if loop.config.real_clocks is not None:
+            self.wall_start_ns = loop.config.real_clocks.wall_ns
             self.has_local_zone = True
         self.folder: VirtualDisk | None = None
         self.is_replayed = False
@@ -73,15 +73,15 @@ class ProgramSandbox(VirtualSystem, Sandbox):
 
     def permit(self, reach: InterceptedCall) -> None:
         loop = self.loop
-        if reach.kind in loop.start.allows or reach.name == _SUBMIT or is_aside():
+        if reach.kind in loop.config.allows or reach.name == _SUBMIT or is_aside():
             return
-        at = place(own_caller(self.loop.start.ownership))
+        at = place(own_caller(self.loop.config.ownership))
         kind = "processes" if "multiprocessing" in map(package_of, callers()) else reach.kind
         error = DeterminismError(
-            f"program {loop.start.name} calls {reach.name}(){at and f' ({at})'}, which is not "
+            f"program {loop.config.name} calls {reach.name}(){at and f' ({at})'}, which is not "
             f"allowed: {_INSTEAD.get(reach.name) or _INSTEAD[kind]}"
         )
-        loop.refused = loop.refused or error
+        loop.aborted_by = loop.aborted_by or error
         raise error
 
     def answer(
@@ -119,7 +119,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         return self._seeded(8, self.loop.scheduler.seed())
 
     def pid(self) -> int:
-        return FIRST_PID + self.loop.start.names.index(self.loop.start.name)
+        return FIRST_PID + self.loop.config.names.index(self.loop.config.name)
 
     def below(self, outcomes: int) -> int:
         """See `VirtualSystem`."""
@@ -140,10 +140,10 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         return shake_128(b"%d %b" % (seed, drawn)).digest(length) if seed else drawn
 
     def _note_sampled(self, what: str) -> None:
-        start = self.loop.start
+        config = self.loop.config
         if not (self.loop.is_over or self.is_replayed):
-            at = place(own_caller(start.ownership))
-            start.remarks.gaps.add(sampled(f"program {start.name} {what} ({at})"))
+            at = place(own_caller(config.ownership))
+            config.notes.gaps.add(sampled(f"program {config.name} {what} ({at})"))
 
     def serial(self) -> int:
         """See `VirtualSystem`."""
@@ -158,9 +158,9 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             )
         )
         self.uniques += 1
-        drawn = f"{self.loop.start.name} {self.loop.scheduler.boots()} {self.uniques}"
+        drawn = f"{self.loop.config.name} {self.loop.scheduler.boots()} {self.uniques}"
         # Clients of a server often take a token each. Which was first should not separate states.
-        if self.loop.start.servers and (thread := self.loop.threads.number):
+        if self.loop.config.servers and (thread := self.loop.threads.number):
             self.uniques_of[thread] = count = self.uniques_of.get(thread, 0) + 1
             drawn = f"{drawn.rpartition(' ')[0]} {thread} {count}"
         return shake_128(drawn.encode()).digest(length)

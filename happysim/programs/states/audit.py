@@ -20,47 +20,47 @@ from happysim.programs.states.transition_cache import TransitionCache
 _TAIL_MAX = 24
 
 
-def confirm(states: TransitionCache, taken: Sequence[Recorded]) -> None:
+def confirm(cache: TransitionCache, taken: Sequence[Recorded]) -> None:
     """Replay the moves of a counterexample. Raises `WrongMerge` or `DeterminismError`."""
-    for way in _lives(taken):
-        last = way[-1]
+    for path in _split_at_restarts(taken):
+        last = path[-1]
         if getattr(last, "error", None) is not None:
-            states.encodings(way, last=0)
+            cache.encodings(path, last=0)
             continue
-        (encoding,) = states.encodings(way)
-        first = last.after.first_way()
+        (encoding,) = cache.encodings(path)
+        first = last.after.first_path()
         # A property has read the final state, and perhaps from another instance.
-        if encoding is not None and hashed(encoding) != last.after.name and first != way:
-            _compare(states, first, way, 1)
+        if encoding is not None and hashed(encoding) != last.after.name and first != path:
+            _compare(cache, first, path, 1)
 
 
-def _lives(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
+def _split_at_restarts(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
     """Split `taken` at restarts, and drop the moves that do not continue the run."""
-    way: list[Move] = []
+    path: list[Move] = []
     continues = True
     for move in taken:
-        if move.happened[0] == BEGIN:
-            yield from filter(None, [way])
-            way = []
-        elif not way:
-            way = move.before.first_way()
-        elif way[-1].after is not move.before or getattr(way[-1], "error", None) is not None:
+        if move.step_input[0] == BEGIN:
+            yield from filter(None, [path])
+            path = []
+        elif not path:
+            path = move.before.first_path()
+        elif path[-1].after is not move.before or getattr(path[-1], "error", None) is not None:
             continue
         elif not continues:  # Python may give a set either order, so this is a real run too.
-            yield way
-            way = move.before.first_way()
-        way.append(move)
+            yield path
+            path = move.before.first_path()
+        path.append(move)
         continues = move.continues
-    yield from filter(None, [way])
+    yield from filter(None, [path])
 
 
-def audit_merges(states: TransitionCache) -> None:
+def audit_merges(cache: TransitionCache) -> None:
     """Continue each sampled merge by both of its paths. Raises `WrongMerge` if they differ."""
-    while states.merges:
-        move = states.merges.pop(0)
-        if tail := _tail(move.after, len(states.merges)):
-            one, other = move.after.first_way(), [*move.before.first_way(), move]
-            _compare(states, [*one, *tail], [*other, *tail], len(tail))
+    while cache.merges:
+        move = cache.merges.pop(0)
+        if tail := _tail(move.after, len(cache.merges)):
+            one, other = move.after.first_path(), [*move.before.first_path(), move]
+            _compare(cache, [*one, *tail], [*other, *tail], len(tail))
 
 
 def _tail(local: LocalState, turn: int) -> list[Move]:
@@ -87,13 +87,13 @@ def _moves(branches: dict[Any, Any]) -> Iterator[Recorded]:
             waiting += each.by_answer.values()
 
 
-def _compare(states: TransitionCache, one: list[Move], other: list[Move], last: int) -> None:
+def _compare(cache: TransitionCache, one: list[Move], other: list[Move], last: int) -> None:
     """Replay two paths whose `last` states should be equal."""
-    pairs = zip(states.encodings(one, last), states.encodings(other, last), strict=True)
+    pairs = zip(cache.encodings(one, last), cache.encodings(other, last), strict=True)
     for at, (mine, theirs) in enumerate(pairs, len(one) - last + 1):
         if getattr(one[at - 1], "error", None) is not None or mine is None or theirs is None:
             return
         if mine != theirs:
-            if states.is_stable(one[:at], mine):
-                raise states.divergence(first_difference(mine, theirs))
+            if cache.is_stable(one[:at], mine):
+                raise cache.divergence(first_difference(mine, theirs))
             return

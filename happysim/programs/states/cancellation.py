@@ -13,11 +13,11 @@ from happysim.programs.tasks import BY_USER, PRIVATELY, Task
 from happysim.sandbox.ownership import Owner
 
 
-def cancellable(tasks: list[Any], main: asyncio.Future[Any], start: ProgramConfig) -> list[Task]:
+def cancellable(tasks: list[Any], main: asyncio.Future[Any], config: ProgramConfig) -> list[Task]:
     """Return those of `tasks` that have started and may be cancelled."""
     waiting = (each for each in tasks if type(each) is Task and _is_suspended(each))
     own = (each for each in waiting if each is not main and each.get_loop() is main.get_loop())
-    return [each for each in own if _is_target(each, start)]
+    return [each for each in own if _is_target(each, config)]
 
 
 def cancel_text(task: Task) -> str:
@@ -38,17 +38,17 @@ def _function_name(task: Task) -> str:
     return str(getattr(task.get_coro(), "__name__", ""))
 
 
-def _is_target(task: Task, start: ProgramConfig) -> bool:
-    if start.cancellable:
+def _is_target(task: Task, config: ProgramConfig) -> bool:
+    if config.cancellable:
         qualified = getattr(task.get_coro(), "__qualname__", "")
-        return not {task.given_name, _function_name(task), qualified}.isdisjoint(start.cancellable)
-    if start.is_app:
+        return not {task.given_name, _function_name(task), qualified}.isdisjoint(config.cancellable)
+    if config.is_app:
         return task.given_name == "request" and is_shown(task)
     if task.creator in (BY_USER, PRIVATELY):
         return task.creator == BY_USER
     # A server or a task group runs the user's coroutine. A library's own task may only call it.
     for frame in reversed(frames_of(task)):
-        if start.ownership.of_frame(frame) is Owner.USER:
+        if config.ownership.of_frame(frame) is Owner.USER:
             return True
         if is_followed(package_of(frame)):
             return False

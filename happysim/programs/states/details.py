@@ -40,7 +40,7 @@ def details_of(loop: Any) -> Details:
 
 def with_waits(at: str, loop: Any, locks: Locks) -> Place:
     """Add the await chains of the blocked tasks and threads, and the logged errors, to `at`."""
-    ownership = loop.start.ownership
+    ownership = loop.config.ownership
     tasks = [each for each in loop.tasks if isinstance(each, asyncio.Task) and not each.done()]
     stacks = [_task_stack(each, ownership) for each in tasks]
     threads = [each for each in paused(loop.threads) if not each.is_idle]

@@ -59,20 +59,20 @@ _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
 
 
 class Instance:
-    """One run of a program. Its code runs only inside `with running:`."""
+    """One run of a program. Its code runs only inside `with instance:`."""
 
     def __init__(self, isolation: Isolation, patience: int = 200) -> None:
         """It pauses after `patience` turns without input, as it may be polling for an event."""
         self.patience, self.is_polling = patience, False
         lead_libraries()
         signals.wrap_handlers()
-        self.isolation, self.start = isolation, isolation.start
-        self.loop = ProgramLoop(self.start)
+        self.isolation, self.config = isolation, isolation.config
+        self.loop = ProgramLoop(self.config)
         if "when" in isolation.reachable.words:  # as in `timeout.reschedule(timeout.when() + 1)`
             self.loop.clock.keep_time()
         if "Task" in isolation.reachable.words:
             self.loop.watch_other_tasks()
-        self.loop.lists_tasks = "all_tasks" in isolation.reachable.words or self.start.is_plain
+        self.loop.lists_tasks = "all_tasks" in isolation.reachable.words or self.config.is_plain
         self.loop.words = isolation.reachable.words
         self.loop.keeps_workers = bool(
             isolation.thread_locals or not TELLS_WORKERS_APART.isdisjoint(isolation.reachable.words)
@@ -155,7 +155,7 @@ class Instance:
         if self.loop.is_entered:
             self.loop.create_task(generator.aclose())
 
-    def given_to_loop(self) -> list[Any]:
+    def stored_on_loop(self) -> list[Any]:
         """Return the objects that the program has stored on its loop."""
         loop = self.loop
         found: list[Any] = [
@@ -183,7 +183,7 @@ class Instance:
         self,
         kind: str,
         what: Any,
-        may_ring: bool | None,
+        may_fire: bool | None,
         may_arrive: bool | None,
         scheduler: Scheduler,
         may_cancel: bool = False,
@@ -196,23 +196,23 @@ class Instance:
         """
         loop, network, self.mark = self.loop, self.loop.network, None
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
-        loop.may_ring, loop.may_arrive = bool(may_ring), bool(may_arrive)
+        loop.may_fire, loop.may_arrive = bool(may_fire), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}
         self.sandbox.records, self.sandbox.wide_draws = [], 0
         self.has_turned = kind not in (PACKET, DUE)
         try:
             self._deliver(kind, what)
-            self._run(may_ring is not None, may_arrive is not None, may_cancel)
+            self._run(may_fire is not None, may_arrive is not None, may_cancel)
             if loop.threads.all:
                 self._after_threads()
         except SystemExit as error:
             self.has_exited = True
             if error.code:
                 loop.failure = error
-        if loop.refused is not None:
-            if type(loop.refused) is NeedsThread:
+        if loop.aborted_by is not None:
+            if type(loop.aborted_by) is NeedsThread:
                 self.isolation.needs_thread = True
-            raise loop.refused
+            raise loop.aborted_by
         if loop.by_delay and not self.is_busy:
             loop.rest()
 
@@ -228,7 +228,7 @@ class Instance:
             loop.between_turns(loop.network.receive, what)
             loop.threads.refresh()
             # A server's reply may arrive at any moment, so its thread need not wait once more.
-            if what.end.server in self.start.servers and last + 1 in loop.pending:
+            if what.end.server in self.config.servers and last + 1 in loop.pending:
                 self.has_turned = loop.happen(last + 1)
         elif kind == DUE:
             self.has_turned = loop.happen(what)
@@ -242,37 +242,39 @@ class Instance:
                 loop.turn()
 
     def _begin(self, disk: Disk) -> None:
-        start, loop, reachable = self.start, self.loop, self.isolation.reachable
-        if start.folder:
+        config, loop, reachable = self.config, self.loop, self.isolation.reachable
+        if config.folder:
             self.sandbox.folder = sandboxed(None, VirtualDisk, loop, disk)
         server_link.prepare(self.sandbox)
         for fixture in reachable.captures:
             take_over(self.sandbox, fixture)
-        has_real_clock = start.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
+        has_real_clock = config.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
         if has_real_clock or self.isolation.holds_times:
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
         context = self.isolation.context.copy()
         body: Callable[[], None] = loop.serve
-        if start.is_plain:
+        if config.is_plain:
             self.main = loop.create_future()
             body = partial(context.run, run_main, loop, self.main, self.isolation.arguments)
         else:
-            coroutine = start.main(*self.isolation.arguments)
-            self.main = loop.create_task(coroutine, name=start.name, context=context)
-        if start.is_plain or start.preemptions or self.isolation.needs_thread:
+            coroutine = config.main(*self.isolation.arguments)
+            self.main = loop.create_task(coroutine, name=config.name, context=context)
+        if config.is_plain or config.preemptions or self.isolation.needs_thread:
             loop.threads.start_main(body, self.isolation.thread_locals)
 
-    def _run(self, rings: bool, arrives: bool, cancels: bool) -> None:
+    def _run(self, fires: bool, arrives: bool, cancels: bool) -> None:
         loop = self.loop
         self.is_polling = False
         for turns in range(TURNS_MAX):
-            if not loop.has_work or self.main.done() or loop.refused or loop.failure:
+            if not loop.has_work or self.main.done() or loop.aborted_by or loop.failure:
                 return
-            if (rings and loop.may_ring) or (arrives and loop.may_arrive and not loop.has_rung):
+            if (fires and loop.may_fire) or (
+                arrives and loop.may_arrive and not loop.has_fired_timer
+            ):
                 return
             if cancels and self.has_turned and self.cancellable():
                 return
-            if turns == self.patience and not (rings and arrives):
+            if turns == self.patience and not (fires and arrives):
                 self.is_polling = True
                 return
             self.has_turned = True
@@ -288,7 +290,7 @@ class Instance:
             return
         busy: Any = next((each for each in loop.tasks if _is_busy(each)), self.main)
         raise ProgramError(
-            f"program {self.start.name} is busy-waiting ({place(own_frame(busy))}): its event "
+            f"program {self.config.name} is busy-waiting ({place(own_frame(busy))}): its event "
             f"loop ran {TURNS_MAX:,} iterations without waiting for a timer or I/O; sleep for a "
             "positive time between polls"
         )
@@ -307,7 +309,7 @@ class Instance:
         loop = self.loop
         if loop.left or loop.is_blocked or self.main.done():
             return []
-        return cancellable(loop.tasks, self.main, self.start)
+        return cancellable(loop.tasks, self.main, self.config)
 
     @property
     def is_busy(self) -> bool:
@@ -328,7 +330,7 @@ class Instance:
         loop = self.loop
         left = [each for each in loop.threads.all if each.number and not each.face.daemon]
         left = [each for each in left if not each.is_idle]
-        if not left or self.start.is_plain:
+        if not left or self.config.is_plain:
             return False
         workers = getattr(vars(loop)["_default_executor"], "_threads", ())
         jobs = [each for each in left if each.face in workers]
@@ -339,7 +341,7 @@ class Instance:
             return True
         loop.note(
             assumption(
-                f"program {self.start.name} ended while one of its threads was still waiting",
+                f"program {self.config.name} ended while one of its threads was still waiting",
                 "a thread may outlive its program",
             )
         )
@@ -349,16 +351,16 @@ class Instance:
         """Return the program's exception with its location, if any. Also drops finished tasks."""
         loop, main = self.loop, self.main
         ended = [*filter(asyncio.Future.done, loop.tasks)]
-        # Not the tasks themselves, because `_hear_of` counts the references to them.
+        # Not the tasks themselves, because `_report_unretrieved` counts the references to them.
         names = {id(each._exception): name_of(each) for each in ended}
         if ended or self.failed:
             loop.tasks = [*filterfalse(asyncio.Future.done, loop.tasks)]
-            self._hear_of(ended)
+            self._report_unretrieved(ended)
         error = loop.failure
         if loop.threads.failed and self.is_done:
             error = error or loop.threads.failed[0]._exception
         for future in loop.threads.unread if self.is_done else ():
-            what = f"program {self.start.name} raised {type(future._exception).__name__}"
+            what = f"program {self.config.name} raised {type(future._exception).__name__}"
             loop.note(Note(NoteKind.UNHANDLED, f"{what} in a job whose future was never read"))
         if main.cancelled():
             if not self.was_cancelled:
@@ -370,9 +372,9 @@ class Instance:
                 loop.note(Note(NoteKind.PYTEST_OUTCOME, text, detail=(how, str(raised))))
             else:
                 error = error or raised
-        return None if error is None else self._placed(error, names.get(id(error), ""))
+        return None if error is None else self._with_location(error, names.get(id(error), ""))
 
-    def _hear_of(self, ended: list[Any]) -> None:
+    def _report_unretrieved(self, ended: list[Any]) -> None:
         ended[:0] = self.failed
         self.failed.clear()
         while ended:
@@ -392,12 +394,12 @@ class Instance:
     def unawaited(self) -> Exception | None:
         """Return the failed assertion of a task that is never awaited, for use at quiescence."""
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
-        return next((self._placed(each) for each in errors if is_assertion(each)), None)
+        return next((self._with_location(each) for each in errors if is_assertion(each)), None)
 
-    def _placed(self, error: BaseException, task: str = "") -> Exception:
+    def _with_location(self, error: BaseException, task: str = "") -> Exception:
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
             error = error.exceptions[0]
-        at, name = place_of_error(error, self.start.ownership), self.start.name
+        at, name = place_of_error(error, self.config.ownership), self.config.name
         if _is_from_nested_run(error):
             raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
         at = with_traceback(at or "in no line of its own", error, self.loop, task)
@@ -414,7 +416,7 @@ class Instance:
         loop.is_over, loop.scheduler = True, UNSCHEDULED
         loop.note, loop.yields = lambda text: None, False
         FINALIZERS.watch(self)
-        guard = nullcontext() if "network" in self.start.allows else FINALIZERS.discarding()
+        guard = nullcontext() if "network" in self.config.allows else FINALIZERS.discarding()
         with warnings.catch_warnings(action="ignore"), guard:
             self._cancel_all()
             frames = [frame for each in loop.threads.all for frame in each.strand.frames()]

@@ -23,9 +23,9 @@ class InstancePool:
         self._states: dict[Instance, LocalState] = {}
         self._runs: dict[LocalState, list[Instance]] = {}
 
-    def keep(self, local: LocalState, running: Instance) -> None:
-        self._states[running] = local
-        self._runs.setdefault(local, []).append(running)
+    def keep(self, local: LocalState, instance: Instance) -> None:
+        self._states[instance] = local
+        self._runs.setdefault(local, []).append(instance)
         self.close(self.most)
 
     def take(self, local: LocalState) -> Instance | None:
@@ -44,22 +44,22 @@ class InstancePool:
 
     def nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
         """Return an instance, or None for a new one, and the moves that bring it to `local`."""
-        if running := self.take(local):
-            return running, []
+        if instance := self.take(local):
+            return instance, []
         onward: dict[LocalState, Move] = {}
         waiting, runs = [local], self._runs
         for state in waiting:
-            for move in state.moves_here:
+            for move in state.incoming:
                 before = move.before
                 if before in runs:
-                    way = [move]
-                    while way[-1].after is not local:
-                        way.append(onward[way[-1].after])
-                    return self.take(before), way
+                    path = [move]
+                    while path[-1].after is not local:
+                        path.append(onward[path[-1].after])
+                    return self.take(before), path
                 if before not in onward and len(waiting) < _LOOKED_AT_MAX:
                     onward[before] = move
                     waiting.append(before)
-        return None, local.first_way()
+        return None, local.first_path()
 
     def close(self, but: int = 0) -> None:
         while len(self._states) > but:

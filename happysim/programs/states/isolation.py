@@ -73,22 +73,22 @@ class Changed(dict[Place, Held]):
 class Isolation:
     """The state with which each run of one program begins."""
 
-    def __init__(self, start: ProgramConfig) -> None:
-        self.start, self.context = start, copy_context()
+    def __init__(self, config: ProgramConfig) -> None:
+        self.config, self.context = config, copy_context()
         # A list, so that a run can have its own copies of them.
-        self.arguments = list(start.arguments)
+        self.arguments = list(config.arguments)
         roots = {
-            getattr(start.target, "__name__", "app"): start.target,
+            getattr(config.target, "__name__", "app"): config.target,
             "arguments": self.arguments,
             "patches": tuple(patched_in()),
         }
         repeatable.install()
-        hidden_mocks.reveal_all(start.ownership)
+        hidden_mocks.reveal_all(config.ownership)
         # Why an import cannot be checked. The module may have caught this error.
         self.rejection: ProgramError | None = None
         late_imports.preparing.append(self)
         try:
-            self.reachable = Reachable({} if "state" in start.allows else roots, start.ownership)
+            self.reachable = Reachable({} if "state" in config.allows else roots, config.ownership)
         finally:
             late_imports.preparing.pop()
         # Whether a run has found that its event loop needs a thread of its own.
@@ -105,15 +105,15 @@ class Isolation:
         self._marks: dict[int, tuple[Any, Any]] = {}
         # Whether the program begins with times that were converted to its clock.
         self.holds_times, self._classes_seen = False, 0
-        self._survey()
+        self._analyze()
         _ALIVE.add(self)
         # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
         kinds = self.reachable.classes if self.reachable.makes_sets else []
-        own = [each for each in kinds if start.ownership.of_module(each.__module__) is Owner.USER]
+        own = [each for each in kinds if config.ownership.of_module(each.__module__) is Owner.USER]
         if unstable := [*filter(stable_hashes.is_unstable, own + orm.kept_in_sets())]:
             self.stabilize(unstable)
 
-    def _survey(self) -> None:
+    def _analyze(self) -> None:
         """Derive all that depends on the reachable objects, while no run's changes are in force."""
         found = self.reachable
         real = self._convert_real_times()
@@ -129,7 +129,7 @@ class Isolation:
             for each in found.hiding
             if type(each) is not CACHED or is_followed(each.__module__)
         ]
-        self._originals = Originals(found.objects, self.start.name)
+        self._originals = Originals(found.objects, self.config.name)
         self._copied = {id(each): each for each in hiding if can_copy(each)}
         copied = {*self._copied, *self._originals.ids}
         if self.reads_sys_modules:  # as after `from sys import modules`
@@ -172,19 +172,19 @@ class Isolation:
 
         Return the real content of the places that hold such times.
         """
-        start, found = self.start, self.reachable
-        has_clock = start.servers or not _OF_TIME.isdisjoint(found.all_words)
-        if start.real_clocks is not None or not has_clock:
+        config, found = self.config, self.reachable
+        has_clock = config.servers or not _OF_TIME.isdisjoint(found.all_words)
+        if config.real_clocks is not None or not has_clock:
             return {}
-        times = RealTimes(found.all_words, monotonic_start_ns(start))
+        times = RealTimes(found.all_words, monotonic_start_ns(config))
         real = times.convert(found.places)
         self.holds_times |= bool(times.names) and not self._has_stepped  # Steps must replay alike.
-        start.remarks.fixed.update(times.notes(found.classes[self._classes_seen :]))
+        config.notes.assumptions.update(times.notes(found.classes[self._classes_seen :]))
         self._classes_seen = len(found.classes)
         return real
 
     def _is_library_cache(self, value: Any) -> bool:
-        ownership = self.start.ownership
+        ownership = self.config.ownership
         return type(value) is CACHED and ownership.of_module(value.__module__) is Owner.LIBRARY
 
     def _first_mark(self, value: Any) -> Any:
@@ -192,8 +192,8 @@ class Isolation:
         try:
             return _mark(value, self.reachable.names)
         except Exception:  # `Opaque`, or what an object in C raises when it is pickled
-            remarks = self.start.remarks
-            remarks.fixed.add(f"{name} that cannot be hashed, was assumed not to change")
+            notes = self.config.notes
+            notes.assumptions.add(f"{name} that cannot be hashed, was assumed not to change")
             return None
 
     def fresh(self) -> Changed:
@@ -262,7 +262,7 @@ class Isolation:
     def lacks(self, module: ModuleType) -> bool:
         """Return whether the globals of `module` still have to be isolated."""
         is_new = type(module) is ModuleType and id(module) not in self.reachable.names
-        return is_new and is_followed(module.__name__) and "state" not in self.start.allows
+        return is_new and is_followed(module.__name__) and "state" not in self.config.allows
 
     def stabilize(self, kinds: list[type]) -> None:
         """Give stable hashes to the objects of `kinds`. That makes all paused runs useless."""
@@ -315,7 +315,7 @@ class Isolation:
             self.reachable.words = words
         if moved or len(self.reachable.names) > count:
             self.version += 1
-            self._survey()
+            self._analyze()
         for place, held in now.items():
             place.write(held)
 
@@ -333,8 +333,10 @@ class Isolation:
         for cache, first in self._caches:
             if cache.cache_info() != first:
                 package = cache.__module__.partition(".")[0]
-                self.start.remarks.fixed.add(f"some caches of {package} were shared by all runs")
-        cannot = f"program {self.start.name} cannot be isolated"
+                self.config.notes.assumptions.add(
+                    f"some caches of {package} were shared by all runs"
+                )
+        cannot = f"program {self.config.name} cannot be isolated"
         are_locks_same = [*map(call, self._lock_readers)] == self._lock_states
         for value, mark in self._other_marks if are_locks_same else self._marks.values():
             if _has_changed(value, mark, self.reachable.names):

@@ -169,17 +169,17 @@ class _Sys(ModuleType):
 
 
 def _outside(load: Callable[[], Any], name: str) -> Any:
-    around: Any = here.sandbox
-    running = events._get_running_loop()
+    sandbox: Any = here.sandbox
+    loop = events._get_running_loop()
     # It is not raised here, because a library could cache the failure of its import.
-    around.loop.refused = around.loop.refused or StartAgain()
+    sandbox.loop.aborted_by = sandbox.loop.aborted_by or StartAgain()
     events._set_running_loop(None)
     _BOOTSTRAP.update(_REAL)
     try:
         return sandboxed(None, _entered[-1].extend, load, name)
     finally:
         _BOOTSTRAP.update(_HOOKS)
-        events._set_running_loop(running)
+        events._set_running_loop(loop)
 
 
 _HOOKS = {"_load_unlocked": _load, "_gcd_import": _import_module}

@@ -15,7 +15,7 @@ from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.local_state import LocalState, Move, stuck
+from happysim.programs.states.local_state import LocalState, Move, deadlock_of
 from happysim.programs.states.questions import Answer
 from happysim.programs.states.replay import Diverged, Recorded, Step, happen, recorder, replay
 from happysim.programs.states.strands import waiter_of
@@ -29,7 +29,7 @@ from happysim.sandbox.watchdog import end_if_late
 _INSTANCES_MAX = 3
 
 
-class _States(Protocol):
+class _Cache(Protocol):
     """What is needed here of `TransitionCache`."""
 
     known: dict[str, LocalState]
@@ -38,7 +38,7 @@ class _States(Protocol):
     @property
     def isolation(self) -> Isolation: ...
     def divergence(self, how: str) -> HappysimError: ...
-    def encoding(self, running: Instance) -> bytes | None: ...
+    def encoding(self, instance: Instance) -> bytes | None: ...
 
 
 class LiveLocal(LocalState):
@@ -50,15 +50,15 @@ class LiveLocal(LocalState):
     def __init__(self, name: str, steps: LiveSteps) -> None:
         super().__init__(name)
         self._steps = steps
-        del vars(self)["stuck"]
+        del vars(self)["deadlock"]
 
     @cached_property
-    def stuck(self) -> Exception | None:  # type: ignore[override]
+    def deadlock(self) -> Exception | None:  # type: ignore[override]
         """Computed on demand, because it takes the stacks of all threads and tasks."""
         if not self.is_up or self.is_busy or self.pending:
             return None
-        running = self._steps.shown(self)
-        found: Exception | None = running.look(sandboxed, None, stuck, running)
+        instance = self._steps.shown(self)
+        found: Exception | None = instance.look(sandboxed, None, deadlock_of, instance)
         return found
 
 
@@ -69,8 +69,8 @@ class LiveSteps:
     get one. `LocalState.tasks` is filled only with `shows_tasks`.
     """
 
-    def __init__(self, states: _States, stabilizes: bool, shows_tasks: bool) -> None:
-        self._states, self._stabilizes, self._shows_tasks = states, stabilizes, shows_tasks
+    def __init__(self, cache: _Cache, stabilizes: bool, shows_tasks: bool) -> None:
+        self._cache, self._stabilizes, self._shows_tasks = cache, stabilizes, shows_tasks
         self._instances: dict[LocalState, Instance] = {}
         self._names: list[str] = []
 
@@ -80,129 +80,138 @@ class LiveSteps:
         made.disk = down.disk
         return made
 
-    def step(self, local: LocalState, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
+    def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
         """See `TransitionCache.step`."""
         end_if_late()
         answers: list[Answer] = []
         while True:
             try:
-                return sandboxed(None, self._attempt, local, happened, answers, scheduler)
+                return sandboxed(None, self._attempt, local, step_input, answers, scheduler)
             except StartAgain:
                 continue
             except Diverged as error:
-                raise self._states.divergence(str(error)) from None
+                raise self._cache.divergence(str(error)) from None
 
     def shown(self, local: LocalState) -> Instance:
         """See `TransitionCache.shown`."""
         while local not in self._instances:
-            running, way = self._nearest(local)
+            instance, path = self._nearest(local)
             try:
-                with running:
-                    replay(running, way)
+                with instance:
+                    replay(instance, path)
             except (StartAgain, Diverged) as error:
-                _close(running)
+                _close(instance)
                 if type(error) is Diverged:
-                    raise self._states.divergence(str(error)) from None
+                    raise self._cache.divergence(str(error)) from None
             else:
-                self._keep(local, running)
+                self._keep(local, instance)
         return self._instances[local]
 
     def close(self) -> None:
         """Discard the instances and the states."""
         for name in self._names:
-            del self._states.known[name]
+            del self._cache.known[name]
         while self._instances:
             _close(self._instances.popitem()[1])
 
     def _nearest(self, local: LocalState) -> tuple[Instance, list[Move]]:
         """Take the latest instance on the path to `local`, and return the rest of that path."""
-        way = []
-        while local not in self._instances and local.moves_here:
-            way.append(local.moves_here[0])
-            local = way[-1].before
-        return self._instances.pop(local, None) or Instance(self._states.isolation), way[::-1]
+        path = []
+        while local not in self._instances and local.incoming:
+            path.append(local.incoming[0])
+            local = path[-1].before
+        return self._instances.pop(local, None) or Instance(self._cache.isolation), path[::-1]
 
-    def _keep(self, local: LocalState, running: Instance) -> None:
-        self._instances[local] = running
+    def _keep(self, local: LocalState, instance: Instance) -> None:
+        self._instances[local] = instance
         if len(self._instances) > _INSTANCES_MAX:
             _close(self._instances.pop(next(iter(self._instances))))
 
     def _attempt(
-        self, local: LocalState, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+        self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
-        running, way = self._nearest(local)
+        instance, path = self._nearest(local)
         step = None
-        with running:
+        with instance:
             try:
-                replay(running, way)
-                keys, scheduler = running.keys, recorder(running, answers, live)
+                replay(instance, path)
+                keys, scheduler = instance.keys, recorder(instance, answers, live)
                 try:
-                    error = happen(running, happened, scheduler)
+                    error = happen(instance, step_input, scheduler)
                 finally:
                     answers[:] = scheduler.answers
-                sandboxed(None, self._states.isolation.check)
+                sandboxed(None, self._cache.isolation.check)
                 if error is not None:
-                    move = Recorded(local, local, happened, tuple(answers), [], {})
+                    move = Recorded(local, local, step_input, tuple(answers), [], {})
                     return Step(local, move, error=error)
-                step = sandboxed(None, self._arrive, running, keys, local, happened, answers)
+                step = sandboxed(None, self._record, instance, keys, local, step_input, answers)
             finally:
                 if step is None:
-                    running.close()
-        self._keep(step.after, running)
+                    instance.close()
+        self._keep(step.after, instance)
         return step
 
-    def _arrive(
+    def _record(
         self,
-        running: Instance,
+        instance: Instance,
         keys: list[int],
         before: Any,
-        happened: tuple[Any, ...],
+        step_input: tuple[Any, ...],
         answers: list[Answer],
     ) -> Step:
-        """Return the step that `running` has just taken. It had `keys` pending before."""
-        states, count = self._states, len(self._names) + 1
-        if self._stabilizes and running.has_turned and not count & (count - 1):
-            states.encoding(running)
-        states.live_count += 1
-        after = LiveLocal(f"live {states.live_count}", self)
-        self._fill(after, running)
+        """Return the step that `instance` has just taken. It had `keys` pending before."""
+        cache, count = self._cache, len(self._names) + 1
+        if self._stabilizes and instance.has_turned and not count & (count - 1):
+            cache.encoding(instance)
+        cache.live_count += 1
+        after = LiveLocal(f"live {cache.live_count}", self)
+        self._fill(after, instance)
         places = {key: at for at, key in enumerate(keys)}
-        origins = tuple([places.get(key, -1) for key in running.keys])
+        origins = tuple([places.get(key, -1) for key in instance.keys])
         after.waiters = tuple(
             [
-                before.waiters[at] if at >= 0 else waiter_of(running.loop, key)
-                for at, key in zip(origins, running.keys, strict=True)
+                before.waiters[at] if at >= 0 else waiter_of(instance.loop, key)
+                for at, key in zip(origins, instance.keys, strict=True)
             ]
         )
-        move = Recorded(before, after, happened, tuple(answers), [*range(len(origins))], {})
-        move.sent, move.records = (*running.loop.network.sent,), (*running.sandbox.records,)
-        after.moves_here.append(move)
-        states.known[after.name] = after
+        move = Recorded(before, after, step_input, tuple(answers), [*range(len(origins))], {})
+        move.sent, move.records = (*instance.loop.network.sent,), (*instance.sandbox.records,)
+        after.incoming.append(move)
+        cache.known[after.name] = after
         self._names.append(after.name)
-        return Step(after, move, origins, move.sent, move.records, None, running.is_polling)
+        return Step(after, move, origins, move.sent, move.records, None, instance.is_polling)
 
-    def _fill(self, local: LocalState, running: Instance) -> None:
+    def _fill(self, local: LocalState, instance: Instance) -> None:
         """Set the fields of `local` that the scheduler reads, as `Fingerprinter.fill` does."""
-        loop, around, start, keys = running.loop, running.sandbox, running.start, running.keys
-        local.is_done, local.calls = running.is_done, tuple(sorted(around.calls))
-        local.disk = () if around.folder is None else around.folder.disk()
+        loop, sandbox, config, keys = (
+            instance.loop,
+            instance.sandbox,
+            instance.config,
+            instance.keys,
+        )
+        local.is_done, local.calls = instance.is_done, tuple(sorted(sandbox.calls))
+        local.disk = () if sandbox.folder is None else sandbox.folder.disk()
         if local.is_done:
             return
-        local.is_up, local.is_busy, local.has_rung = True, running.is_busy, loop.has_rung
+        local.is_up, local.is_busy, local.has_fired_timer = (
+            True,
+            instance.is_busy,
+            loop.has_fired_timer,
+        )
         local.keys = tuple(range(len(keys)))
         local.pending = tuple([loop.pending[key][0] for key in keys])
         local.twins = tuple(twins(loop, keys)) if loop.threads.all else ()
         local.ends = {end: len(sock.buffer) for end, sock in loop.network.ends.items()}
         local.ports = frozenset(loop.network.bound)
-        if start.servers or start.faults.pauses:
+        if config.servers or config.faults.pauses:
             local.waits = waits_of(loop, keys)
         if self._shows_tasks:
             local.tasks = (*task_texts(loop.tasks), *thread_texts(loop.threads))
-        if start.cancels and (running.has_turned or not local.is_busy):
-            tasks = running.cancellable()
+        if config.cancels and (instance.has_turned or not local.is_busy):
+            tasks = instance.cancellable()
             local.cancellable = tuple((cancel_text(each), each._happysim_number) for each in tasks)
 
 
-def _close(running: Instance) -> None:
-    with running:
-        running.close()
+def _close(instance: Instance) -> None:
+    with instance:
+        instance.close()

@@ -70,7 +70,7 @@ class Move(NamedTuple):
 
     before: LocalState
     after: LocalState
-    happened: tuple[Any, ...]
+    step_input: tuple[Any, ...]
     answers: tuple[tuple[Any, Any], ...]
     order: list[int]
     numbering: Numbering
@@ -78,9 +78,9 @@ class Move(NamedTuple):
 
 @dataclass(eq=False)
 class LocalState:
-    """A local state. Runs in it may differ in their `accidents`, such as the order of a set.
+    """A local state. Runs in it may differ in their `incidentals`, such as the order of a set.
 
-    The accidents of the first path to it are canonical, and `moves_here` are the moves that
+    The accidents of the first path to it are canonical, and `incoming` are the moves that
     reproduce them. `keys` identify the `pending` events, so that they can be triggered.
     """
 
@@ -88,15 +88,15 @@ class LocalState:
     is_live: ClassVar[bool] = False
 
     name: str
-    moves_here: list[Move] = field(default_factory=list, repr=False)
-    accidents: Any = None
+    incoming: list[Move] = field(default_factory=list, repr=False)
+    incidentals: Any = None
     may_pause: bool = True
     pending: tuple[Pending, ...] = ()
     keys: tuple[int, ...] = ()
     is_up: bool = False
     is_done: bool = False
     is_busy: bool = False
-    has_rung: bool = False
+    has_fired_timer: bool = False
     # The connections that are open, with the bytes that have arrived and are not read.
     ends: dict[End, int] = field(default_factory=dict)
     ports: frozenset[tuple[bool, Port]] = frozenset()
@@ -112,7 +112,7 @@ class LocalState:
     # The places in `pending` of each two threads that are alike; see `reductions.twins`.
     twins: tuple[tuple[int, int], ...] = ()
     # The error to report if no further event happens. A server may wait forever.
-    stuck: Exception | None = None
+    deadlock: Exception | None = None
     # By input: a `Step`, or the first question to the scheduler on the way to one.
     steps: dict[Any, Any] = field(default_factory=dict)
     # See `reads.py` and `shown.py`.
@@ -121,46 +121,46 @@ class LocalState:
     # For the node of several programs: its frozen tasks, its name, and the name of its disk.
     frozen: tuple[Any, str, str] | None = None
 
-    def first_way(self) -> list[Move]:
+    def first_path(self) -> list[Move]:
         """Return the moves of the first path to this state, from the program's start."""
-        way, local = [], self
-        while local.moves_here:
-            way.append(local.moves_here[0])
-            local = way[-1].before
-        return way[::-1]
+        path, local = [], self
+        while local.incoming:
+            path.append(local.incoming[0])
+            local = path[-1].before
+        return path[::-1]
 
 
 class Fingerprinter:
     """The current state of a running program. Use it inside the run, but outside its sandbox."""
 
-    def __init__(self, running: Instance, renumbers: bool) -> None:
-        self.running, self.renumbers = running, renumbers
-        loop, folder = running.loop, running.sandbox.folder
-        self.keys = sorted(running.keys, key=self._rank)
+    def __init__(self, instance: Instance, renumbers: bool) -> None:
+        self.instance, self.renumbers = instance, renumbers
+        loop, folder = instance.loop, instance.sandbox.folder
+        self.keys = sorted(instance.keys, key=self._rank)
         self.disk = () if folder is None else folder.disk()
-        changed = running.isolation.changed().items()
+        changed = instance.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
-        running.start.remarks.changed.update(path for path, _ in self.changes)
+        instance.config.notes.changed.update(path for path, _ in self.changes)
         # Set by `name`: all objects that it holds, and new numbers for its connections.
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
-        self.accidents: Any = None
+        self.incidentals: Any = None
         self._has_lost_lock, self.size_bytes = False, 0
         self._unreachable: set[End] = set()
         # The bytes that were hashed, for `first_difference`.
         self.encoding = b""
 
     def _pending(self, key: int) -> Pending:
-        return self.running.loop.pending[key][0]
+        return self.instance.loop.pending[key][0]
 
     def _rank(self, key: int) -> tuple[int, Pending]:
         """Timers that keep their order are sorted by age, and all other events by value."""
         what = self._pending(key)
-        return key if what.is_timer and not self.running.start.reorders_timers else 0, what
+        return key if what.is_timer and not self.instance.config.reorders_timers else 0, what
 
     def name(self) -> str:
         """Return a fingerprint that equivalent states share. Raises `Opaque` or `StartAgain`."""
-        return with_walk(self._name, self.running.isolation.reachable.names)
+        return with_walk(self._name, self.instance.isolation.reachable.names)
 
     def partial_name(self) -> str:
         """Return the fingerprint of all but the objects that cannot be hashed."""
@@ -169,80 +169,84 @@ class Fingerprinter:
             walk.skips_opaque = True
             return self._name(walk)
 
-        return with_walk(skipping, self.running.isolation.reachable.names)
+        return with_walk(skipping, self.instance.isolation.reachable.names)
 
     def _name(self, walk: HeapEncoder) -> str:
-        running = self.running
-        loop, around, network = running.loop, running.sandbox, running.loop.network
-        walk.all((running.main, running.has_exited, self.changes, self.disk, *logged_kinds(loop)))
-        if not running.is_done:
-            walk.all((loop.has_rung, loop.clock.parts(), around.uniques, running.was_cancelled))
+        instance = self.instance
+        loop, sandbox, network = instance.loop, instance.sandbox, instance.loop.network
+        walk.all((instance.main, instance.has_exited, self.changes, self.disk, *logged_kinds(loop)))
+        if not instance.is_done:
+            walk.all(
+                (loop.has_fired_timer, loop.clock.parts(), sandbox.uniques, instance.was_cancelled)
+            )
             walk.all((loop.threads.failed or None, loop.threads.named, *loop.threads.unread))
-            walk.all((network.gives_ports, network.late_ports, sorted(around.calls), around.seeded))
-            walk.all((around.folder and around.folder.descriptors(), around.identified))
+            walk.all(
+                (network.gives_ports, network.late_ports, sorted(sandbox.calls), sandbox.seeded)
+            )
+            walk.all((sandbox.folder and sandbox.folder.descriptors(), sandbox.identified))
             walk.add([network.bound[key] for key in sorted(network.bound, key=repr)])
-            walk.all((*running.given_to_loop(), *around.patches.parts()))
+            walk.all((*instance.stored_on_loop(), *sandbox.patches.parts()))
             walk.all(walk.in_order(kept_for(loop)))
-            if around.listeners:
-                walk.all(heard(around))
+            if sandbox.listeners:
+                walk.all(heard(sandbox))
             if loop.mail is not None:
                 walk.add(loop.mail)
-            numbering = self._tell_connections(walk) if network.ends else {}
-            keys = self._tell_pending(walk) if self.keys else []
+            numbering = self._hash_connections(walk) if network.ends else {}
+            keys = self._hash_pending(walk) if self.keys else []
             walk.add(loop._ready)
             if loop.due or loop.left or loop.by_delay or loop.is_lent:
                 joinable = [key in loop.by_delay.values() for key in keys]
                 walk.all((loop.due, loop.left, joinable, loop.is_lent))
             hash_stacks(walk, loop.threads)
-            walk.add(walk.in_order(running.failed))
+            walk.add(walk.in_order(instance.failed))
             # The tasks that are only weakly referenced.
             walk.all(walk.in_order([each for each in loop.tasks if not walk.has_visited(each)]))
             walk.finish()
-            hash_locals(walk, loop.threads, running.isolation.thread_locals)
-            hash_locks(walk, around.locks)
-            if running.start.servers:
-                self._tell_disposable(walk)
-                walk.all(sorted(around.uniques_of.items()))
-            if around.of_sqlite:  # Garbage, too, may hold a lock.
+            hash_locals(walk, loop.threads, instance.isolation.thread_locals)
+            hash_locks(walk, sandbox.locks)
+            if instance.config.servers:
+                self._hash_disposable(walk)
+                walk.all(sorted(sandbox.uniques_of.items()))
+            if sandbox.of_sqlite:  # Garbage, too, may hold a lock.
                 lost = [
                     each
-                    for each in around.of_sqlite
+                    for each in sandbox.of_sqlite
                     if each.may_lock and not walk.has_visited(each)
                 ]
                 walk.all(walk.in_order(lost))
                 self._has_lost_lock = bool(lost)
-            if "get_name" in running.isolation.reachable.words:
+            if "get_name" in instance.isolation.reachable.words:
                 walk.all([each.given_name for each in walk.kept if type(each) is Task])
-            if "cancel" in running.isolation.reachable.words:
+            if "cancel" in instance.isolation.reachable.words:
                 walk.all(cancel_messages(walk.kept))
             # Iterating over a set of tasks reveals their order of creation.
             for tasks in [each for each in walk.kept if type(each) is set] if loop.hashed else ():
                 if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
                     walk.all(tasks)
             self.keys, self.numbering = keys, numbering
-        self._note_accidents(walk)
+        self._note_incidentals(walk)
         self.encoding = walk.encoding()
         self.size_bytes = len(self.encoding)
         return hashed(self.encoding)
 
-    def _note_accidents(self, walk: HeapEncoder) -> None:
+    def _note_incidentals(self, walk: HeapEncoder) -> None:
         """Record what may differ between runs in this state, such as the order of a set."""
-        running, loop, isolation = self.running, self.running.loop, self.running.isolation
+        instance, loop, isolation = self.instance, self.instance.loop, self.instance.isolation
         walk.finish()
         if walk.orders and (kinds := unstable_in_sets(walk.kept, isolation.reachable.names)):
             isolation.stabilize(kinds)
             raise StartAgain
         self.held = walk.kept
-        self.accidents = [walk.orders, numbering_of(running.sandbox, walk.kept)]
+        self.incidentals = [walk.orders, numbering_of(instance.sandbox, walk.kept)]
         if loop.hashed:
             futures = [each for each in self.held if type(each) in (Task, Future)]
-            self.accidents += loop.hashed, [each._happysim_hash for each in futures]
-        if running.start.cancels:
+            self.incidentals += loop.hashed, [each._happysim_hash for each in futures]
+        if instance.config.cancels:
             numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
-            self.accidents += loop.made, numbers
+            self.incidentals += loop.made, numbers
 
-    def _tell_connections(self, walk: HeapEncoder) -> Numbering:
-        ends = self.running.loop.network.ends
+    def _hash_connections(self, walk: HeapEncoder) -> Numbering:
+        ends = self.instance.loop.network.ends
         clients: list[Any] = []
         servers: list[Any] = []
         for end in sorted(ends, key=lambda end: (str(end[2]), end[3:], end[:2])):
@@ -261,14 +265,14 @@ class Fingerprinter:
                 found.setdefault(sock.end.port, []).append(sock.end.number)
         return {port: old for port, old in found.items() if old != [*range(len(old))]}
 
-    def _tell_disposable(self, walk: HeapEncoder) -> None:
+    def _hash_disposable(self, walk: HeapEncoder) -> None:
         walk.finish()
-        ends = sorted(e for e in self.running.loop.network.ends.items() if e[1].is_disposable)
+        ends = sorted(e for e in self.instance.loop.network.ends.items() if e[1].is_disposable)
         self._unreachable = {end for end, sock in ends if not walk.has_visited(sock)}
         walk.all([(*end, sock) for end, sock in ends if end not in self._unreachable])
 
-    def _tell_pending(self, walk: HeapEncoder) -> list[int]:
-        pending, found = self.running.loop.pending, []
+    def _hash_pending(self, walk: HeapEncoder) -> list[int]:
+        pending, found = self.instance.loop.pending, []
         for (_, what), alike in groupby(self.keys, self._rank):
             keys = list(alike)
             if len(keys) > 1:
@@ -280,7 +284,7 @@ class Fingerprinter:
 
     def _holds_only_weakly(self) -> bool:
         weak = [each for each in self.held if issubclass(type(each), ref)]
-        names, loop = self.running.isolation.reachable.names, self.running.loop
+        names, loop = self.instance.isolation.reachable.names, self.instance.loop
         targets = (each for each in map(ref.__call__, weak) if id(each) not in names)
         doubtful = [each for each in targets if not issubclass(type(each), _NOT_MISSED)]
         if not doubtful:
@@ -293,7 +297,7 @@ class Fingerprinter:
             loop.network.bound,
             loop.network.ends,
         )
-        roots += stack_values(loop.threads), self.running.given_to_loop()
+        roots += stack_values(loop.threads), self.instance.stored_on_loop()
 
         def misses_any(walk: HeapEncoder) -> bool:
             walk.all((*roots, self.changes))
@@ -312,58 +316,65 @@ class Fingerprinter:
         if self._has_lost_lock or self._holds_only_weakly():
             return False
         iterated = gc.get_referents(*(each for each in self.held if type(each) in _FRAGILE))
-        return self.running.isolation.may_pause_in(iterated)
+        return self.instance.isolation.may_pause_in(iterated)
 
     def fill(self, local: LocalState, tasks: tuple[str, ...] | None) -> None:
         """Set the fields of the new state `local` that schedulers read. `tasks` may be given."""
-        running, loop = self.running, self.running.loop
-        local.is_done, local.disk = running.is_done, self.disk
+        instance, loop = self.instance, self.instance.loop
+        local.is_done, local.disk = instance.is_done, self.disk
         local.details = details_of(loop)
-        if loop.hashed > 1 or (self.accidents and self.accidents[0]):
+        if loop.hashed > 1 or (self.incidentals and self.incidentals[0]):
             loop.note(
                 assumption("only one iteration order was tried for sets", "one order of sets")
             )
-        local.calls = tuple(sorted(running.sandbox.calls))
+        local.calls = tuple(sorted(instance.sandbox.calls))
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:
             return
-        local.is_up, local.is_busy, local.has_rung = True, running.is_busy, loop.has_rung
-        local.keys, local.accidents = tuple(range(len(self.keys))), self.accidents
+        local.is_up, local.is_busy, local.has_fired_timer = (
+            True,
+            instance.is_busy,
+            loop.has_fired_timer,
+        )
+        local.keys, local.incidentals = tuple(range(len(self.keys))), self.incidentals
         local.pending = tuple(map(self._pending, self.keys))
         local.twins = tuple(twins(loop, self.keys)) if loop.threads.all else ()
         ends = loop.network.ends.items()
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
-        for task in () if local.is_busy else running.failed:
+        for task in () if local.is_busy else instance.failed:
             name = type(task._exception).__name__
             # It may still be awaited. If it never is, the loop reports it when the program ends.
             loop.note(
-                f"a task of program {running.start.name} raised {name}, and was not awaited at once"
+                f"a task of program {instance.config.name} raised {name}, "
+                "and was not awaited at once"
             )
         if loop.mail is not None:
             local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
-        if running.start.servers or running.start.faults.pauses:
+        if instance.config.servers or instance.config.faults.pauses:
             local.waits = waits_of(loop, self.keys)
         local.ports = frozenset(loop.network.bound)
         local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
-        if running.start.cancels and (running.has_turned or not local.is_busy):
-            targets = running.cancellable()
+        if instance.config.cancels and (instance.has_turned or not local.is_busy):
+            targets = instance.cancellable()
             local.cancellable = tuple(
                 (cancel_text(each), each._happysim_number) for each in targets
             )
         if not local.is_busy and not local.pending:
-            local.stuck = stuck(running)
+            local.deadlock = deadlock_of(instance)
 
 
-def stuck(running: Instance) -> Exception | None:
-    """Return the deadlock or failure of `running` if no further event happens, or None."""
-    start, loop = running.start, running.loop
-    if (failed := running.unawaited()) is not None:
+def deadlock_of(instance: Instance) -> Exception | None:
+    """Return the deadlock or failure of `instance` if no further event happens, or None."""
+    config, loop = instance.config, instance.loop
+    if (failed := instance.unawaited()) is not None:
         return failed
     listens = loop.network.bound or (loop.mail and loop.mail.is_read)
     threads = paused(loop.threads)
-    is_idle = start.is_plain or waits_for(running.main) in _IDLE
-    is_server = (start.names[1 + len(start.servers) :] or start.others) and listens and is_idle
-    may_wait = start.daemon or ((start.is_app or is_server) and not (loop.mail and loop.mail.open))
+    is_idle = config.is_plain or waits_for(instance.main) in _IDLE
+    is_server = (config.names[1 + len(config.servers) :] or config.others) and listens and is_idle
+    may_wait = config.daemon or (
+        (config.is_app or is_server) and not (loop.mail and loop.mail.open)
+    )
     # A server waits for requests, and never for a mutex.
     if may_wait and not any(each.why is Wait.LOCK for each in threads):
         return None
@@ -373,14 +384,14 @@ def stuck(running: Instance) -> Exception | None:
         for at, what in waits
         if at and what
     }
-    blocked = [(each.title, *thread_waits(each, start.ownership)) for each in threads]
+    blocked = [(each.title, *thread_waits(each, config.ownership)) for each in threads]
     texts |= {
         f"{title} waits in {what} ({at.f_code.co_name}, line {at.f_lineno})"
         for title, at, what in blocked
         if at and what
     }
     frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
-    frame = own_frame(running.main) or next(filter(None, frames), None)
-    error = Stuck(with_waits(place(frame), loop, running.sandbox.locks), ", ".join(sorted(texts)))
-    vars(error)["happysim_where"] = f"program {start.name}"
+    frame = own_frame(instance.main) or next(filter(None, frames), None)
+    error = Stuck(with_waits(place(frame), loop, instance.sandbox.locks), ", ".join(sorted(texts)))
+    vars(error)["happysim_where"] = f"program {config.name}"
     return error

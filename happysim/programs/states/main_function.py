@@ -9,14 +9,14 @@ from typing import Any
 
 from happysim.programs.loop import Loop
 from happysim.programs.threads.strand import Gone
-from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
 
 
 def run_main(loop: Loop, outcome: asyncio.Future[Any], arguments: list[Any]) -> None:
     """Call the program's function, join its threads, and put the result into `outcome`."""
     try:
-        result = loop.start.main(*arguments)
+        result = loop.config.main(*arguments)
         if inspect.iscoroutine(result):
             result = asyncio.run(result)
         elif callable(result) and inspect.iscoroutinefunction(type(result).__call__):
@@ -32,5 +32,5 @@ def run_main(loop: Loop, outcome: asyncio.Future[Any], arguments: list[Any]) -> 
         outcome.set_result(result)
 
 
-def _have_ended(threads: Threads) -> bool:
+def _have_ended(threads: ThreadScheduler) -> bool:
     return all(each.face.daemon or each.is_idle for each in threads.all if each.number)

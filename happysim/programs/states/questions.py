@@ -15,7 +15,7 @@ Answer = tuple[Question, Any]
 
 
 def ask(scheduler: Scheduler, question: Question) -> Any:
-    """Return the answer of `scheduler` to a `question` that a `Recorder` noted."""
+    """Return the answer of `scheduler` to a `question` that a `RecordingScheduler` noted."""
     return getattr(scheduler, question[0])(*question[1:])
 
 
@@ -23,7 +23,7 @@ def _shown(question: Question) -> str:
     return f"{question[0]}({', '.join(map(repr, question[1:]))})"
 
 
-class Recorder(Scheduler):
+class RecordingScheduler(Scheduler):
     """Replays the `known` answers, then asks `live` and adds its answers to `answers`.
 
     `diverged` is called if the program asks another question than the recorded one, or a further
@@ -42,7 +42,7 @@ class Recorder(Scheduler):
         self._asked = 0
 
     def _answer(self, *question: Any) -> Any:
-        if self._loop.refused:  # The rest of this step is discarded, and may be repeated.
+        if self._loop.aborted_by:  # The rest of this step is discarded, and may be repeated.
             return ask(UNSCHEDULED, question)
         if self._asked == len(self.answers):
             if self._live is None:

@@ -15,7 +15,7 @@ from happysim.programs.packets import Packet
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.instance import DUE, Instance
 from happysim.programs.states.local_state import LocalState, Move
-from happysim.programs.states.questions import Answer, Recorder
+from happysim.programs.states.questions import Answer, RecordingScheduler
 
 
 class Diverged(HappysimError):
@@ -46,75 +46,79 @@ class Step(NamedTuple):
     numbering: Numbering | None = None
 
 
-def happen(running: Instance, happened: tuple[Any, ...], scheduler: Scheduler) -> Exception | None:
+def happen(
+    instance: Instance, step_input: tuple[Any, ...], scheduler: Scheduler
+) -> Exception | None:
     """Take one step, and return what the program raises."""
-    kind, what, may_ring, may_arrive, *may_cancel = happened
-    loop, keys = running.loop, running.keys
+    kind, what, may_fire, may_arrive, *may_cancel = step_input
+    loop, keys = instance.loop, instance.keys
     last = loop.expected
     what = keys[what] if kind == DUE else what
-    running.happen(kind, what, may_ring, may_arrive, scheduler, *may_cancel)
+    instance.happen(kind, what, may_fire, may_arrive, scheduler, *may_cancel)
     if loop.expected > last or len(keys) > len(loop.pending):
         keys = [*keys, *range(last + 1, loop.expected + 1)]
-        running.keys = [key for key in keys if key in loop.pending]
-    if keys and running.is_done:
-        running.keys = []
-    return raised_in(running) if running.has_turned else None
+        instance.keys = [key for key in keys if key in loop.pending]
+    if keys and instance.is_done:
+        instance.keys = []
+    return raised_in(instance) if instance.has_turned else None
 
 
-def raised_in(running: Instance) -> Exception | None:
+def raised_in(instance: Instance) -> Exception | None:
     """Return what the program has raised. Raises `ProgramError` if that is a bug of happysim."""
-    error = running.error()
-    if error is not None or running.failed or running.loop.threads.failed:
-        ended = (*running.failed, *running.loop.threads.failed)
+    error = instance.error()
+    if error is not None or instance.failed or instance.loop.threads.failed:
+        ended = (*instance.failed, *instance.loop.threads.failed)
         for each in (error, *(each._exception for each in ended)):
             if (own := own_error(each)) is not None:
-                raise rejection(running.start.name, own)
-    if running.loop.refused is not None:
-        raise running.loop.refused
+                raise rejection(instance.config.name, own)
+    if instance.loop.aborted_by is not None:
+        raise instance.loop.aborted_by
     return error
 
 
-def recorder(running: Instance, known: Sequence[Answer], live: Scheduler | None = None) -> Recorder:
+def recorder(
+    instance: Instance, known: Sequence[Answer], live: Scheduler | None = None
+) -> RecordingScheduler:
     """Return a scheduler that gives the `known` answers, and then those of `live`."""
-    return Recorder(known, live, partial(_diverged, running), running.loop)
+    return RecordingScheduler(known, live, partial(_diverged, instance), instance.loop)
 
 
-def replay(running: Instance, way: Sequence[Move]) -> None:
-    """Repeat the moves of `way`. Raises `Diverged`."""
-    running.isolation.check_version()
-    running.sandbox.is_replayed, never = True, recorder(running, ())
-    around, network = running.sandbox, running.loop.network
-    for move in cast("Sequence[Recorded]", way):
-        scheduler = recorder(running, move.answers) if move.answers else never
-        error = happen(running, move.happened, scheduler)
+def replay(instance: Instance, path: Sequence[Move]) -> None:
+    """Repeat the moves of `path`. Raises `Diverged`."""
+    instance.isolation.check_version()
+    instance.sandbox.is_replayed, never = True, recorder(instance, ())
+    sandbox, network = instance.sandbox, instance.loop.network
+    for move in cast("Sequence[Recorded]", path):
+        scheduler = recorder(instance, move.answers) if move.answers else never
+        error = happen(instance, move.step_input, scheduler)
         if error is not None or move.error is not None:
-            _compare(running, "it raised", [_described(move.error)], [_described(error)])
+            _compare(instance, "it raised", [_described(move.error)], [_described(error)])
             break
         if move.answers:
             scheduler.check_all_asked()
         if network.sent or move.sent:
-            _compare(running, "it sent", move.sent, network.sent)
-        if around.records or move.records:
-            _compare(running, "it recorded", move.records, around.records)
-        mark_threads(running, move.before, move.happened, move.answers)
-        if len(running.keys) != len(move.order) or running.is_done != move.after.is_done:
-            _compare_waits(running, move.after)
+            _compare(instance, "it sent", move.sent, network.sent)
+        if sandbox.records or move.records:
+            _compare(instance, "it recorded", move.records, sandbox.records)
+        mark_threads(instance, move.before, move.step_input, move.answers)
+        if len(instance.keys) != len(move.order) or instance.is_done != move.after.is_done:
+            _compare_waits(instance, move.after)
         if move.numbering or move.order:
-            put_in_order(running, move)
+            put_in_order(instance, move)
     else:
-        if way and not running.is_done:
-            _compare_waits(running, way[-1].after)
-    running.sandbox.is_replayed = False
+        if path and not instance.is_done:
+            _compare_waits(instance, path[-1].after)
+    instance.sandbox.is_replayed = False
 
 
-def _compare_waits(running: Instance, local: LocalState) -> None:
+def _compare_waits(instance: Instance, local: LocalState) -> None:
     """Compare by times alone, because a text may hold an address."""
-    pending = [running.loop.pending[key][0] for key in running.keys]
+    pending = [instance.loop.pending[key][0] for key in instance.keys]
     if sorted(each[1:] for each in pending) != sorted(each[1:] for each in local.pending):
         one, other = ([each.text for each in events] for events in (local.pending, pending))
-        _diverged(running, f"it waited for {one} in one run, and for {other} in the other")
-    if running.is_done != local.is_done:
-        _diverged(running, "it ended in one run, and not in the other")
+        _diverged(instance, f"it waited for {one} in one run, and for {other} in the other")
+    if instance.is_done != local.is_done:
+        _diverged(instance, "it ended in one run, and not in the other")
 
 
 def _described(error: Exception | None) -> str:
@@ -124,11 +128,11 @@ def _described(error: Exception | None) -> str:
     return f"{type(error).__name__} ({vars(error)['happysim_place']})"
 
 
-def _compare(running: Instance, verb: str, recorded: Sequence[Any], found: Sequence[Any]) -> None:
+def _compare(instance: Instance, verb: str, recorded: Sequence[Any], found: Sequence[Any]) -> None:
     for pair in zip_longest(recorded, found, fillvalue="nothing"):
         if pair[0] != pair[1]:
             one, other = (_shown(each) for each in pair)
-            _diverged(running, f"{verb} {one} in one run, and {other} in the other")
+            _diverged(instance, f"{verb} {one} in one run, and {other} in the other")
 
 
 def _shown(value: Any) -> str:
@@ -137,27 +141,27 @@ def _shown(value: Any) -> str:
     return f"{value!s:.200}"
 
 
-def _diverged(running: Instance, how: str) -> NoReturn:
-    running.loop.refused = Diverged(how)
-    raise running.loop.refused
+def _diverged(instance: Instance, how: str) -> NoReturn:
+    instance.loop.aborted_by = Diverged(how)
+    raise instance.loop.aborted_by
 
 
 def mark_threads(
-    running: Instance, before: LocalState, happened: tuple[Any, ...], answers: Sequence[Any]
+    instance: Instance, before: LocalState, step_input: tuple[Any, ...], answers: Sequence[Any]
 ) -> None:
     """Give each thread that has run in this step the step's name."""
-    for each in running.loop.threads.all:
-        each.last_step = each.last_step or by_history(before, happened, answers)
+    for each in instance.loop.threads.all:
+        each.last_step = each.last_step or by_history(before, step_input, answers)
 
 
-def by_history(before: LocalState, happened: tuple[Any, ...], answers: Sequence[Any]) -> str:
+def by_history(before: LocalState, step_input: tuple[Any, ...], answers: Sequence[Any]) -> str:
     """Return the name of a state by its inputs, which no other path shares."""
-    return blake2b(ascii((before.name, happened, *answers)).encode(), digest_size=16).hexdigest()
+    return blake2b(ascii((before.name, step_input, *answers)).encode(), digest_size=16).hexdigest()
 
 
-def put_in_order(running: Instance, move: Move) -> None:
+def put_in_order(instance: Instance, move: Move) -> None:
     """Order the pending events and number the connections as the state after `move` has them."""
     if len(move.order) > 1:
-        running.keys = [running.keys[at] for at in move.order]
+        instance.keys = [instance.keys[at] for at in move.order]
     if move.numbering:
-        renumber(running.loop.network, move.numbering)
+        renumber(instance.loop.network, move.numbering)

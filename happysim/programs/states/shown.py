@@ -21,17 +21,19 @@ from happysim.programs.states.local_state import Fingerprinter, LocalState, Move
 class Mark(NamedTuple):
     """The fingerprint of an instance. It `is_whole` unless an object was left out."""
 
-    content: Any
+    fingerprint: Any
     is_whole: bool
 
     @classmethod
-    def of(cls, name: str, content: Fingerprinter, is_whole: bool = True) -> Mark:
+    def of(cls, name: str, fingerprinter: Fingerprinter, is_whole: bool = True) -> Mark:
         """Return the mark for the fingerprint `name`, with what a look could change beside it."""
-        loop = content.running.loop
-        return cls((name, content.accidents, loop.expected, len(loop.network.sent)), is_whole)
+        loop = fingerprinter.instance.loop
+        return cls(
+            (name, fingerprinter.incidentals, loop.expected, len(loop.network.sent)), is_whole
+        )
 
 
-class Instances:
+class PausedInstances:
     """The paused instances of one program. `mark` returns None if it cannot fingerprint one."""
 
     def __init__(self, small_max: int, most: int, mark: Callable[[Instance], Mark | None]) -> None:
@@ -49,32 +51,32 @@ class Instances:
     ) -> tuple[Instance | None, list[Move]]:
         """Take an instance, or None for a new one, with the moves that bring it to `local`."""
         for pool in (self._trailing, self.spare) if is_for_look else (self.spare,):
-            running, way = pool.nearest(local)
-            while running is not None:
-                if not running.was_shown or (
-                    not running.proxies and self._mark(running) == running.mark
+            instance, path = pool.nearest(local)
+            while instance is not None:
+                if not instance.was_shown or (
+                    not instance.proxies and self._mark(instance) == instance.mark
                 ):
-                    running.was_shown = False
-                    return running, way
-                self._fixed.keep(way[0].before if way else local, running)
-                running, way = pool.nearest(local)
-        return None, way
+                    instance.was_shown = False
+                    return instance, path
+                self._fixed.keep(path[0].before if path else local, instance)
+                instance, path = pool.nearest(local)
+        return None, path
 
     def shown(self, local: LocalState) -> Instance | None:
         """Return the instance that was already looked at in `local`, if it is still there."""
-        if running := self._fixed.take(local):
-            self._fixed.keep(local, running)
-            return running
+        if instance := self._fixed.take(local):
+            self._fixed.keep(local, instance)
+            return instance
         paused = (*self.spare.at(local), *self._trailing.at(local))
         return next((each for each in paused if each.was_shown), None)
 
-    def show(self, local: LocalState, running: Instance) -> None:
-        """Keep `running` for a look at `local`. A state that is needed twice keeps it for good."""
+    def show(self, local: LocalState, instance: Instance) -> None:
+        """Keep `instance` for a look at `local`. A state that is needed twice keeps it for good."""
         may_go_on = local.is_up and local.may_pause and not local.was_shown
-        mark = running.mark = (running.mark or self._mark(running)) if may_go_on else None
-        local.was_shown = running.was_shown = True
+        mark = instance.mark = (instance.mark or self._mark(instance)) if may_go_on else None
+        local.was_shown = instance.was_shown = True
         pool = self._fixed if mark is None else self.spare if mark.is_whole else self._trailing
-        pool.keep(local, running)
+        pool.keep(local, instance)
 
     def close(self) -> None:
         for each in self.spare, self._trailing, self._fixed:

@@ -48,7 +48,7 @@ def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:
     for frame in inner_first:
         if package_of(frame) == "happysim":
             called = frame.f_code.co_name
-        elif is_own(loop.start.ownership, frame):
+        elif is_own(loop.config.ownership, frame):
             return frame.f_code.co_qualname, frame.f_lineno, called
     return None
 

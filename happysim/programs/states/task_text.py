@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.programs.frames import frames_of, nearest_own, own_frame, ownership_in, package_of
 from happysim.programs.threads.state import paused
-from happysim.programs.threads.switching import Threads, is_own
+from happysim.programs.threads.switching import ThreadScheduler, is_own
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import FIELD_ATOMS, locals_of
 from happysim.sandbox.ownership import Ownership
@@ -47,9 +47,9 @@ def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
     return sorted(filter(None, map(task_text, tasks)))
 
 
-def thread_texts(threads: Threads) -> list[str]:
+def thread_texts(threads: ThreadScheduler) -> list[str]:
     """Describe each thread that is paused in the program's code, as `thread 1: like, line 7`."""
-    ownership = threads.loop.start.ownership
+    ownership = threads.loop.config.ownership
     frames = ((each, thread_waits(each, ownership)[0]) for each in paused(threads))
     return sorted(f"{each.title}: {_frame_text(at, variables_of(at))}" for each, at in frames if at)
 

@@ -36,7 +36,7 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
-from happysim.programs.states.shown import Instances, Mark
+from happysim.programs.states.shown import Mark, PausedInstances
 from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
@@ -53,7 +53,7 @@ _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 _AUDITED_FIRST, _AUDITED_EVERY = 8, 61
 
 
-class _Asked(NamedTuple):
+class _QuestionNode(NamedTuple):
     question: Question
     by_answer: dict[Any, Any]
 
@@ -61,9 +61,9 @@ class _Asked(NamedTuple):
 class TransitionCache:
     """The visited states of one program, by name."""
 
-    def __init__(self, start: ProgramConfig, renumbers: bool = False) -> None:
+    def __init__(self, config: ProgramConfig, renumbers: bool = False) -> None:
         """With `renumbers`, the caller of `step` must apply the step's `numbering`."""
-        self.start, self.renumbers = start, renumbers
+        self.config, self.renumbers = config, renumbers
         self.known: dict[str, LocalState] = {}
         # The reason why equal states were not merged, if there is one.
         self.why_unmerged = ""
@@ -76,31 +76,34 @@ class TransitionCache:
         # The steps of the latest random run, and how many states all such runs have had.
         self.live: LiveSteps | None = None
         self.live_count = 0
-        self._paused = Instances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
+        self._paused = PausedInstances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
 
     @cached_property
     def isolation(self) -> Isolation:
-        return sandboxed(None, Isolation, self.start)
+        return sandboxed(None, Isolation, self.config)
 
     def down(self, disk: Disk) -> LocalState:
         """Return the state of a stopped program with this `disk`."""
         name = f"down {digest(disk)[0]}" if disk else "down"
         return self.known.setdefault(name, LocalState(name, disk=disk))
 
-    def step(self, local: LocalState, happened: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """Return the step from `local` for the input `happened`; see `Instance.happen`."""
+    def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
+        """Return the step from `local` for the input `step_input`; see `Instance.happen`."""
         if local.is_live and self.live is not None:
-            return self.live.step(local, happened, scheduler)
+            return self.live.step(local, step_input, scheduler)
         answers: list[Answer] = []
-        found = local.steps.get(happened)
-        while type(found) is _Asked:
+        found = local.steps.get(step_input)
+        while type(found) is _QuestionNode:
             answers.append((found.question, ask(scheduler, found.question)))
             found = found.by_answer.get(answers[-1][1])
         if found is None:
-            found = sandboxed(None, self._compute, local, happened, answers, scheduler)
-            branches, key = local.steps, happened
+            found = sandboxed(None, self._compute, local, step_input, answers, scheduler)
+            branches, key = local.steps, step_input
             for question, answer in answers:
-                branches, key = branches.setdefault(key, _Asked(question, {})).by_answer, answer
+                branches, key = (
+                    branches.setdefault(key, _QuestionNode(question, {})).by_answer,
+                    answer,
+                )
             branches[key] = found
         step: Step = found
         if self.taken is not None and scheduler is not UNSCHEDULED:
@@ -108,129 +111,129 @@ class TransitionCache:
         return step
 
     def _compute(
-        self, local: LocalState, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+        self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
         """Run a step that is not cached. Its further questions are added to `answers`."""
         while True:
             end_if_late()
             try:
-                return self._attempt(local, happened, answers, live)
+                return self._attempt(local, step_input, answers, live)
             except StartAgain:
                 continue
             except Diverged as error:
                 raise self.divergence(str(error)) from None
 
     def _attempt(
-        self, local: LocalState, happened: tuple[Any, ...], answers: list[Answer], live: Scheduler
+        self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
-        spare, way = self._paused.nearest(local)
+        spare, path = self._paused.nearest(local)
         count, is_kept = self._named, False
-        with spare or Instance(self.isolation) as running:
+        with spare or Instance(self.isolation) as instance:
             try:
-                replay(running, way)
-                keys = running.keys
-                scheduler = recorder(running, answers, live)
+                replay(instance, path)
+                keys = instance.keys
+                scheduler = recorder(instance, answers, live)
                 try:
-                    error = happen(running, happened, scheduler)
+                    error = happen(instance, step_input, scheduler)
                 finally:
                     answers[:] = scheduler.answers
                 scheduler.check_all_asked()
-                mark_threads(running, local, happened, answers)
+                mark_threads(instance, local, step_input, answers)
                 if error is not None:
                     sandboxed(None, self.isolation.check)
-                    move = Recorded(local, local, happened, tuple(answers), [], {})
+                    move = Recorded(local, local, step_input, tuple(answers), [], {})
                     move.error = error
                     return Step(local, move, error=error)
-                move, is_kept = sandboxed(None, self._arrive, running, local, happened, answers)
+                move, is_kept = sandboxed(None, self._record, instance, local, step_input, answers)
                 places = {key: at for at, key in enumerate(keys)}
-                origins = tuple([places.get(key, -1) for key in running.keys])
+                origins = tuple([places.get(key, -1) for key in instance.keys])
             finally:
                 if not is_kept:
-                    running.close()
+                    instance.close()
         after = move.after
         if is_kept:
-            self._paused.spare.keep(after, running)
+            self._paused.spare.keep(after, instance)
         is_first_end = after.is_done and not self._has_ended
         self._has_ended |= after.is_done
         if is_first_end or (
             self._named > count and (self._named - _CHECKED_FIRST) % _CHECKED_EVERY == 0
         ):
             self._check(after)
-        outputs = move.sent, move.records, None, running.is_polling, move.numbering
+        outputs = move.sent, move.records, None, instance.is_polling, move.numbering
         return Step(after, move, origins, *outputs)
 
-    def _arrive(
+    def _record(
         self,
-        running: Instance,
+        instance: Instance,
         before: LocalState,
-        happened: tuple[Any, ...],
+        step_input: tuple[Any, ...],
         answers: list[Answer],
     ) -> tuple[Recorded, bool]:
-        """Return the move that `running` has just made, and whether it can be reused."""
+        """Return the move that `instance` has just made, and whether it can be reused."""
         self.isolation.check()
-        content = Fingerprinter(running, self.renumbers)
+        fingerprinter = Fingerprinter(instance, self.renumbers)
         # An event has reached an idle program, and no callback has run yet. Few other paths lead
         # here, so a fingerprint is not worth its cost.
-        if running.is_busy and not running.has_turned and not before.is_busy:
+        if instance.is_busy and not instance.has_turned and not before.is_busy:
             after = LocalState(
-                by_history(before, happened[:2], answers), may_pause=before.may_pause
+                by_history(before, step_input[:2], answers), may_pause=before.may_pause
             )
             after = self.known.get(after.name, after)
         else:
-            name = self._name(content, before, happened, answers)
-            if not 0 < content.size_bytes <= _SMALL_BYTES or running.loop.lists_tasks:
+            name = self._name(fingerprinter, before, step_input, answers)
+            if not 0 < fingerprinter.size_bytes <= _SMALL_BYTES or instance.loop.lists_tasks:
                 self._paused.limit()
-            if threads := len(running.loop.threads.all):
+            if threads := len(instance.loop.threads.all):
                 self.has_threads = True
                 self._paused.limit(max(1, _THREADS_MAX // threads))
-            if (folder := running.sandbox.folder) and (most := folder.runs_max()):
+            if (folder := instance.sandbox.folder) and (most := folder.runs_max()):
                 self._paused.limit(most)
             self._named += name not in self.known
-            after = self.known.get(name) or LocalState(name, may_pause=content.may_pause)
-        order = list(map(running.keys.index, content.keys))
-        move = Recorded(before, after, happened, tuple(answers), order, content.numbering)
-        if running.loop.network.sent or running.sandbox.records:
-            move.sent = (*running.loop.network.sent,)
-            move.records = (*running.sandbox.records,)
-        put_in_order(running, move)
-        if not after.moves_here:
-            content.fill(after, None if running.has_turned else before.tasks)
+            after = self.known.get(name) or LocalState(name, may_pause=fingerprinter.may_pause)
+        order = list(map(instance.keys.index, fingerprinter.keys))
+        move = Recorded(before, after, step_input, tuple(answers), order, fingerprinter.numbering)
+        if instance.loop.network.sent or instance.sandbox.records:
+            move.sent = (*instance.loop.network.sent,)
+            move.records = (*instance.sandbox.records,)
+        put_in_order(instance, move)
+        if not after.incoming:
+            fingerprinter.fill(after, None if instance.has_turned else before.tasks)
             self.known[after.name] = after
-        elif after.is_done or content.accidents != after.accidents:
+        elif after.is_done or fingerprinter.incidentals != after.incidentals:
             move.continues = False
             self._merge_count += self._may_merge and not after.is_done
             return move, False
-        elif content.encoding and self._may_merge:
+        elif fingerprinter.encoding and self._may_merge:
             self._merge_count += 1
             if self._merge_count <= _AUDITED_FIRST or self._merge_count % _AUDITED_EVERY == 0:
                 self.merges.append(move)
-        after.moves_here.append(move)
+        after.incoming.append(move)
         return move, after.is_up and after.may_pause
 
     def _name(
         self,
-        content: Fingerprinter,
+        fingerprinter: Fingerprinter,
         before: LocalState,
-        happened: tuple[Any, ...],
+        step_input: tuple[Any, ...],
         answers: Sequence[Any],
     ) -> str:
         """Return the fingerprint of a state, or else a hash of its inputs."""
         try:
-            name = content.name()
+            name = fingerprinter.name()
         except StartAgain:
             raise
         except Exception as error:  # `Opaque`, or an error from inspecting an object
-            cause = "; ".join([str(error), *task_texts(content.running.loop.tasks)])
+            cause = "; ".join([str(error), *task_texts(fingerprinter.instance.loop.tasks)])
             self._note_unmerged(f"holds an object that cannot be hashed ({cause})")
-            return by_history(before, happened, answers)
-        content.running.mark = Mark.of(name, content)
-        return name if self._may_merge else by_history(before, happened, answers)
+            return by_history(before, step_input, answers)
+        fingerprinter.instance.mark = Mark.of(name, fingerprinter)
+        return name if self._may_merge else by_history(before, step_input, answers)
 
     def _note_unmerged(self, why: str) -> None:
         if not self.why_unmerged:
-            name = self.start.name
+            name = self.config.name
             self.why_unmerged = f"program {name} {why}, so states were compared by input history"
-            self.start.remarks.fixed.add(self.why_unmerged)
+            self.config.notes.assumptions.add(self.why_unmerged)
 
     def keep_apart(self, why: str) -> None:
         """Merge no more states, and forget the steps of those that were merged."""
@@ -245,44 +248,44 @@ class TransitionCache:
     def divergence(self, how: str) -> HappysimError:
         """Return the error for a replay that behaved differently: a merge may be the cause."""
         if self._merge_count:
-            return WrongMerge(self.start.name, how)
+            return WrongMerge(self.config.name, how)
         return RunsDiffer(
-            f"program {self.start.name} is not deterministic: two runs with the same inputs "
+            f"program {self.config.name} is not deterministic: two runs with the same inputs "
             f"differ: {how}. It may depend on an address, on a __del__, or on randomness or state "
             "in a C library"
         )
 
-    def encodings(self, way: Sequence[Move], last: int = 1) -> list[bytes | None]:
-        """Replay `way` on a new instance; return the encodings of its `last` states, or None."""
+    def encodings(self, path: Sequence[Move], last: int = 1) -> list[bytes | None]:
+        """Replay `path` on a new instance; return the encodings of its `last` states, or None."""
         while True:
-            with suppress(StartAgain), Instance(self.isolation) as running:
+            with suppress(StartAgain), Instance(self.isolation) as instance:
                 try:
-                    replay(running, way[: len(way) - last])
+                    replay(instance, path[: len(path) - last])
                     found = []
-                    for move in way[len(way) - last :]:
-                        replay(running, [move])
-                        found.append(sandboxed(None, self.encoding, running))
+                    for move in path[len(path) - last :]:
+                        replay(instance, [move])
+                        found.append(sandboxed(None, self.encoding, instance))
                     return found
                 except Diverged as error:
                     raise self.divergence(str(error)) from None
                 finally:
-                    running.close()
+                    instance.close()
 
-    def encoding(self, running: Instance) -> bytes | None:
-        """Return the bytes that the fingerprint of `running` hashes. Raises `StartAgain`."""
+    def encoding(self, instance: Instance) -> bytes | None:
+        """Return the bytes that the fingerprint of `instance` hashes. Raises `StartAgain`."""
         self.isolation.check()
-        content = Fingerprinter(running, self.renumbers)
+        fingerprinter = Fingerprinter(instance, self.renumbers)
         try:
-            content.name()
+            fingerprinter.name()
         except StartAgain:
             raise
         except Exception:  # `_name` has noted it.
             return None
-        return content.encoding
+        return fingerprinter.encoding
 
-    def is_stable(self, way: Sequence[Move], encoding: bytes | None) -> bool:
-        """Return whether a replay of `way` ends in `encoding`. If not, merge no more states."""
-        (again,) = self.encodings(way)
+    def is_stable(self, path: Sequence[Move], encoding: bytes | None) -> bool:
+        """Return whether a replay of `path` ends in `encoding`. If not, merge no more states."""
+        (again,) = self.encodings(path)
         if again == encoding or again is None or encoding is None:
             return True
         self._may_merge = False
@@ -293,39 +296,41 @@ class TransitionCache:
 
     def _check(self, local: LocalState) -> None:
         """Replay the first path to `local`. Its first run may differ by having filled a cache."""
-        way = local.first_way()
-        (encoding,) = self.encodings(way)
+        path = local.first_path()
+        (encoding,) = self.encodings(path)
         if self._may_merge and encoding is not None and hashed(encoding) != local.name:
-            self.is_stable(way, encoding)
+            self.is_stable(path, encoding)
 
     def shown(self, local: LocalState) -> Instance:
         """Return an instance in the state `local`, for a property to look at."""
         if local.is_live and self.live is not None:
             return self.live.shown(local)
-        while (running := self._paused.shown(local)) is None:
-            spare, way = self._paused.nearest(local, is_for_look=True)
-            running = spare or Instance(self.isolation)
+        while (instance := self._paused.shown(local)) is None:
+            spare, path = self._paused.nearest(local, is_for_look=True)
+            instance = spare or Instance(self.isolation)
             try:
-                if way or spare is None or running.is_stale:
-                    with running:
-                        replay(running, way)
+                if path or spare is None or instance.is_stale:
+                    with instance:
+                        replay(instance, path)
             except (StartAgain, Diverged) as error:
-                with running:
-                    running.close()
+                with instance:
+                    instance.close()
                 if type(error) is Diverged:
                     raise self.divergence(str(error)) from None
             else:
-                self._paused.show(local, running)
-        return running
+                self._paused.show(local, instance)
+        return instance
 
-    def _mark(self, running: Instance) -> Mark | None:
-        """Return the fingerprint of all that a property could change in `running`, if known."""
-        with suppress(Exception), running:  # What an object raises is noted by `_name`.
-            content = sandboxed(None, Fingerprinter, running, self.renumbers)
+    def _mark(self, instance: Instance) -> Mark | None:
+        """Return the fingerprint of all that a property could change in `instance`, if known."""
+        with suppress(Exception), instance:  # What an object raises is noted by `_name`.
+            fingerprinter = sandboxed(None, Fingerprinter, instance, self.renumbers)
             try:
-                return Mark.of(sandboxed(None, content.name), content)
+                return Mark.of(sandboxed(None, fingerprinter.name), fingerprinter)
             except Opaque:
-                return Mark.of(sandboxed(None, content.partial_name), content, is_whole=False)
+                return Mark.of(
+                    sandboxed(None, fingerprinter.partial_name), fingerprinter, is_whole=False
+                )
         return None
 
     def close(self) -> None:

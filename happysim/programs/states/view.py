@@ -29,9 +29,9 @@ _STARTUP_STEPS_MAX = 100
 class ProgramView:
     """A read-only view of a program in one state, as `world[name]` returns it."""
 
-    def __init__(self, states: TransitionCache, local: LocalState) -> None:
-        self._states, self._local = states, local
-        self.name = states.start.name
+    def __init__(self, cache: TransitionCache, local: LocalState) -> None:
+        self._cache, self._local = cache, local
+        self.name = cache.config.name
         self.is_up, self.is_done, self.tasks = local.is_up, local.is_done, local.tasks
 
     def happysim_local(self) -> LocalState:
@@ -44,20 +44,22 @@ class ProgramView:
     @property
     def app(self) -> Any:
         """The target that was passed to `program`, in its current state."""
-        return self._noted("app", _seen(self._running(), lambda: self._states.start.target))
+        return self._logged(
+            "app", _read_inside(self._instance(), lambda: self._cache.config.target)
+        )
 
     @property
     def arguments(self) -> Any:
         """The arguments that were passed to `program`, in their current state."""
-        found = _seen(self._running(), lambda: tuple(self._states.isolation.arguments))
-        return self._noted("arguments", found)
+        found = _read_inside(self._instance(), lambda: tuple(self._cache.isolation.arguments))
+        return self._logged("arguments", found)
 
     @property
     def globals(self) -> Any:
         """The module that defines the target, with this program's globals."""
-        target = self._states.start.target
+        target = self._cache.config.target
         module = getattr(target, "func", target).__module__
-        return self._noted("", _seen(self._running(), lambda: sys.modules[module]))
+        return self._logged("", _read_inside(self._instance(), lambda: sys.modules[module]))
 
     def read(self, function: Callable[[], Any]) -> Any:
         """Call `function` with this program's globals, and return its result.
@@ -66,9 +68,9 @@ class ProgramView:
         fastest way to read one.
         """
         found = self._read(function)
-        return found if LOG.get() is None else self._noted(call_text(function), found)
+        return found if LOG.get() is None else self._logged(call_text(function), found)
 
-    def _noted(self, text: str, value: Any) -> Any:
+    def _logged(self, text: str, value: Any) -> Any:
         if (log := LOG.get()) is not None:
             log.note(Source(self.name, self._local.name, text), value)
         return value
@@ -76,12 +78,12 @@ class ProgramView:
     def _read(self, function: Callable[[], Any]) -> Any:
         results = self._local.results
         try:
-            key = key_of(function, self._states.isolation.reachable.names)
+            key = key_of(function, self._cache.isolation.reachable.names)
         except Uncacheable:
-            return _seen(self._running(), function)
+            return _read_inside(self._instance(), function)
         if key in results and LOG.get() is None:  # The leak check needs the current value.
             return plain_copy(results[key])
-        found = _seen(self._running(), function)
+        found = _read_inside(self._instance(), function)
         with suppress(Uncacheable):
             results[key] = plain_copy(found)
         return found
@@ -91,74 +93,74 @@ class ProgramView:
         """The program's return value, or None until it has ended."""
         if not self.is_done:
             return None
-        running = self._running()
-        return self._noted("result", _seen(running, lambda: running.main._result))
+        instance = self._instance()
+        return self._logged("result", _read_inside(instance, lambda: instance.main._result))
 
     @property
     def files(self) -> dict[str, bytes]:
         """The contents of the files in the program's `folder`, by relative path."""
         files = [each for each in self._local.disk if each.contents]
         found = {each.name.split("/", 1)[-1]: each.contents[-1] for each in files}
-        self._noted("files", found)
+        self._logged("files", found)
         return found
 
-    def _running(self) -> Instance:
+    def _instance(self) -> Instance:
         """Return an instance to read. An app that is down or starting is shown as after startup."""
-        local, states = self._local, self._states
-        for local in starting(states, self._local) if states.start.is_app else ():
-            if local.is_up and is_serving(states.shown(local).loop):
+        local, cache = self._local, self._cache
+        for local in startup_states(cache, self._local) if cache.config.is_app else ():
+            if local.is_up and is_serving(cache.shown(local).loop):
                 break
-        return states.shown(local)
+        return cache.shown(local)
 
 
-def starting(states: TransitionCache, local: LocalState) -> Iterator[LocalState]:
+def startup_states(cache: TransitionCache, local: LocalState) -> Iterator[LocalState]:
     """Yield the states that a program goes through without input, starting at `local`."""
     for _ in range(_STARTUP_STEPS_MAX):
         yield local
-        happens: tuple[str, Any] = (GO_ON, None) if local.is_up else (BEGIN, local.disk)
+        given: tuple[str, Any] = (GO_ON, None) if local.is_up else (BEGIN, local.disk)
         if local.is_done or (local.is_up and not local.is_busy):
             if not local.keys:
                 return
             times = [each.least for each in local.pending]
-            happens = DUE, min(zip(times, local.keys, strict=True))[1]
-        local = states.step(local, (*happens, None, None), UNSCHEDULED).after
+            given = DUE, min(zip(times, local.keys, strict=True))[1]
+        local = cache.step(local, (*given, None, None), UNSCHEDULED).after
 
 
-def _seen(running: Instance, function: Callable[..., Any], *args: Any) -> Any:
-    given = [each._happysim_value if isinstance(each, Seen) else each for each in args]
-    return running.look(lambda: _copy(running, function(*given), ()))
+def _read_inside(instance: Instance, function: Callable[..., Any], *args: Any) -> Any:
+    given = [each._happysim_value if isinstance(each, ObjectProxy) else each for each in args]
+    return instance.look(lambda: _copy(instance, function(*given), ()))
 
 
-def _copy(running: Instance, value: Any, around: tuple[int, ...]) -> Any:
-    """Return `value` with containers copied, and other mutable objects wrapped in `Seen`."""
+def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
+    """Return `value` with containers copied, and other mutable objects wrapped in `ObjectProxy`."""
     kind: Any = type(value)
-    inside = (*around, id(value))
-    if id(value) in around or inspect.isroutine(value):
-        return _proxy(running, value)
+    inside = (*ancestors, id(value))
+    if id(value) in ancestors or inspect.isroutine(value):
+        return _proxy(instance, value)
     if kind in (list, tuple, set, frozenset, deque, bytearray):
-        return kind(_copy(running, each, inside) for each in value)
+        return kind(_copy(instance, each, inside) for each in value)
     if isinstance(value, dict):
         made = copy.copy(value)
         for key, held in value.items():
-            made[key] = _copy(running, held, inside)
+            made[key] = _copy(instance, held, inside)
         return made
     if isinstance(value, Iterator) and kind.__module__ == "builtins":
-        return iter(_copy(running, list(value), inside))
+        return iter(_copy(instance, list(value), inside))
     is_value = kind.__hash__ not in (None, object.__hash__) and not hasattr(value, "__dict__")
     is_kept = value is None or is_value or isinstance(value, enum.Enum)
-    return value if is_kept else _proxy(running, value)
+    return value if is_kept else _proxy(instance, value)
 
 
-def _used(proxy: Seen, operation: str, function: Callable[..., Any], *args: Any) -> Any:
+def _apply(proxy: ObjectProxy, operation: str, function: Callable[..., Any], *args: Any) -> Any:
     """Return `function(value, *args)` for the value behind `proxy`. `operation` is for the log."""
-    found = _seen(proxy._happysim_running, function, proxy, *args)
+    found = _read_inside(proxy._happysim_instance, function, proxy, *args)
     if (log := LOG.get()) is not None:
         log.note_use(proxy, operation, args, found)
     return found
 
 
 def _forwarded(function: Any, operation: str = "") -> Any:
-    return lambda self, *args: _used(self, operation or function.__name__, function, *args)
+    return lambda self, *args: _apply(self, operation or function.__name__, function, *args)
 
 
 def _method(name: str) -> Any:
@@ -168,25 +170,25 @@ def _method(name: str) -> Any:
     return _forwarded(call, name.strip("_"))
 
 
-class Seen(View):
+class ObjectProxy(View):
     """A proxy for an object of a program. Every operation on it is performed inside its run.
 
     Each class of objects has a subclass with the same special methods, and no others.
     """
 
-    __slots__ = ("__weakref__", "_happysim_running", "_happysim_value")
-    _happysim_running: Instance
+    __slots__ = ("__weakref__", "_happysim_instance", "_happysim_value")
+    _happysim_instance: Instance
     _happysim_value: Any
 
     def __eq__(self, other: object) -> bool:
-        running = self._happysim_running
-        if isinstance(other, Seen) and other._happysim_running is not running:
+        instance = self._happysim_instance
+        if isinstance(other, ObjectProxy) and other._happysim_instance is not instance:
             # The same object may have different contents in two runs.
-            other = other._happysim_running.look(copy.deepcopy, other._happysim_value)
-        return bool(_used(self, "eq", operator.eq, other))
+            other = other._happysim_instance.look(copy.deepcopy, other._happysim_value)
+        return bool(_apply(self, "eq", operator.eq, other))
 
     def __hash__(self) -> int:
-        return self._happysim_running.look(hash, self._happysim_value)
+        return self._happysim_instance.look(hash, self._happysim_value)
 
     def __setattr__(self, name: str, value: object) -> NoReturn:
         self.__delattr__(name)
@@ -204,11 +206,11 @@ class Seen(View):
     __copy__ = _forwarded(copy.copy)
 
     def __deepcopy__(self, memo: object) -> Any:
-        return self._happysim_running.look(copy.deepcopy, self._happysim_value)
+        return self._happysim_instance.look(copy.deepcopy, self._happysim_value)
 
 
-def _call(self: Seen, *args: Any, **how: Any) -> Any:
-    return _used(self, "call", lambda value, *given: value(*given, **how), *args)
+def _call(self: ObjectProxy, *args: Any, **how: Any) -> Any:
+    return _apply(self, "call", lambda value, *given: value(*given, **how), *args)
 
 
 def _listed(function: Callable[[Any], Any]) -> Any:
@@ -231,14 +233,14 @@ _SPECIAL = {
 
 
 @lru_cache(maxsize=256)
-def _proxy_class(kind: type) -> type[Seen]:
+def _proxy_class(kind: type) -> type[ObjectProxy]:
     members = {name: each for base in kind.__mro__[::-1] for name, each in vars(base).items()}
     namespace = {name: members[name] and _SPECIAL[name] for name in _SPECIAL if name in members}
     if "__dataclass_fields__" in members:
         namespace["__dataclass_fields__"] = members["__dataclass_fields__"]
     if members["__hash__"] is None:
         namespace["__hash__"] = None
-    made = type(kind.__name__, (Seen,), {"__slots__": (), **namespace})
+    made = type(kind.__name__, (ObjectProxy,), {"__slots__": (), **namespace})
     # `match` looks at flags of the real class, which registering sets.
     for pattern in (Sequence, Mapping):
         if issubclass(kind, pattern) and not issubclass(kind, str | bytes):
@@ -246,12 +248,12 @@ def _proxy_class(kind: type) -> type[Seen]:
     return made
 
 
-def _proxy(running: Instance, value: Any) -> Seen:
+def _proxy(instance: Instance, value: Any) -> ObjectProxy:
     """Return the one proxy for an object of a run, so that `is` works. It keeps both alive."""
-    found: Seen | None = running.proxies.get(id(value))
+    found: ObjectProxy | None = instance.proxies.get(id(value))
     if found is None:
         kind: Any = type(value)
-        found = running.proxies[id(value)] = object.__new__(_proxy_class(kind))
-        object.__setattr__(found, "_happysim_running", running)
+        found = instance.proxies[id(value)] = object.__new__(_proxy_class(kind))
+        object.__setattr__(found, "_happysim_instance", instance)
         object.__setattr__(found, "_happysim_value", value)
     return found

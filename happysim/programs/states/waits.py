@@ -35,7 +35,7 @@ class Waits(NamedTuple):
 
 def waits_of(loop: Any, keys: list[int]) -> Waits:
     """Describe the pending events `keys` of `loop`."""
-    drivers = {name for each in loop.start.servers.values() for name in each.kind.drivers}
+    drivers = {name for each in loop.config.servers.values() for name in each.kind.drivers}
     ends = loop.network.ends.values()
     links = [each for each in ends if isinstance(each, ServerEndpoint)]
     is_owed = any(each.is_owed for each in links)
@@ -60,7 +60,7 @@ def _is_in_driver(held: Any, drivers: set[str]) -> bool:
     if type(held) is ProgramThread:
         frames = held.strand.frames()
         # A driver may also sleep, as between two attempts to take a lock.
-        if any(each.f_code.co_qualname == "Threads.sleep" for each in frames):
+        if any(each.f_code.co_qualname == "ThreadScheduler.sleep" for each in frames):
             return False
     for handle in held if type(held) is list else ():
         # The callback of `asyncio.timeout`, and of its backport, is a method.

@@ -25,7 +25,7 @@ from weakref import WeakKeyDictionary
 from happysim.programs.frames import callers
 from happysim.programs.heap.reachable import is_followed
 from happysim.programs.threads.reductions import is_needless_in_future
-from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import ClassPatches
 from happysim.sandbox.intercept import here
@@ -52,7 +52,7 @@ _SIMPLE_QUEUE = dict(vars(_queue.SimpleQueue))
 class Locks:
     """The state of all locks and simple queues in one run."""
 
-    def __init__(self, threads: Threads) -> None:
+    def __init__(self, threads: ThreadScheduler) -> None:
         self.threads = threads
         # By lock: the number of its owner, and how often that holds it. Free ones are left out.
         self.held = WeakKeyDictionary[Any, tuple[int, int]]()
@@ -99,7 +99,7 @@ class Locks:
     def release(self, lock: Any, *error: object) -> None:
         if self.is_free(lock):
             # A run that is being unwound may release what it never got.
-            if self.threads.loop.is_over or self.threads.loop.refused:
+            if self.threads.loop.is_over or self.threads.loop.aborted_by:
                 return
             raise RuntimeError("release unlocked lock")
         if self.on_use is not None:
@@ -129,7 +129,7 @@ class Locks:
             self.held[lock] = self.threads.number, self.depth(lock) - 1
         elif self.is_owned(lock):
             self.release(lock)
-        elif not (self.threads.loop.is_over or self.threads.loop.refused):
+        elif not (self.threads.loop.is_over or self.threads.loop.aborted_by):
             raise RuntimeError("cannot release un-acquired lock")
 
     def release_all(self, lock: Any) -> tuple[int, int]:

@@ -95,16 +95,16 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
         caller = caller.f_back
     is_worker = me is not None and is_pooled(me.face)
     if is_worker and caller is not None and is_followed(caller.f_globals.get("__name__")):
-        note_of_workers(loop.start, ASKED)
+        note_of_workers(loop.config, ASKED)
 
 
-def note_of_workers(start: ProgramConfig, fact: str) -> None:
+def note_of_workers(config: ProgramConfig, fact: str) -> None:
     """Rule out `Holds` if workers were merged as `twins` but the program distinguishes them."""
-    known = start.remarks.facts
-    known.add((start.name, fact))
-    if known >= {(start.name, SKIPPED), (start.name, ASKED)}:
-        start.remarks.gaps.add(
-            f"program {start.name} asks which thread runs a job, but not every worker was tried; "
+    known = config.notes.facts
+    known.add((config.name, fact))
+    if known >= {(config.name, SKIPPED), (config.name, ASKED)}:
+        config.notes.gaps.add(
+            f"program {config.name} asks which thread runs a job, but not every worker was tried; "
             "call threading.get_ident() or threading.current_thread() by that name, in a module "
             "that is imported before the check"
         )

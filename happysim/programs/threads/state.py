@@ -9,19 +9,19 @@ from typing import Any
 from happysim.model.note import assumption
 from happysim.programs.heap.fingerprint import HeapEncoder, Opaque
 from happysim.programs.threads.locks import Locks, real_items
-from happysim.programs.threads.switching import Threads
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import local_values
 from happysim.sandbox.stacks import StackState, Unreadable, stack_state
 
 
-def hash_stacks(walk: HeapEncoder, threads: Threads) -> None:
+def hash_stacks(walk: HeapEncoder, threads: ThreadScheduler) -> None:
     """Add each paused thread to `walk`. Raises `Opaque` if a stack cannot be read."""
     if values := stack_values(threads):
         walk.all((*values, threads.preemptions))
 
 
-def stack_values(threads: Threads) -> list[Any]:
+def stack_values(threads: ThreadScheduler) -> list[Any]:
     """Return the paused threads, each followed by what its stack holds."""
     found: list[Any] = []
     for each in sorted(paused(threads), key=lambda each: each.number):
@@ -50,9 +50,9 @@ def _read_stack(thread: ProgramThread) -> StackState:
         raise Opaque(str(error)) from None
 
 
-def paused(threads: Threads) -> list[ProgramThread]:
+def paused(threads: ThreadScheduler) -> list[ProgramThread]:
     """Return the threads that wait. A loop between two turns is the same on any thread."""
-    is_plain = threads.loop.start.is_plain
+    is_plain = threads.loop.config.is_plain
     return [each for each in threads.all if each.is_ready is not None or is_plain]
 
 
@@ -65,7 +65,7 @@ def hash_locks(walk: HeapEncoder, locks: Locks) -> None:
         walk.all(walk.in_order([*locks.held.items()]))
 
 
-def hash_locals(walk: HeapEncoder, threads: Threads, known: list[threading.local]) -> None:
+def hash_locals(walk: HeapEncoder, threads: ThreadScheduler, known: list[threading.local]) -> None:
     """Add what each thread has in the `known` thread-local objects, and in those of `walk`."""
     others = [each for each in threads.all if each.number and each.strand.has_started]
     found = [*known, *(each for each in walk.kept if issubclass(type(each), threading.local))]

@@ -60,7 +60,7 @@ def _never() -> bool:
     return False
 
 
-class Threads:
+class ThreadScheduler:
     """The threads of one run. `current` is None while the checker's own thread runs."""
 
     def __init__(self, loop: Any) -> None:
@@ -80,7 +80,7 @@ class Threads:
         self.hashes = count(1)
         # How often the running thread has run each line since it was resumed.
         self._lines = Counter[tuple[CodeType, int]]()
-        least, most = loop.start.latency
+        least, most = loop.config.latency
         self._delay = least // 2, most // 2
         # Whether a thread that is notified may go on at once.
         self.is_prompt = not self._delay[0]
@@ -130,7 +130,7 @@ class Threads:
         self.prepare()
         me: Any = self.current
         me.is_ready, me.text, me.is_fresh, me.owes_delay = None, "", True, True
-        sys.settrace(self._trace_call if self.loop.start.preemptions else threading.gettrace())
+        sys.settrace(self._trace_call if self.loop.config.preemptions else threading.gettrace())
         try:
             body()
         finally:
@@ -156,7 +156,7 @@ class Threads:
             return
         if is_followed(getattr(hook, "__module__", "threading")) and not is_assertion(error):
             hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
-        self.loop.unheard(error, f"Exception in thread {self.number}", in_thread=True)
+        self.loop.log_error(error, f"Exception in thread {self.number}", in_thread=True)
 
     def close(self) -> None:
         """Unwind all threads."""
@@ -183,10 +183,10 @@ class Threads:
         try:
             self._hand_over(thread, thread.strand.resume)
         except Hangs as hangs:
-            own = nearest_own(hangs.frames, self.loop.start.ownership)
+            own = nearest_own(hangs.frames, self.loop.config.ownership)
             at = place(own or next(iter(hangs.frames), None))
             raise ProgramError(
-                f"program {self.loop.start.name}: {thread.title} has not reached a switch point "
+                f"program {self.loop.config.name}: {thread.title} has not reached a switch point "
                 f"for {HANG_SECONDS:g} s ({at}). If it polls a variable, give the program "
                 "preemptions=1; it cannot wait for anything real"
             ) from None
@@ -252,9 +252,9 @@ class Threads:
         if duration < 0:
             raise ValueError("sleep length must be non-negative")
         if duration and self.current is self.host:
-            start = self.loop.start
-            at = place(own_caller(start.ownership))
-            self.loop.note(f"time.sleep() blocked the event loop of program {start.name} ({at})")
+            config = self.loop.config
+            at = place(own_caller(config.ownership))
+            self.loop.note(f"time.sleep() blocked the event loop of program {config.name} ({at})")
         if duration:
             self.stall(duration)
         else:
@@ -277,7 +277,7 @@ class Threads:
 
     def switch_for_packets(self) -> None:
         """Switch even if no other thread can run, so that a polled socket can receive."""
-        if self.loop.scheduler is not UNSCHEDULED and not self.loop.refused and not is_aside():
+        if self.loop.scheduler is not UNSCHEDULED and not self.loop.aborted_by and not is_aside():
             self._preempt(Wait.TURN)
 
     def switch_before_io(self) -> None:
@@ -316,31 +316,31 @@ class Threads:
         loop, caller = self.loop, sys._getframe(2)
         is_eager = eager_task is not None and loop.get_task_factory() is eager_task
         does_more = is_eager or getattr(asyncio.current_task(loop), "_must_cancel", False)
-        if does_more or (is_own(loop.start.ownership, caller) and not awaits_next(caller)):
+        if does_more or (is_own(loop.config.ownership, caller) and not awaits_next(caller)):
             self.switch()
 
     def _has_rivals(self) -> bool:
         """Return whether anything could happen if the running thread paused."""
         loop, me = self.loop, self.current
-        if loop.scheduler is UNSCHEDULED or loop.refused:
+        if loop.scheduler is UNSCHEDULED or loop.aborted_by:
             return False
         self.refresh()
         if any(each.wake or each.timer for each in self.all):
             return True
         if me is None or me is self.host:
             return False
-        start = loop.start
-        if start.faults.crashes or start.cancels or loop.pending or loop.has_work:
+        config = loop.config
+        if config.faults.crashes or config.cancels or loop.pending or loop.has_work:
             return True
         is_alone = len(self.all) == 1 and loop.is_blocked
-        return not is_alone and bool(start.names[1:] or start.others or loop.network.ends)
+        return not is_alone and bool(config.names[1:] or config.others or loop.network.ends)
 
     def _pausable(self) -> ProgramThread:
         """Return the running thread, if it can pause."""
         loop, me = self.loop, self.current
-        if loop.refused and me is not None and not loop.is_over:
+        if loop.aborted_by and me is not None and not loop.is_over:
             me.strand.pause()  # until the run is closed, when its unwinding has no effects
-        if loop.is_over or loop.refused:
+        if loop.is_over or loop.aborted_by:
             raise Gone
         if loop.scheduler is UNSCHEDULED:
             loop.reject(
@@ -354,15 +354,15 @@ class Threads:
         return me
 
     def _give_up_inline(self) -> NoReturn:
-        self.loop.refused = NeedsThread()
+        self.loop.aborted_by = NeedsThread()
         raise Gone
 
     def _is_in_own_code(self) -> bool:
-        return any(is_own(self.loop.start.ownership, each) for each in callers())
+        return any(is_own(self.loop.config.ownership, each) for each in callers())
 
     def _inside(self) -> str:
-        frame = own_caller(self.loop.start.ownership)
-        is_shown = frame is not None and is_own(self.loop.start.ownership, frame)
+        frame = own_caller(self.loop.config.ownership)
+        is_shown = frame is not None and is_own(self.loop.config.ownership, frame)
         return f", in {frame.f_code.co_name}" if frame and is_shown else ""
 
     def _pause(
@@ -379,7 +379,7 @@ class Threads:
     # -- preemption between lines ----------------------------------------------------------------
 
     def _trace_call(self, frame: FrameType, event: str, argument: object) -> Any:
-        is_traced = is_own(self.loop.start.ownership, frame) or _is_container_method(frame)
+        is_traced = is_own(self.loop.config.ownership, frame) or _is_container_method(frame)
         return self._trace_line if is_traced else None
 
     def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
@@ -400,7 +400,7 @@ class Threads:
         self._lines[line] += 1
         if self._lines[line] > _POLLING_AFTER:
             return Wait.SIGNAL
-        if self.preemptions == self.loop.start.preemptions:
+        if self.preemptions == self.loop.config.preemptions:
             return None
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return None
@@ -408,20 +408,20 @@ class Threads:
         return Wait.TURN
 
     def _note(self) -> None:
-        start = self.loop.start
+        config = self.loop.config
         lines = (
-            f"and up to {start.preemptions} times between lines, but in the standard library only "
+            f"and up to {config.preemptions} times between lines, but in the standard library only "
             "in its containers"
-            if start.preemptions
+            if config.preemptions
             else "but not between other lines (set preemptions=1 to check that)"
         )
         self.loop.note(
             assumption(
-                f"threads of program {start.name} switched at locks, queues, sleeps, sockets, "
+                f"threads of program {config.name} switched at locks, queues, sleeps, sockets, "
                 f"file operations, SQL statements and calls into the event loop, "
                 f"{lines}",
-                f"up to {start.preemptions} preemptions"
-                if start.preemptions
+                f"up to {config.preemptions} preemptions"
+                if config.preemptions
                 else "no preemption between lines",
                 detail="preemptions",
             )

@@ -14,7 +14,7 @@ import pytest
 
 from happysim import Node, World, program, run_programs, simulate
 from happysim.programs.scheduler import Scheduler
-from happysim.programs.states.questions import Recorder, ask
+from happysim.programs.states.questions import RecordingScheduler, ask
 from tests.support.programs import assert_holds, verdict_on
 
 
@@ -177,7 +177,10 @@ class Spy:
 @pytest.mark.parametrize("method", sorted(Scheduler.__abstractmethods__))
 def test_a_recorded_question_calls_the_same_method_again(method) -> None:
     arguments = list(inspect.signature(getattr(Scheduler, method)).parameters)[1:]
-    recorder, later = Recorder((), Spy(), pytest.fail, SimpleNamespace(refused=None)), Spy()
+    recorder, later = (
+        RecordingScheduler((), Spy(), pytest.fail, SimpleNamespace(refused=None)),
+        Spy(),
+    )
     getattr(recorder, method)(*arguments)
     ((question, _),) = recorder.answers
     ask(later, question)

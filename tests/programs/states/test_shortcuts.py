@@ -82,12 +82,14 @@ def without_shortcuts(monkeypatch):
     told = local.Fingerprinter
 
     def as_made(self, walk):
-        walk.all([self.running.loop.pending[key] for key in self.keys])
+        walk.all([self.instance.loop.pending[key] for key in self.keys])
         return self.keys
 
-    monkeypatch.setattr(spare_runs.InstancePool, "nearest", lambda self, at: (None, at.first_way()))
-    monkeypatch.setattr(states, "Fingerprinter", lambda running, renumbers: told(running, False))
-    monkeypatch.setattr(told, "_tell_pending", as_made)
+    monkeypatch.setattr(
+        spare_runs.InstancePool, "nearest", lambda self, at: (None, at.first_path())
+    )
+    monkeypatch.setattr(states, "Fingerprinter", lambda instance, renumbers: told(instance, False))
+    monkeypatch.setattr(told, "_hash_pending", as_made)
 
 
 @pytest.mark.slow

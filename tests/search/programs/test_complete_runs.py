@@ -32,7 +32,7 @@ from happysim.errors import ScenarioError
 from happysim.model.note import NoteKind
 from happysim.programs.states import live
 from happysim.programs.states.live import LiveSteps
-from happysim.programs.states.local_state import Content
+from happysim.programs.states.local_state import Fingerprinter
 from happysim.sandbox import watchdog
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs import complete_runs
@@ -86,7 +86,7 @@ def runs_of(scenario, *properties, **places):
 def test_later_runs_take_no_fingerprints(monkeypatch):
     runs = runs_of(lambda: racing(2, is_wrong=False))
     next(runs.advance(1))
-    monkeypatch.setattr(Content, "name", lambda self: pytest.fail("a fingerprint was taken"))
+    monkeypatch.setattr(Fingerprinter, "name", lambda self: pytest.fail("a fingerprint was taken"))
     assert len([*runs.advance(100)]) > 1
 
 

@@ -142,6 +142,6 @@ def test_a_search_does_not_compute_the_steps_of_its_last_level():
     world = World.of(program("p", draws))
     assert explore(world, by=bfs(), max_depth=2).worlds == 1 + 50
     # The steps of one state show that the bound has left something out.
-    assert len(world.tables.programs.states["p"].known["down"].steps) == 1
-    expanded = [each for each in world.tables.programs.states["p"].known.values() if each.steps]
+    assert len(world.tables.programs.caches["p"].known["down"].steps) == 1
+    expanded = [each for each in world.tables.programs.caches["p"].known.values() if each.steps]
     assert len(expanded) == 2

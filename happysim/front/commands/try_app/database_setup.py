@@ -174,11 +174,11 @@ def after_sql(sql: str, path: str) -> SetUpFile:
 def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> list[SetUpFile]:
     """Run `function` as a program, and return the files on its virtual disk."""
     made = program("setup", function, latency=0)
-    start, *served = in_one_world([each.happysim_config for each in (made, *servers)])
-    isolation = Isolation(start)
+    config, *served = in_one_world([each.happysim_config for each in (made, *servers)])
+    isolation = Isolation(config)
     while True:
-        running = Instance(isolation, TURNS_MAX)
-        with closing(ServerRun([running], 0, served)) as run:
+        instance = Instance(isolation, TURNS_MAX)
+        with closing(ServerRun([instance], 0, served)) as run:
             try:
                 run.to_the_end(_DAY_US)
             except StartAgain:
@@ -187,7 +187,7 @@ def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> l
                 raise
             except Exception as error:
                 raise _failure(error) from error
-            return sandboxed(None, _copies, running.sandbox.folder)
+            return sandboxed(None, _copies, instance.sandbox.folder)
 
 
 def databases_in(folder: Any) -> list[str]:

@@ -82,9 +82,9 @@ class Sampler:
 
     def __post_init__(self) -> None:
         given = [each.happysim_config for each in (self.app, self.clients, *self.servers)]
-        starts = in_one_world(given, faults=self.faults)
-        self._start, self._isolation = starts[1], Isolation(starts[0])
-        self.notes, self._servers = starts[0].remarks.fixed, starts[2:]
+        configs = in_one_world(given, faults=self.faults)
+        self._config, self._isolation = configs[1], Isolation(configs[0])
+        self.notes, self._servers = configs[0].notes.assumptions, configs[2:]
 
     def run(
         self, main: Any, arguments: tuple[Any, ...], draw: Draw, records: bool = False
@@ -93,13 +93,13 @@ class Sampler:
 
         `draw` determines the schedule. The steps are kept only if `records`.
         """
-        clients = Isolation(replace(self._start, target=main, main=main, arguments=arguments))
+        clients = Isolation(replace(self._config, target=main, main=main, arguments=arguments))
         while True:
             runs = [Instance(each, TURNS_MAX) for each in (self._isolation, clients)]
             run = _Recorded(runs, draw, records, self._servers)
             result = raised = failure = None
             try:
-                result = run.to_the_end(_DAY_US)[clients.start.name]
+                result = run.to_the_end(_DAY_US)[clients.config.name]
                 run.check_isolation()
             except StartAgain:
                 continue

@@ -202,8 +202,8 @@ class _Request:
     def getfixturevalue(self, name: str) -> Any:
         if name not in self._named:
             loop = _run().loop
-            loop.refused = loop.refused or FixtureNeeded(name)
-            raise loop.refused
+            loop.aborted_by = loop.aborted_by or FixtureNeeded(name)
+            raise loop.aborted_by
         return self._named[name]
 
 

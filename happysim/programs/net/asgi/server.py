@@ -45,7 +45,7 @@ async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None
     is_endless = shutdown_after is None and not lifespan.task.done()
     loop.note(
         assumption(
-            f"idle connections to app {loop.start.name} did not time out"
+            f"idle connections to app {loop.config.name} did not time out"
             + ", and it was never shut down (set shutdown_after= to check that)" * is_endless,
             "no idle timeout" + " or shutdown" * is_endless,
         )

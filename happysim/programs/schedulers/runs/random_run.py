@@ -19,7 +19,7 @@ from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import first_disk
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Instance
-from happysim.programs.states.local_state import stuck
+from happysim.programs.states.local_state import deadlock_of
 from happysim.programs.states.replay import raised_in
 from happysim.sandbox.intercept import sandboxed
 
@@ -30,7 +30,7 @@ class RandomRun(Scheduler):
     """One run of the programs `runs`, whose schedule is drawn from `seed`."""
 
     def __init__(self, runs: list[Instance], seed: int) -> None:
-        self.runs = {each.start.name: each for each in runs}
+        self.runs = {each.config.name: each for each in runs}
         self.random = Random(seed).random
         self.now, self.epoch = 0, -1
         self.inside: Any = None
@@ -40,16 +40,16 @@ class RandomRun(Scheduler):
         # By end: when its last packet is due, and the bytes in flight.
         self.last: dict[End, tuple[int, float]] = {}
         self.flying = defaultdict[End, int](int)
-        self.awaited = sum(not each.start.daemon for each in runs) or math.inf
+        self.awaited = sum(not each.config.daemon for each in runs) or math.inf
 
     def to_the_end(self, until: float) -> dict[str, Any]:
         for run in self.runs.values():
-            self._step(run, BEGIN, first_disk(run.start.folder) if run.start.folder else ())
+            self._step(run, BEGIN, first_disk(run.config.folder) if run.config.folder else ())
         while self.event_queue and self.awaited:
             at, _, _, run, what = self.event_queue[0]
             busy = self.inside
             if busy.is_busy and not busy.is_done:
-                is_late = busy.loop.has_rung and not _is_timer(run, what)
+                is_late = busy.loop.has_fired_timer and not _is_timer(run, what)
                 if run is not busy or at > self.now or is_late or self.random() < 0.7:
                     self._step(busy, GO_ON, None)
                     continue
@@ -64,7 +64,7 @@ class RandomRun(Scheduler):
             elif not self.event_queue and run.is_busy and not run.is_done:
                 self._step(run, GO_ON, None)
         for run in self.runs.values():
-            if not run.is_done and (error := stuck(run)):
+            if not run.is_done and (error := deadlock_of(run)):
                 raise error
         return {name: run.main._result for name, run in self.runs.items()}
 
@@ -103,13 +103,13 @@ class RandomRun(Scheduler):
                 _, least, most, is_timer, is_thread = loop.pending[key][0]
                 most = least if is_thread and self.sample(4) else most
                 at, tie = self._when(least, most)
-                tie *= run.start.reorders_timers or not is_timer
+                tie *= run.config.reorders_timers or not is_timer
                 heapq.heappush(event_queue, (at, tie, next(self.numbers), run, key))
         for packet in loop.network.sent:
             self._send(packet)
         if run.is_done:
             sandboxed(None, run.isolation.check)
-            self.awaited -= not run.start.daemon
+            self.awaited -= not run.config.daemon
             loop.pending.clear()
             for packet in rules.closes_at_exit(open_ends, loop.network.sent):
                 self._send(packet)
@@ -121,7 +121,7 @@ class RandomRun(Scheduler):
     def _send(self, packet: Packet) -> None:
         end = packet.end
         run = self.runs[end.owner]
-        when = self._when(*run.start.latency)
+        when = self._when(*run.config.latency)
         if packet.kind != packets.DATAGRAM:
             when = self.last[end] = max(when, self.last.get(end, when))
         self.flying[end] += len(packet.data)

@@ -33,7 +33,7 @@ class ServerRun(RandomRun):
         """With `first`, the only server starts in that state, and only ticks move its clock."""
         super().__init__(runs, seed)
         self.servers, self._is_frozen = {each.name: each for each in servers}, first is not None
-        self._origin = wall_start_us([each.start for each in runs])
+        self._origin = wall_start_us([each.config for each in runs])
         self.states = {each.name: first or each.server.initial(self._origin) for each in servers}
         self._ticks = max((each.now - self._origin for each in self.states.values()), default=0)
         # The servers' events in the event queue, indexed by the number of their packet.
@@ -101,15 +101,15 @@ class ServerRun(RandomRun):
         return event.is_passive and event.at is not None and event.at <= self._time(name)
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
-        start = self.servers[name]
-        if given.request and start.server.kind.lists_peers(given.request):
+        config = self.servers[name]
+        if given.request and config.server.kind.lists_peers(given.request):
             given = given._replace(peers=self.connections_to(name))
-        move: Move = start.server.step(
+        move: Move = config.server.step(
             self.states[name], given, lambda ticks: self._time(name), self.sample, self.vary
         )
         self.states[name] = move.after
         self._ticks += move.effect.ticks
-        start.remarks.fixed.update(move.effect.notes)
+        config.notes.assumptions.update(move.effect.notes)
         for packet in replies_of(move):
             self._send(packet)
         for event in move.after.survey.events:

@@ -64,13 +64,13 @@ def _run(
 
 @lru_cache(maxsize=8)
 def _isolations(programs: tuple[Program, ...]) -> tuple[list[Isolation], list[ProgramConfig]]:
-    starts = [each.happysim_config for each in programs]
-    names = tuple(each.name for each in starts)
-    if len(set(names)) < len(names) or any(each.cancels or each.cuts for each in starts):
+    configs = [each.happysim_config for each in programs]
+    names = tuple(each.name for each in configs)
+    if len(set(names)) < len(names) or any(each.cancels or each.cuts for each in configs):
         raise ScenarioError(
             "run_programs: give each program a unique name, and no `cancels` or `cuts`: "
             "injecting faults requires a World"
         )
-    starts = in_one_world(starts)
-    servers = [each for each in starts if each.server is not None]
-    return [Isolation(each) for each in starts if each.server is None], servers
+    configs = in_one_world(configs)
+    servers = [each for each in configs if each.server is not None]
+    return [Isolation(each) for each in configs if each.server is None], servers

@@ -23,20 +23,20 @@ from happysim.programs.states.transition_cache import TransitionCache
 class Control(ProgramControl):
     """See `ProgramControl`."""
 
-    def __init__(self, states: dict[str, TransitionCache]) -> None:
-        self.states, self.mode = states, Mode()
+    def __init__(self, caches: dict[str, TransitionCache]) -> None:
+        self.caches, self.mode = caches, Mode()
 
     @property
     def has_servers(self) -> bool:
-        return any(each.start.server is not None for each in self.states.values())
+        return any(each.config.server is not None for each in self.caches.values())
 
     @property
     def is_alone(self) -> bool:
-        return len(self.states) == 1
+        return len(self.caches) == 1
 
     @property
     def changed_globals(self) -> set[str]:
-        return next(iter(self.states.values())).start.remarks.changed
+        return next(iter(self.caches.values())).config.notes.changed
 
     def sampling(self, number: int) -> AbstractContextManager[None]:
         return self._in_mode(Mode(sample=number))
@@ -58,14 +58,14 @@ class Control(ProgramControl):
     def running(
         self, guide: Guide, sample: int, stabilizes: bool, shows_tasks: bool
     ) -> Iterator[GuidedRun]:
-        starts = {name: each.start for name, each in self.states.items()}
+        configs = {name: each.config for name, each in self.caches.items()}
         with ExitStack() as stack:
-            for each in self.states.values():
-                if each.start.server is None:
+            for each in self.caches.values():
+                if each.config.server is None:
                     each.live = stack.enter_context(
                         closing(LiveSteps(each, stabilizes, shows_tasks))
                     )
-            yield Recording(guide, sample, starts, self._guided_by)
+            yield Recording(guide, sample, configs, self._guided_by)
 
     def repeating(self, decisions: Decisions) -> GuidedRun:
         return Repeating(decisions, self._guided_by)
@@ -73,16 +73,16 @@ class Control(ProgramControl):
     def _guided_by(self, journal: Journal) -> AbstractContextManager[None]:
         return self._in_mode(Mode(journal.decisions.sample, journal=journal))
 
-    def _gathered(self) -> list[set[Any]]:
+    def _note_sets(self) -> list[set[Any]]:
         """Return the sets from which the notes of a verdict are made."""
-        remarks = next(iter(self.states.values())).start.remarks
-        return [remarks.fixed, remarks.gaps, remarks.facts, remarks.changed]
+        notes = next(iter(self.caches.values())).config.notes
+        return [notes.assumptions, notes.gaps, notes.facts, notes.changed]
 
     def learned(self) -> object:
-        return [set(each) for each in self._gathered()]
+        return [set(each) for each in self._note_sets()]
 
     def learn(self, learned: Any) -> None:
-        for mine, theirs in zip(self._gathered(), learned, strict=True):
+        for mine, theirs in zip(self._note_sets(), learned, strict=True):
             mine.update(theirs)
 
     @contextmanager
@@ -95,14 +95,14 @@ class Control(ProgramControl):
 
     @contextmanager
     def confirming(self) -> Iterator[None]:
-        for each in self.states.values():
+        for each in self.caches.values():
             each.taken = []
         try:
             yield
-            for each in self.states.values():
+            for each in self.caches.values():
                 confirm(each, each.taken or [])
         finally:
-            for each in self.states.values():
+            for each in self.caches.values():
                 each.taken = None
 
     @contextmanager
@@ -114,15 +114,15 @@ class Control(ProgramControl):
             LOG.reset(token)
 
     def audit(self) -> None:
-        for each in self.states.values():
+        for each in self.caches.values():
             audit_merges(each)
 
     def keep_apart(self, reasons: Mapping[str, str]) -> None:
-        for name in reasons.keys() & self.states.keys():
-            self.states[name].keep_apart(reasons[name])
+        for name in reasons.keys() & self.caches.keys():
+            self.caches[name].keep_apart(reasons[name])
 
     def why_unmerged(self) -> str:
-        return "; ".join(filter(None, (each.why_unmerged for each in self.states.values())))
+        return "; ".join(filter(None, (each.why_unmerged for each in self.caches.values())))
 
     # Only a diagram needs these modules, and `steps` imports the subclasses of this class.
 
@@ -132,4 +132,4 @@ class Control(ProgramControl):
 
     def observing(self) -> AbstractContextManager[Observation]:
         module = import_module("happysim.programs.observing.observation")
-        return cast("AbstractContextManager[Observation]", module.observing(self.states.values()))
+        return cast("AbstractContextManager[Observation]", module.observing(self.caches.values()))

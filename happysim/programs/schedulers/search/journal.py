@@ -49,15 +49,15 @@ class Journal:
         self._pending: dict[str, list[Hashable]] = {}
         # By the client's end of a connection: how many its client had opened before it.
         self._connections: dict[End, int] = {}
-        self._dialled = Counter[str]()
+        self._opened = Counter[str]()
 
     def stepping(self) -> AbstractContextManager[None]:
         """See `GuidedRun`."""
         return self._in_mode(self)
 
     @abstractmethod
-    def decide(self, moment: GlobalState, options: Mapping[str, Any]) -> str:
-        """Return which of the `options` of the state `moment` is taken."""
+    def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
+        """Return which of the `options` of the state `state` is taken."""
 
     @abstractmethod
     def pick(self, program: int, kind: PickKind, count: int) -> int:
@@ -73,8 +73,8 @@ class Journal:
 
     def dialled(self, end: End) -> None:
         """Note a new connection."""
-        self._dialled[end.client] += 1
-        self._connections[end] = self._dialled[end.client]
+        self._opened[end.client] += 1
+        self._connections[end] = self._opened[end.client]
 
     def stepped(self, program: str, step: Step) -> None:
         """Follow the pending events and the connections of `program` through `step`."""
@@ -99,9 +99,9 @@ class Journal:
         number = self._connections.get(end.other if end.serves else end)
         return end.client, number, "request" if end.serves else "reply"
 
-    def _option_name(self, moment: GlobalState, option: tuple[Any, ...]) -> tuple[Any, ...]:
+    def _option_name(self, state: GlobalState, option: tuple[Any, ...]) -> tuple[Any, ...]:
         if len(option) > 2 and type(option[2]) is int:
-            return option[1].__name__, self._name(moment.timeline.event(option[2]))
+            return option[1].__name__, self._name(state.timeline.event(option[2]))
         return option[1].__name__, *option[2:]
 
 
@@ -114,20 +114,20 @@ class Recording(Journal):
         self,
         guide: Guide,
         sample: int,
-        starts: dict[str, ProgramConfig],
+        configs: dict[str, ProgramConfig],
         in_mode: Callable[[Journal], AbstractContextManager[None]],
     ) -> None:
         super().__init__(Decisions(sample, [], {}), in_mode)
-        self._guide, self._starts = guide, starts
-        self._places = {name: at for at, name in enumerate(starts)}
+        self._guide, self._starts = guide, configs
+        self._places = {name: at for at, name in enumerate(configs)}
         self._offers: dict[Hashable, Offer] = {}
 
-    def decide(self, moment: GlobalState, options: Mapping[str, Any]) -> str:
+    def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
         offers, known = [], self._offers
         for option in options.values():
-            name = self._option_name(moment, option)
+            name = self._option_name(state, option)
             if (offer := known.get(name)) is None:
-                offer = known[name] = self._offer(moment, option, name)
+                offer = known[name] = self._offer(state, option, name)
             offers.append(offer)
         at = self._guide.event(offers)
         taken: Any = offers[at].key
@@ -145,13 +145,13 @@ class Recording(Journal):
         self.decisions.events.append(name)
         self._offers.pop(name, None)  # The next packet of a connection has the same name.
 
-    def _offer(self, moment: GlobalState, option: tuple[Any, ...], name: tuple[Any, ...]) -> Offer:
+    def _offer(self, state: GlobalState, option: tuple[Any, ...], name: tuple[Any, ...]) -> Offer:
         method = name[0]
         if method == _HAPPEN:
-            event = moment.timeline.event(option[2])
+            event = state.timeline.event(option[2])
             if event.packet is not None:
                 return self._arrival(event.packet, option[0], name)
-            local: Any = moment.programs[self._places[event.owner]]
+            local: Any = state.programs[self._places[event.owner]]
             offer = _pending(event, local, name)
             # What a server does for one connection, such as a commit, belongs to its client.
             key = () if local.is_live else local.events[event.place].key
@@ -207,10 +207,10 @@ class Repeating(Journal):
         self._events = deque(decisions.events)
         self._picks = {program: iter(each) for program, each in decisions.picks.items()}
 
-    def decide(self, moment: GlobalState, options: Mapping[str, Any]) -> str:
+    def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
         wanted: Any = self._events[0] if self._events else None
         for text, option in options.items():
-            if self._option_name(moment, option) == wanted:
+            if self._option_name(state, option) == wanted:
                 if wanted[0] != _HAPPEN:
                     self._took(wanted)
                 return text

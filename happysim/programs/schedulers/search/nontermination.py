@@ -10,8 +10,10 @@ from happysim.model.note import Note, NoteKind
 from happysim.programs.config import ProgramConfig
 
 
-def unending(
-    starts: Sequence[ProgramConfig], known: Mapping[str, Any], steps: Iterable[tuple[str, str, str]]
+def nontermination_notes(
+    configs: Sequence[ProgramConfig],
+    known: Mapping[str, Any],
+    steps: Iterable[tuple[str, str, str]],
 ) -> Iterator[str]:
     """Yield a note on each non-server that cannot end. A step is (state, choice, next state)."""
     before, taken = defaultdict(list), defaultdict(set)
@@ -23,15 +25,17 @@ def unending(
     last = [n for n, each in known.items() if len(taken[n]) < max(1, len(each.options))]
     # A state from which the search goes on may lead to the end of every program.
     closed = known.keys() - _leading_to(last, before)
-    for place, start in enumerate(starts) if closed else ():
-        states = {
-            name: each.moment.programs[place] for name, each in known.items() if name in closed
+    for place, config in enumerate(configs) if closed else ():
+        local_states = {
+            name: each.state.programs[place] for name, each in known.items() if name in closed
         }
-        may_end = _leading_to([name for name, each in states.items() if not each.is_up], before)
-        left = [each for name, each in states.items() if name not in may_end]
-        if left and not (start.daemon or start.is_app or (starts[1:] and left[-1].ports)):
+        may_end = _leading_to(
+            [name for name, each in local_states.items() if not each.is_up], before
+        )
+        left = [each for name, each in local_states.items() if name not in may_end]
+        if left and not (config.daemon or config.is_app or (configs[1:] and left[-1].ports)):
             tasks = "; ".join(left[-1].tasks)
-            text = f"program {start.name} can never terminate from this state: {tasks}"
+            text = f"program {config.name} can never terminate from this state: {tasks}"
             yield Note(NoteKind.NEVER_ENDS, text)
 
 

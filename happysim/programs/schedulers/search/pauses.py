@@ -48,10 +48,10 @@ def is_resume(packet: Packet | None) -> bool:
     return packet is not None and packet.end.port == _RESUME
 
 
-def _actor(event: Event, start: ProgramConfig) -> str:
+def _actor(event: Event, config: ProgramConfig) -> str:
     """Return the program that stalls if `event` is late."""
     packet = event.packet
-    return packet.end.client if packet and event.owner in start.servers else event.owner
+    return packet.end.client if packet and event.owner in config.servers else event.owner
 
 
 class PausingTransition(Transition):
@@ -66,7 +66,7 @@ class PausingTransition(Transition):
         for at, each in held:
             if self._is_driver_timeout(each):
                 self._move(at, end, timeline.bound(at, 0))
-            elif timeline.bound(end, at) > 0 and self._is_overdue(at, end):
+            elif timeline.bound(end, at) > 0 and self._may_be_overdue(at, end):
                 timeline.limit(at, end, 0)
                 self._move(at, end)
             else:
@@ -91,7 +91,7 @@ class PausingTransition(Transition):
         """End a pause by the event at `at`. Random runs take this as rarely as a fault."""
         self.happen(at)
 
-    def _is_overdue(self, at: int, end: int) -> bool:
+    def _may_be_overdue(self, at: int, end: int) -> bool:
         each = self.timeline.event(at)
         if each.packet or self.timeline.bound(at, end) <= 0:
             return True
@@ -103,7 +103,7 @@ class PausingTransition(Transition):
         self.spent.append("pauses")
         timeline = self.timeline
         event = timeline.event(at)
-        name, packet = _actor(event, self._start), event.packet
+        name, packet = _actor(event, self._config), event.packet
         threads = self.programs[name].waits.threads
         end = timeline.add(
             NOW, max(length.least, -timeline.bound(0, at)), max(length.most, timeline.bound(at, 0))
@@ -120,11 +120,11 @@ class PausingTransition(Transition):
         self._watch(at, length)
 
     def _is_held(self, each: Event, name: str) -> bool:
-        return _actor(each, self._start) == name and not is_resume(each.packet)
+        return _actor(each, self._config) == name and not is_resume(each.packet)
 
     def _is_driver_timeout(self, each: Event) -> bool:
         """Such a timer starts only once the request is sent, so a pause does not use it up."""
-        if each.place < 0 or each.owner in self._start.servers:
+        if each.place < 0 or each.owner in self._config.servers:
             return False
         return bool(self.programs[each.owner].waits.of_driver[each.place])
 
@@ -144,7 +144,7 @@ class PausingTransition(Transition):
         if event.packet is None or "pauses" not in self.spent:
             return last
         events = self.timeline.events
-        if self.is_paused(name := _actor(event, self._start)):
+        if self.is_paused(name := _actor(event, self._config)):
             self._move(last, events.index(self._arrival(_resume(name))), least)
         for at, each in enumerate(events[:last]):
             # It must not overtake a stalled packet of its connection.
@@ -161,64 +161,62 @@ class PausingTransition(Transition):
 class PausingSearch(ProgramSearch):
     """Offers a pause just before each event that may come next."""
 
-    change: type[Transition] = PausingTransition
+    transition_class: type[Transition] = PausingTransition
 
-    def __init__(self, starts: Sequence[ProgramConfig], renumbers: bool = False) -> None:
-        super().__init__(starts, renumbers)
-        self._world = starts[0]
+    def __init__(self, configs: Sequence[ProgramConfig], renumbers: bool = False) -> None:
+        super().__init__(configs, renumbers)
+        self._world = configs[0]
         self._was_cut_short = False
 
-    def _options(self, moment: GlobalState) -> list[Any]:
-        found = super()._options(moment)
-        paused = {each.owner for each in moment.timeline.events if is_resume(each.packet)}
-        is_busy = moment.unstarted or any(each.is_busy for each in moment.programs)
-        if "pauses" in moment.spent:
-            found = [*self._while_paused(moment, found, paused)]
-            found = [each for each in found if is_busy or not self._has_to_wait(moment, each)]
+    def _options(self, state: GlobalState) -> list[Any]:
+        found = super()._options(state)
+        paused = {each.owner for each in state.timeline.events if is_resume(each.packet)}
+        is_busy = state.unstarted or any(each.is_busy for each in state.programs)
+        if "pauses" in state.spent:
+            found = [*self._while_paused(state, found, paused)]
+            found = [each for each in found if is_busy or not self._has_to_wait(state, each)]
             found.sort(key=lambda each: each[1] is PausingTransition.resume)
-        if self._has(moment, "pauses") and not is_busy and found and found[0][0] != ENDS:
-            found += self._pauses(moment, found, paused)
+        if self._has(state, "pauses") and not is_busy and found and found[0][0] != ENDS:
+            found += self._pauses(state, found, paused)
         return found
 
-    def _has_to_wait(self, moment: GlobalState, option: Any) -> bool:
+    def _has_to_wait(self, state: GlobalState, option: Any) -> bool:
         if option[1] is not Transition.happen or not pause_limit.has_to_wait(
-            moment.timeline, option[2]
+            state.timeline, option[2]
         ):
             return False
-        programs = dict(zip(self.states, moment.programs, strict=True))
-        is_timer = _is_deadline(programs, moment.timeline.event(option[2]))
+        programs = dict(zip(self.caches, state.programs, strict=True))
+        is_timer = _is_deadline(programs, state.timeline.event(option[2]))
         self._was_cut_short |= is_timer
         return is_timer
 
     def _while_paused(
-        self, moment: GlobalState, options: list[Any], paused: set[str]
+        self, state: GlobalState, options: list[Any], paused: set[str]
     ) -> Iterator[Any]:
         for option in options:
             _, method, *arguments = option
             if not arguments or type(arguments[0]) is not int:
                 if method is not Transition.cancel or arguments[0] not in paused:
                     yield option
-            elif not is_resume((event := moment.timeline.event(arguments[0])).packet):
+            elif not is_resume((event := state.timeline.event(arguments[0])).packet):
                 if _actor(event, self._world) in paused:
                     continue
-                is_stalled = moment.timeline.bound(arguments[0], 0) > event.most
+                is_stalled = state.timeline.bound(arguments[0], 0) > event.most
                 is_stalled &= method is Transition.happen and not event.is_timer
                 yield (option[0], PausingTransition.resume, *arguments) if is_stalled else option
             elif method is Transition.happen:
                 yield f"resume {event.owner}", PausingTransition.resume, *arguments
 
-    def _pauses(self, moment: GlobalState, options: list[Any], paused: set[str]) -> list[Any]:
-        programs = dict(zip(self.states, moment.programs, strict=True))
+    def _pauses(self, state: GlobalState, options: list[Any], paused: set[str]) -> list[Any]:
+        programs = dict(zip(self.caches, state.programs, strict=True))
         found: dict[str, Any] = {}
         for text, method, *arguments in options:
-            event: Any = (
-                moment.timeline.event(arguments[0]) if method is Transition.happen else None
-            )
+            event: Any = state.timeline.event(arguments[0]) if method is Transition.happen else None
             name = "" if event is None else _actor(event, self._world)
             if not name or name in paused or name in self._world.servers:
                 continue
             local = programs[name]
-            length = self._may_pause(local, event) and self._length(moment, programs, event)
+            length = self._may_pause(local, event) and self._length(state, programs, event)
             if not length:
                 continue
             found.setdefault(name, (f"pause {name}", PausingTransition.pause, name, length))
@@ -238,10 +236,10 @@ class PausingSearch(ProgramSearch):
         return local.is_up
 
     def _length(
-        self, moment: GlobalState, programs: dict[str, LocalState], event: Event
+        self, state: GlobalState, programs: dict[str, LocalState], event: Event
     ) -> Length | None:
         """Return how long a pause before `event` may last, or None if nothing could notice it."""
-        timeline = moment.timeline
+        timeline = state.timeline
         times = [
             (-timeline.bound(0, at), timeline.bound(at, 0))
             for at, each in enumerate(timeline.events)

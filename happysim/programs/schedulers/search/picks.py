@@ -141,7 +141,9 @@ class Picks:
         else:
             self.is_partial = True
             self.has_too_many |= outcomes <= OUTCOMES_MAX and not self._sample
-            options = self._some(outcomes, named, not self._sample and self._branches * 3 <= most)
+            options = self._sampled_options(
+                outcomes, named, not self._sample and self._branches * 3 <= most
+            )
         self._branches *= len(options)
         if self._rest is None and options[1:]:
             pick = self._branch(options, PickKind.VALUE, len(options) // 2)
@@ -169,7 +171,7 @@ class Picks:
             self._take(f"{_SEED}{seed}")
         return seed
 
-    def _some(self, outcomes: int, named: dict[str, int], may_branch: bool) -> list[Any]:
+    def _sampled_options(self, outcomes: int, named: dict[str, int], may_branch: bool) -> list[Any]:
         if not may_branch:
             if self._streaks and outcomes <= OUTCOMES_MAX and self._count <= _STREAK_MAX:
                 return [named[self._streaks[0]]]

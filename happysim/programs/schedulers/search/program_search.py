@@ -18,7 +18,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.control import Control
 from happysim.programs.schedulers.search.global_state import GlobalState
-from happysim.programs.schedulers.search.nontermination import unending
+from happysim.programs.schedulers.search.nontermination import nontermination_notes
 from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
 from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Transition
@@ -32,14 +32,14 @@ BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
 _Option = tuple[Any, ...]
 
 
-class Reached(NamedTuple):
+class Visited(NamedTuple):
     """A visited global state with its name and options. The last `faults` options are faults.
 
     `wait` is the number of seconds until the first option may happen.
     """
 
     name: str
-    moment: GlobalState
+    state: GlobalState
     options: dict[str, _Option]
     faults: int
     wait: float
@@ -59,44 +59,44 @@ class ProgramSearch(Control):
     crashes.
     """
 
-    change: type[Transition] = Transition
+    transition_class: type[Transition] = Transition
 
-    def __init__(self, starts: Sequence[ProgramConfig], renumbers: bool = False) -> None:
+    def __init__(self, configs: Sequence[ProgramConfig], renumbers: bool = False) -> None:
         """Set `renumbers` only if a `Transition` takes every step; see `connections`."""
-        super().__init__({each.name: self._states_of(each, renumbers) for each in starts})
-        self.faults, self.remarks = starts[0].faults, starts[0].remarks
+        super().__init__({each.name: self._cache_of(each, renumbers) for each in configs})
+        self.faults, self.notes = configs[0].faults, configs[0].notes
         self.first = tuple(
-            self.states[each.name].down(first_disk(each.folder) if each.folder else ())
-            for each in starts
+            self.caches[each.name].down(first_disk(each.folder) if each.folder else ())
+            for each in configs
         )
-        self.known: dict[str, Reached] = {}
+        self.known: dict[str, Visited] = {}
         # The programs that were ever sent a packet, and the fault budgets that were ever used.
         self._arrivals: set[str] = set()
         self._spent: set[str] = set()
         self._steps: dict[tuple[str, str, str], None] = {}
-        self._awaited = [each.name for each in starts if not each.daemon]
+        self._awaited = [each.name for each in configs if not each.daemon]
         # A cache of the repairs and faults of programs, keyed by everything that they depend on.
-        self._at_rest: dict[Any, tuple[list[_Option], list[_Option]]] = {}
+        self._idle_options: dict[Any, tuple[list[_Option], list[_Option]]] = {}
 
-    def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Reached, Transition]:
+    def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Visited, Transition]:
         """Start all programs: for the first time, or on the `disks` that a crash of all left."""
-        pairs = zip(self.states.values(), disks, strict=False)
-        programs = tuple(states.known[name] for states, name in pairs) or self.first
-        change = self.change(self.states, GlobalState(programs), picks)
-        change.begin(has_crashed=bool(disks))
-        return self._reached(change), change
+        pairs = zip(self.caches.values(), disks, strict=False)
+        programs = tuple(cache.known[name] for cache, name in pairs) or self.first
+        transition = self.transition_class(self.caches, GlobalState(programs), picks)
+        transition.begin(has_crashed=bool(disks))
+        return self._visit(transition), transition
 
     def event(self, name: str, picks: Picks) -> str:
         """Return the choice that `picks` take in the state `name`."""
         if name not in self.known:
             raise ProgramError(
-                f"program {', '.join(self.states)}: this state belongs to another process; a "
+                f"program {', '.join(self.caches)}: this state belongs to another process; a "
                 "search of programs runs in a single process and cannot resume from a checkpoint"
             )
-        reached = self.known[name]
+        visited = self.known[name]
         if picks.journal is not None:
-            return picks.decided(picks.journal.decide(*reached[1:3]), len(reached.options))
-        return picks.event(tuple(reached.options), reached.faults)
+            return picks.decided(picks.journal.decide(*visited[1:3]), len(visited.options))
+        return picks.event(tuple(visited.options), visited.faults)
 
     @contextmanager
     def running(
@@ -110,110 +110,115 @@ class ProgramSearch(Control):
         finally:
             self.known, self._steps = searched
 
-    def _gathered(self) -> list[set[Any]]:
-        return [*super()._gathered(), self._arrivals, self._spent]
+    def _note_sets(self) -> list[set[Any]]:
+        return [*super()._note_sets(), self._arrivals, self._spent]
 
-    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Transition]:
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Visited, Transition]:
         """Take the option `text` in the state `name`. Raises the program's error, or `Stuck`."""
         before = self.known[name]
-        change, option = self.change(self.states, before.moment, picks), before.options[text]
-        option[1](change, *option[2:])
-        reached = self._reached(change)
+        transition, option = (
+            self.transition_class(self.caches, before.state, picks),
+            before.options[text],
+        )
+        option[1](transition, *option[2:])
+        visited = self._visit(transition)
         if not picks.is_partial:  # Another value may lead to an end.
-            self._steps[name, text, reached.name] = None
-        return reached, change
+            self._steps[name, text, visited.name] = None
+        return visited, transition
 
-    def _reached(self, change: Transition) -> Reached:
-        awaited = map(_IS_DONE, map(change.programs.__getitem__, self._awaited))
-        if self._awaited and all(awaited) and not change.unstarted:
-            change.end()
-        name, moment = change.outcome()
+    def _visit(self, transition: Transition) -> Visited:
+        awaited = map(_IS_DONE, map(transition.programs.__getitem__, self._awaited))
+        if self._awaited and all(awaited) and not transition.unstarted:
+            transition.end()
+        name, state = transition.outcome()
         found = self.known.get(name)
         if found is None:
-            options = [] if moment.is_over else self._options(moment)
-            if any(map(_TWINS, moment.programs)):
-                options = self._without_twins(moment, options)
+            options = [] if state.is_over else self._options(state)
+            if any(map(_TWINS, state.programs)):
+                options = self._without_twins(state, options)
             faults = len(
                 [each for each in options if each[1] not in _NO_FAULTS and each[0] != ENDS]
             )
-            bounds = [moment.timeline.bound(0, e[2]) for e in options if e[1] is Transition.happen]
+            bounds = [state.timeline.bound(0, e[2]) for e in options if e[1] is Transition.happen]
             wait = int(-max(bounds, default=0)) / US_PER_S
-            found = self.known[name] = Reached(name, moment, _by_text(options), faults, wait)
-            self._spent.update(moment.spent)
+            found = self.known[name] = Visited(name, state, _by_text(options), faults, wait)
+            self._spent.update(state.spent)
         return found
 
-    def _states_of(self, start: ProgramConfig, renumbers: bool) -> TransitionCache:
-        return TransitionCache(start, renumbers)
+    def _cache_of(self, config: ProgramConfig, renumbers: bool) -> TransitionCache:
+        return TransitionCache(config, renumbers)
 
     def _packet_text(self, event: Event) -> str:
         return event.text
 
-    def _start(self, name: str) -> ProgramConfig:
-        return self.states[name].start
+    def _config(self, name: str) -> ProgramConfig:
+        return self.caches[name].config
 
     def _of(self, name: str, text: str) -> str:
         return text if self.is_alone else f"{name}: {text}"
 
     # -- choices ---------------------------------------------------------------------------------
 
-    def _options(self, moment: GlobalState) -> list[_Option]:
-        if moment.unstarted:
-            name = moment.unstarted[0][0]
+    def _options(self, state: GlobalState) -> list[_Option]:
+        if state.unstarted:
+            name = state.unstarted[0][0]
             return [(self._of(name, BEGINS), Transition.start, name)]
-        programs = dict(zip(self.states, moment.programs))  # noqa: B905 - `strict` is slow
-        busy = next(compress(programs, map(_IS_BUSY, moment.programs)), "")
+        programs = dict(zip(self.caches, state.programs))  # noqa: B905 - `strict` is slow
+        busy = next(compress(programs, map(_IS_BUSY, state.programs)), "")
         found: list[_Option] = []
         faults: list[_Option] = []
-        timeline, loses = moment.timeline, self.faults.drops or self.faults.duplicates
+        timeline, loses = state.timeline, self.faults.drops or self.faults.duplicates
         for at in timeline.enabled(busy):
             event = timeline.event(at)
-            name, start = event.owner, self.states[event.owner].start
+            name, config = event.owner, self.caches[event.owner].config
             if not event.is_timer:
-                if event.packet is None or event.packet.end.server not in start.servers:
+                if event.packet is None or event.packet.end.server not in config.servers:
                     self._arrivals.add(name)
-                if busy and (moment.burst.overlaps >= start.overlaps or programs[name].has_rung):
+                if busy and (
+                    state.burst.overlaps >= config.overlaps or programs[name].has_fired_timer
+                ):
                     continue
-            elif not start.reorders_timers and _is_behind(moment, at):
+            elif not config.reorders_timers and _is_behind(state, at):
                 continue
             text = self._packet_text(event) if event.packet else event.text
             found.append((text, Transition.happen, at))
             if event.packet and not busy and (loses or event.stream):
-                faults += self._faults_of_packet(moment, event.packet, text, at)
+                faults += self._faults_of_packet(state, event.packet, text, at)
         if busy:
-            cancels = self._cancels(moment, busy, programs[busy])
+            cancels = self._cancels(state, busy, programs[busy])
             return [(self._of(busy, GOES_ON), Transition.go_on, busy), *found, *cancels]
-        key = moment.spent, moment.side, *map(_STATUS, moment.programs)
-        if (known := self._at_rest.get(key)) is None:
-            known = self._at_rest[key] = [*self._repairs(moment)], [*self._faults(moment)]
+        key = state.spent, state.side, *map(_STATUS, state.programs)
+        if (known := self._idle_options.get(key)) is None:
+            known = self._idle_options[key] = [*self._repairs(state)], [*self._faults(state)]
         found += known[0]
         if not found:
-            self._check_rest(moment)
+            self._check_quiescence(state)
         faults += known[1]
         # Offer an explicit end, because a world is quiescent only if it has no choice left.
         return [*(found or [(ENDS, Transition.end)] * bool(faults)), *faults]
 
-    def _without_twins(self, moment: GlobalState, options: list[_Option]) -> list[_Option]:
+    def _without_twins(self, state: GlobalState, options: list[_Option]) -> list[_Option]:
         """Leave out the start of a worker if an older one that is alike can start instead."""
-        timeline = moment.timeline
+        timeline = state.timeline
         events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Transition.happen}
         places = {(each.owner, each.place): at for at, each in events.items()}
         skipped = set()
-        for name, local in zip(self.states, moment.programs, strict=True):
+        for name, local in zip(self.caches, state.programs, strict=True):
             for pair in local.twins:
                 older, younger = (places.get((name, each)) for each in pair)
                 if older and younger and _may_swap(timeline, older, younger):
                     skipped.add(younger)
-                    note_of_workers(self._start(name), SKIPPED)
+                    note_of_workers(self._config(name), SKIPPED)
         return [
             each for each in options if each[1] is not Transition.happen or each[2] not in skipped
         ]
 
-    def _check_rest(self, moment: GlobalState) -> None:
-        for name, each in zip(self.states, moment.programs, strict=True):
-            if each.stuck is not None:
-                raise each.stuck.with_traceback(None)
-            if each.is_up and not self._start(name).is_app:
-                self.remarks.fixed.add(
+    def _check_quiescence(self, state: GlobalState) -> None:
+        for name, each in zip(self.caches, state.programs, strict=True):
+            if each.deadlock is not None:
+                raise each.deadlock.with_traceback(None)
+            if each.is_up and not self._config(name).is_app:
+                self.notes.assumptions.add(
                     assumption(
                         f"program {name} was treated as a server, so waiting forever is not a "
                         "deadlock",
@@ -221,20 +226,20 @@ class ProgramSearch(Control):
                     )
                 )
 
-    def _has(self, moment: GlobalState, budget: str) -> bool:
-        return bool(moment.spent.count(budget) < getattr(self.faults, budget))
+    def _has(self, state: GlobalState, budget: str) -> bool:
+        return bool(state.spent.count(budget) < getattr(self.faults, budget))
 
     def _faults_of_packet(
-        self, moment: GlobalState, packet: Packet, text: str, at: int
+        self, state: GlobalState, packet: Packet, text: str, at: int
     ) -> Iterator[_Option]:
         name = packet.end.owner
         is_segment, is_datagram = packet.kind == packets.DATA, packet.kind == packets.DATAGRAM
         if is_segment and len(packet.data) > 1:
-            cuts = self._start(name).cuts
-            if moment.spent.count(f"cuts {name}") < cuts:
+            cuts = self._config(name).cuts
+            if state.spent.count(f"cuts {name}") < cuts:
                 yield f"{text}, cut", Transition.cut, at
             if not cuts:
-                self.remarks.fixed.add(
+                self.notes.assumptions.add(
                     assumption(
                         "no segment of a stream was split; set program(..., cuts=1) to check "
                         "partial reads",
@@ -243,35 +248,35 @@ class ProgramSearch(Control):
                     )
                 )
             elif len(packet.data) > CUT_EVERYWHERE_MAX:
-                self.remarks.fixed.add(
+                self.notes.assumptions.add(
                     assumption(
                         "long segments were only split near their ends and in the middle",
                         "few cuts of long segments",
                     )
                 )
         may_drop = self.faults.may_drop(packet.end.client, packet.end.server)
-        if (is_segment or is_datagram) and may_drop and self._has(moment, "drops"):
+        if (is_segment or is_datagram) and may_drop and self._has(state, "drops"):
             yield f"drop {text}", Transition.drop, at
-        if is_datagram and self._has(moment, "duplicates"):
+        if is_datagram and self._has(state, "duplicates"):
             yield f"duplicate {text}", Transition.duplicate, at
 
-    def _repairs(self, moment: GlobalState) -> Iterator[_Option]:
-        for name, each in zip(self.states, moment.programs, strict=True):
-            if not each.is_up and not each.is_done and self._has(moment, "restarts"):
+    def _repairs(self, state: GlobalState) -> Iterator[_Option]:
+        for name, each in zip(self.caches, state.programs, strict=True):
+            if not each.is_up and not each.is_done and self._has(state, "restarts"):
                 yield f"restart {name}", Transition.restart, name
-        if moment.side and self._has(moment, "heals"):
+        if state.side and self._has(state, "heals"):
             yield "heal", Transition.heal
 
-    def _faults(self, moment: GlobalState) -> Iterator[_Option]:
+    def _faults(self, state: GlobalState) -> Iterator[_Option]:
         """The result is cached by `spent`, `side` and the `_STATUS` of each program."""
-        faults, names = self.faults, list(self.states)
-        down = sum(not each.is_up and not each.is_done for each in moment.programs)
-        may_crash = self._has(moment, "crashes") and down < faults.down_max
-        for name, each in zip(names, moment.programs, strict=True):
+        faults, names = self.faults, list(self.caches)
+        down = sum(not each.is_up and not each.is_done for each in state.programs)
+        may_crash = self._has(state, "crashes") and down < faults.down_max
+        for name, each in zip(names, state.programs, strict=True):
             if may_crash and each.is_up and name in (faults.crashable or names):
                 yield f"crash {name}", Transition.crash, name
-            yield from self._cancels(moment, name, each)
-        if not moment.side and self._has(moment, "partitions"):
+            yield from self._cancels(state, name, each)
+        if not state.side and self._has(state, "partitions"):
             sides = (
                 side for size in range(1, len(names)) for side in combinations(names[1:], size)
             )
@@ -284,8 +289,8 @@ class ProgramSearch(Control):
                         here,
                     )
 
-    def _cancels(self, moment: GlobalState, name: str, local: LocalState) -> Iterator[_Option]:
-        if moment.spent.count(f"cancels {name}") < self._start(name).cancels:
+    def _cancels(self, state: GlobalState, name: str, local: LocalState) -> Iterator[_Option]:
+        if state.spent.count(f"cancels {name}") < self._config(name).cancels:
             for text, task in local.cancellable:
                 yield self._of(name, text), Transition.cancel, name, task
 
@@ -294,9 +299,9 @@ class ProgramSearch(Control):
     def assumptions(self) -> list[str]:
         """Return the assumptions of the search, for its verdict."""
         by_latency: dict[tuple[float, ...], list[str]] = {}
-        for name in sorted(n for n in self._arrivals if self._start(n).server is None):
+        for name in sorted(n for n in self._arrivals if self._config(n).server is None):
             by_latency.setdefault(
-                (*self._start(name).latency, self._start(name).overlaps), []
+                (*self._config(name).latency, self._config(name).overlaps), []
             ).append(name)
         found: list[str] = [_latency_note(names, *latency) for latency, names in by_latency.items()]
         found += [
@@ -305,8 +310,8 @@ class ProgramSearch(Control):
                 f"{name} need not end",
                 detail="daemon",
             )
-            for name in self.states
-            if self._start(name).daemon and self._start(name).server is None
+            for name in self.caches
+            if self._config(name).daemon and self._config(name).server is None
         ]
         if "crashes" in self._spent:
             found.append(
@@ -315,12 +320,12 @@ class ProgramSearch(Control):
                 )
             )
         found += self._unused_budgets()
-        for name in self.states:
-            start = self._start(name)
-            if start.cancels and f"cancels {name}" not in self._spent:
+        for name in self.caches:
+            config = self._config(name)
+            if config.cancels and f"cancels {name}" not in self._spent:
                 text = f"program {name} has `cancels`, but no task was cancelled"
                 found.append(unexplored(text, detail="cancels"))
-            if not start.reorders_timers:
+            if not config.reorders_timers:
                 found.append(
                     assumption(
                         f"timers of program {name} that were due together kept their order",
@@ -330,8 +335,10 @@ class ProgramSearch(Control):
         if not (
             self.mode.sample or self.mode.is_narrowed
         ):  # Only the full search reports its notes.
-            found += unending([*map(self._start, self.states)], self.known, self._steps)
-        return [*found, *sorted(self.remarks.fixed), _SHARED]
+            found += nontermination_notes(
+                [*map(self._config, self.caches)], self.known, self._steps
+            )
+        return [*found, *sorted(self.notes.assumptions), _SHARED]
 
     def _unused_budgets(self) -> list[str]:
         declared = (each for each in _BUDGETS if getattr(self.faults, each))
@@ -346,7 +353,7 @@ class ProgramSearch(Control):
 
     def close(self) -> None:
         """Close all live instances."""
-        for each in self.states.values():
+        for each in self.caches.values():
             each.close()
 
 
@@ -373,15 +380,15 @@ def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
     )
 
 
-def _is_behind(moment: GlobalState, at: int) -> bool:
+def _is_behind(state: GlobalState, at: int) -> bool:
     """Return whether an older timer of the same program is due no later than the one at `at`."""
-    timer = moment.timeline.event(at)
+    timer = state.timeline.event(at)
     return any(
         each.is_timer
         and each.owner == timer.owner
         and each.place < timer.place
-        and moment.timeline.bound(other, at) <= 0
-        for other, each in enumerate(moment.timeline.events)
+        and state.timeline.bound(other, at) <= 0
+        for other, each in enumerate(state.timeline.events)
     )
 
 

@@ -21,7 +21,7 @@ from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.search.pauses import PausingTransition
 from happysim.programs.schedulers.search.transition import Transition
-from happysim.programs.servers.states import ServerStates
+from happysim.programs.servers.states import ServerCache
 
 # A program that starts late does so at a datagram to this port, which no socket can have.
 _START = -3
@@ -42,13 +42,13 @@ def is_start(packet: Packet | None) -> bool:
     return packet is not None and packet.end.port == _START
 
 
-def is_request(each: Any, start: ProgramConfig) -> bool:
-    """Return whether `each` is a request to a server in the world of `start`."""
-    return type(each) is Packet and each.kind == packets.DATA and each.end.owner in start.servers
+def is_request(each: Any, config: ProgramConfig) -> bool:
+    """Return whether `each` is a request to a server in the world of `config`."""
+    return type(each) is Packet and each.kind == packets.DATA and each.end.owner in config.servers
 
 
-def _has_several_clients(start: ProgramConfig) -> bool:
-    return len(start.names) > len(start.servers) + 1
+def _has_several_clients(config: ProgramConfig) -> bool:
+    return len(config.names) > len(config.servers) + 1
 
 
 class ServerTransition(PausingTransition):
@@ -59,31 +59,31 @@ class ServerTransition(PausingTransition):
     def crash_client(self, name: str) -> None:
         """Crash `name`. Its requests in flight are lost, as if it had crashed before sending."""
         self.crash(name)
-        lost = [e for e in self._packets() if is_request(e, self._start) and e.end.client == name]
+        lost = [e for e in self._packets() if is_request(e, self._config) and e.end.client == name]
         self.held = [each for each in self.held if each not in lost]
         self._remove(lost.__contains__)
-        self._forget()
+        self._prune_packets()
 
     def rest(self) -> None:
         self.is_over = True
 
     def end(self) -> None:
         """A request that was sent is still served after its sender has ended."""
-        self.is_over = not any(is_request(e.packet, self._start) for e in self.timeline.events)
+        self.is_over = not any(is_request(e.packet, self._config) for e in self.timeline.events)
 
     # -- the clock -------------------------------------------------------------------------------
 
     def clock(self, is_exact: bool) -> int:
         """Return the time. The clocks start after the last reading of any setup."""
-        servers = (each for each in self.states.values() if type(each) is ServerStates)
+        servers = (each for each in self.caches.values() if type(each) is ServerCache)
         now = super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
         return now if is_exact else without_ticks(now)
 
     def stamp(self) -> int:
-        self._start.remarks.fixed.add(_TICKS)
+        self._config.notes.assumptions.add(_TICKS)
         early, late = self._elapsed()
         if self.spent and late - early > US_PER_S:
-            self._start.remarks.fixed.add(_FEW_TIMES)
+            self._config.notes.assumptions.add(_FEW_TIMES)
             self._pick_time(early, late, *(early + each for each in _RESOLUTIONS_US))
         now, at = self.clock(True), self._epoch()
         self._move(at, at, -1)
@@ -94,7 +94,7 @@ class ServerTransition(PausingTransition):
         self, name: str, take: Callable[[ServerTransition], None]
     ) -> ServerTransition | None:
         """Return a copy after `take`, if that step of the program `name` may read the clock."""
-        trial = self._tried(name, take)
+        trial = self._trial_copy(name, take)
         after = trial.programs[name]
         may_read = after.waits.reads_clock or self.programs[name].waits.reads_clock
         is_open = may_read and (trial.picks.has_picked or after.is_busy)
@@ -102,12 +102,12 @@ class ServerTransition(PausingTransition):
 
     def _begin(self, name: str, has_crashed: bool) -> None:
         """A program that listens starts at once, because others expect that."""
-        world = self.states[name].start
+        world = self.caches[name].config
         if not has_crashed and world.server is None and _has_several_clients(world):
             trial = self._trial(name, lambda each: Transition._begin(each, name, False))
             if trial is not None and not trial.programs[name].ports:
-                start = Packet(packets.DATAGRAM, End(name, name, _START, 0, True))
-                self._add(self._arrival(start), 0, 0)
+                packet = Packet(packets.DATAGRAM, End(name, name, _START, 0, True))
+                self._add(self._arrival(packet), 0, 0)
                 return
         super()._begin(name, has_crashed)
 
@@ -120,19 +120,19 @@ class ServerTransition(PausingTransition):
     # -- requests and replies --------------------------------------------------------------------
 
     def _step(self, name: str, kind: str, what: Any) -> None:
-        states = self.states[name]
-        if type(states) is not ServerStates:
+        cache = self.caches[name]
+        if type(cache) is not ServerCache:
             super()._step(name, kind, what)
             return
-        self._start, self.picks.drawer = states.start, states.start.names.index(name)
+        self._config, self.picks.drawer = cache.config, cache.config.names.index(name)
         try:
-            step = states.step(self.programs[name], (kind, what), self)
+            step = cache.step(self.programs[name], (kind, what), self)
         except ServerError as error:
-            if not is_request(what, states.start):
+            if not is_request(what, cache.config):
                 raise
             at = what.host and f" ({what.host})"
             raise ServerError(f"program {what.end.client}{at}: {error}") from None
-        self._take_over(name, step)
+        self._apply(name, step)
         for reply in step.sent:
             flying = [each.packet for each in self.timeline.events]
             is_due = not self._is_busy and reply in flying and not self._may_drop(reply)
@@ -148,10 +148,10 @@ class ServerTransition(PausingTransition):
 
     def _has_rival(self) -> bool:
         """Return whether an event or a fault may lead to another request at this very instant."""
-        starts = (each.start for each in self.states.values())
+        configs = (each.config for each in self.caches.values())
         if "crashes" in self.spent or self.held or self._has("crashes"):
             return True
-        if self.unstarted or any(each.cancels for each in starts):
+        if self.unstarted or any(each.cancels for each in configs):
             return True
         return any(self.timeline.bound(0, at) >= 0 for at in self.timeline.enabled(""))
 
@@ -167,7 +167,7 @@ class ServerTransition(PausingTransition):
         """Serve the queries by which a framework gets to know a server, if they take no time."""
         while not (self._is_busy or self.unstarted) and (due := self._prompt_requests()):
             packet: Any = self.timeline.event(due[0]).packet
-            server: Any = self.states[packet.end.server]
+            server: Any = self.caches[packet.end.server]
             last = server.last
             self.happen(due[0])
             server.last = last
@@ -184,14 +184,16 @@ class ServerTransition(PausingTransition):
     def is_alone(self, reply: Packet) -> bool:
         """Return whether other events commute with the arrival and with the loss of `reply`."""
         name = reply.end.client
-        start, local = self.states[name].start, self.programs[name]
-        may_crash = self._has("crashes") and name in start.faults.crashable
+        config, local = self.caches[name].config, self.programs[name]
+        may_crash = self._has("crashes") and name in config.faults.crashable
         may_stall = self._has("pauses") and local.waits.reads_clock
-        may_fail = may_crash or may_stall or start.cuts or start.cancels or self._has("partitions")
+        may_fail = (
+            may_crash or may_stall or config.cuts or config.cancels or self._has("partitions")
+        )
         if may_fail and reply.end.other not in local.waits.prompt:
             return False
         on_link = [each for each in self._packets() if each.end in (reply.end, reply.end.other)]
-        is_pipelined = any(is_request(each, start) for each in on_link)
+        is_pipelined = any(is_request(each, config) for each in on_link)
         if self.is_paused(name) or (is_pipelined and self._may_drop(reply)):
             return False
         if not local.waits.has_one_source:
@@ -203,19 +205,21 @@ class ServerTransition(PausingTransition):
         if local.is_live:  # A trial would use up the instance. This is one of the possible orders.
             return True
         at = [each.packet for each in self.timeline.events].index(reply)
-        return not (_has_several_clients(start) and self._trial(name, lambda each: each.happen(at)))
+        return not (
+            _has_several_clients(config) and self._trial(name, lambda each: each.happen(at))
+        )
 
     def _send(self, packet: Packet) -> None:
-        is_reply = packet.end.server in self._start.servers and not packet.end.serves
+        is_reply = packet.end.server in self._config.servers and not packet.end.serves
         if is_reply and not self._crosses(packet):
             self._add(self._arrival(packet), 0, 0)
         else:
             super()._send(packet)
 
-    def _forget(self) -> None:
+    def _prune_packets(self) -> None:
         """Also leave out the closing of a connection for which its server holds no state."""
-        super()._forget()
-        found, servers = self._packets(), self._start.servers
+        super()._prune_packets()
+        found, servers = self._packets(), self._config.servers
         busy = {each.end for each in found if each.kind == packets.DATA}
         idle = [
             each

@@ -38,16 +38,16 @@ _OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
 
 
 def step_of(
-    system: ProgramSearch, choice: Choice, node: Any, moved: Any, message: Any
+    search: ProgramSearch, choice: Choice, node: Any, moved: Any, message: Any
 ) -> ProgramStep:
     """See `ProgramControl.step_of`."""
     picks = picks_of(choice, ())
     if node is None or choice.kind is not Kind.FIRE:
         step = _of_world(choice, message)
     elif not node.happysim_is_searched:
-        step = _of_timed(system, node)
+        step = _of_timed(search, node)
     elif picked := picks_of(choice, node.options):
-        step = _of_option(system, node.state, picked[0], moved.state if moved else "")
+        step = _of_option(search, node.state, picked[0], moved.state if moved else "")
         picks = picked[1:]
     else:  # A step that was rejected has not recorded which of several choices it was.
         first = next(iter(node.happysim_members), node.name)
@@ -71,43 +71,43 @@ def _of_world(choice: Choice, message: Any) -> ProgramStep:
     return ProgramStep(kind, choice.node, f"{word} {what}".strip(), choice.source)
 
 
-def _of_timed(system: ProgramSearch, node: Any) -> ProgramStep:
+def _of_timed(search: ProgramSearch, node: Any) -> ProgramStep:
     if not node.own or not node.event_queue:
         return ProgramStep(StepKind.START, node.name, BEGINS)
     _, _, kind, what = node.event_queue[0]
     if kind == DUE:
         return _of_pending(node.name, node.happysim_local().pending[what])
     if kind == PACKET:
-        text = what.text(system.is_alone)
-        text = text if system.is_alone else what.readable(text)
+        text = what.text(search.is_alone)
+        text = text if search.is_alone else what.readable(text)
         return ProgramStep(StepKind.DELIVER, node.name, text, packet=what)
     return ProgramStep(_OF_TIMED.get(kind, StepKind.OTHER), node.name, text_of_entry(kind, what))
 
 
-def _of_option(system: ProgramSearch, state: str, text: str, after: str) -> ProgramStep:
-    first = next(iter(system.states))
+def _of_option(search: ProgramSearch, state: str, text: str, after: str) -> ProgramStep:
+    first = next(iter(search.caches))
     if not state:
         return ProgramStep(StepKind.START, first, BEGINS)
-    moment = system.known[state].moment
-    _, method, *arguments = system.known[state].options[text]
+    global_state = search.known[state].state
+    _, method, *arguments = search.known[state].options[text]
     name = method.__name__
     if name in _OF_PROGRAMS:
         return ProgramStep(_OF_PROGRAMS[name][0], arguments[0], _OF_PROGRAMS[name][1])
     if name in _OF_NETWORK:
         return ProgramStep(_OF_NETWORK[name], "", text)
-    programs = dict(zip(system.states, moment.programs, strict=True))
+    programs = dict(zip(search.caches, global_state.programs, strict=True))
     if name == "cancel":
         texts = {task: each for each, task in programs[arguments[0]].cancellable}
         return ProgramStep(StepKind.CANCEL, arguments[0], texts[arguments[1]])
     if not arguments or type(arguments[0]) is not int:
         return ProgramStep(StepKind.OTHER, first, text)
-    event = moment.timeline.event(arguments[0])
+    event = global_state.timeline.event(arguments[0])
     if event.packet is None:
         step = _of_pending(event.owner, programs[event.owner].pending[event.place])
     else:
-        step = _of_packet(system, event.packet)
-    if isinstance(system, ServerSearch):
-        step = step._replace(reply=system.replies.get((state, text, after), ""))
+        step = _of_packet(search, event.packet)
+    if isinstance(search, ServerSearch):
+        step = step._replace(reply=search.replies.get((state, text, after), ""))
     return _with_fault(step, name)
 
 
@@ -129,7 +129,7 @@ def _of_pending(program: str, pending: Pending) -> ProgramStep:
     return ProgramStep(kind, program, pending.text)
 
 
-def _of_packet(system: ProgramSearch, packet: Packet) -> ProgramStep:
+def _of_packet(search: ProgramSearch, packet: Packet) -> ProgramStep:
     end = packet.end
     if is_start(packet):
         return ProgramStep(StepKind.START, end.owner, BEGINS)
@@ -137,10 +137,10 @@ def _of_packet(system: ProgramSearch, packet: Packet) -> ProgramStep:
         return ProgramStep(StepKind.RESUME, end.owner, "resume")
     is_setup = packet.kind in (packets.CONNECT, packets.ACCEPT)
     kind = StepKind.CONNECT if is_setup else StepKind.DELIVER
-    if system.is_alone:
+    if search.is_alone:
         return ProgramStep(kind, end.owner, packet.text(is_alone=True), packet=packet)
     step = ProgramStep(kind, end.owner, packet.readable(packet.content()), end.other.owner, packet)
-    machine = system.states[end.server].start.server if end.server in system.states else None
+    machine = search.caches[end.server].config.server if end.server in search.caches else None
     if machine is None:
         return step._replace(detail=_ENDS.get(packet.kind, step.detail))
     if packet.kind != packets.DATA:

@@ -77,7 +77,7 @@ def arrival(packet: Packet, latency: tuple[int, int], is_alone: bool) -> Event:
 
 
 @lru_cache(maxsize=1 << 13)
-def dues(name: str, pending: tuple[Pending, ...], is_alone: bool) -> tuple[Event, ...]:
+def pending_events(name: str, pending: tuple[Pending, ...], is_alone: bool) -> tuple[Event, ...]:
     """Return an event for each of the `pending` timers and jobs of the program `name`."""
     return tuple(
         Event(

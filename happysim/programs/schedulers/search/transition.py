@@ -22,7 +22,7 @@ from happysim.programs.scheduler import PACES, STEPWISE, Scheduler
 from happysim.programs.schedulers.search.branches import Branch
 from happysim.programs.schedulers.search.global_state import Burst, GlobalState
 from happysim.programs.schedulers.search.picks import BRANCHES_MAX, Mode, Picks
-from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, dues
+from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, pending_events
 from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.replay import Step
@@ -46,18 +46,18 @@ class Transition(Scheduler):
     """A mutable copy of a global state during one step. `records` are for the client history."""
 
     def __init__(
-        self, states: Mapping[str, TransitionCache], moment: GlobalState, picks: Picks
+        self, caches: Mapping[str, TransitionCache], state: GlobalState, picks: Picks
     ) -> None:
-        self.states, self.picks = states, picks
-        picks.drawn = moment.drawn or (0,) * len(states)
-        self.programs = dict(zip(states, moment.programs))  # noqa: B905 - `strict` is slow
-        self.timeline, self.unstarted = moment.timeline.copy(), moment.unstarted
-        self.spent, self.side, self.held = list(moment.spent), moment.side, list(moment.held)
-        self.is_over, self.burst = False, moment.burst
+        self.caches, self.picks = caches, picks
+        picks.drawn = state.drawn or (0,) * len(caches)
+        self.programs = dict(zip(caches, state.programs))  # noqa: B905 - `strict` is slow
+        self.timeline, self.unstarted = state.timeline.copy(), state.unstarted
+        self.spent, self.side, self.held = list(state.spent), state.side, list(state.held)
+        self.is_over, self.burst = False, state.burst
         self.records: list[tuple[str, str, Any]] = []
         # The program that takes the step, and the connections that it has opened in this step.
-        self._start = next(iter(states.values())).start
-        self._dialled: list[End] = []
+        self._config = next(iter(caches.values())).config
+        self._opened: list[End] = []
 
     def outcome(self) -> tuple[str, GlobalState]:
         """Return the fingerprint and the canonical form of the resulting state."""
@@ -75,8 +75,8 @@ class Transition(Scheduler):
     # -- events and faults -----------------------------------------------------------------------
 
     def begin(self, has_crashed: bool) -> None:
-        self.unstarted = tuple((name, has_crashed) for name in self.states)
-        self.start(next(iter(self.states)))
+        self.unstarted = tuple((name, has_crashed) for name in self.caches)
+        self.start(next(iter(self.caches)))
 
     def start(self, name: str) -> None:
         """Start `name`, the first unstarted program, and those after it until a second one picks.
@@ -93,16 +93,16 @@ class Transition(Scheduler):
     def _start_picks(self) -> bool:
         """Return whether the next program makes a pick when it starts."""
         name, has_crashed = self.unstarted[0]
-        return self._tried(name, lambda each: each._begin(name, has_crashed)).picks.has_picked
+        return self._trial_copy(name, lambda each: each._begin(name, has_crashed)).picks.has_picked
 
-    def _tried(self, name: str, take: Callable[[Self], None]) -> Self:
+    def _trial_copy(self, name: str, take: Callable[[Self], None]) -> Self:
         """Return a copy in which the program `name` has taken a step, with the first picks."""
-        trial, states = copy.copy(self), self.states[name]
+        trial, cache = copy.copy(self), self.caches[name]
         trial.programs, trial.timeline = dict(self.programs), self.timeline.copy()
         trial.spent, trial.held, trial.records = [*self.spent], [*self.held], []
         trial.picks = Picks(Branch([]), Mode())
         trial.picks.drawn = self.picks.drawn
-        taken, states.taken = states.taken, None
+        taken, cache.taken = cache.taken, None
         try:
             take(trial)
         except Exception as error:
@@ -110,7 +110,7 @@ class Transition(Scheduler):
             if not hasattr(error, "happysim_place"):
                 raise
         finally:
-            states.taken = taken
+            cache.taken = taken
         return trial
 
     def go_on(self, name: str) -> None:
@@ -123,7 +123,7 @@ class Transition(Scheduler):
             self.picks.journal.happened(event)
         self.timeline.pass_until(at, is_busy)
         if self.burst.has_arrival or not event.is_timer:
-            counts = is_busy and self.states[name].start.overlaps != math.inf
+            counts = is_busy and self.caches[name].config.overlaps != math.inf
             self.burst = Burst(True, self.burst.overlaps + counts, self.burst.is_stepwise)
         if packet is None:
             self._fire(event)
@@ -136,7 +136,7 @@ class Transition(Scheduler):
         elif replies := rules.replies_while_down(packet):
             for reply in replies:
                 self._send(reply)
-            self._forget()
+            self._prune_packets()
 
     def _fire(self, event: Event) -> None:
         self._step(event.owner, DUE, self.programs[event.owner].keys[event.place])
@@ -162,7 +162,7 @@ class Transition(Scheduler):
             self._remove(lambda each: each.end in ends)
             for end in ends:
                 self._send(Packet(packets.RESET, end))
-            self._forget()
+            self._prune_packets()
 
     def duplicate(self, at: int) -> None:
         twice: Any = self.timeline.event(at).packet
@@ -171,30 +171,30 @@ class Transition(Scheduler):
         self._send(twice)
 
     def cancel(self, name: str, task: int) -> None:
-        self._befall(f"cancels {name}")
+        self._spend_fault(f"cancels {name}")
         self._step(name, CANCEL, task)
 
     def crash(self, name: str) -> None:
-        self._befall("crashes")
+        self._spend_fault("crashes")
         self.records += [("abandon", lane, None) for lane in self.programs[name].calls]
         for end in self.programs[name].ends:
             self._send(Packet(packets.RESET, end.other))
-        self.programs[name] = self.states[name].down(self.programs[name].disk)
+        self.programs[name] = self.caches[name].down(self.programs[name].disk)
         self.timeline.reschedule(name, (), ())
-        self._forget()
+        self._prune_packets()
 
     def restart(self, name: str) -> None:
-        self._befall("restarts")
+        self._spend_fault("restarts")
         self.spent.append(f"boots {name}")
         self._begin(name, has_crashed=True)
 
     def partition(self, side: tuple[str, ...]) -> None:
-        self._befall("partitions")
+        self._spend_fault("partitions")
         self.side = side
         self.held = self._remove(self._crosses)
 
     def heal(self) -> None:
-        self._befall("heals")
+        self._spend_fault("heals")
         held, self.held, self.side = self.held, [], ()
         for each in held:
             self._send(each)
@@ -208,7 +208,7 @@ class Transition(Scheduler):
     def _is_busy(self) -> bool:
         return any(map(_IS_BUSY, self.programs.values()))
 
-    def _befall(self, budget: str) -> None:
+    def _spend_fault(self, budget: str) -> None:
         """Spend a fault of `budget`, at any time before the next event."""
         self.spent.append(budget)
         self.timeline.pass_until(self._add(NOW, 0, math.inf), self._is_busy)
@@ -223,14 +223,14 @@ class Transition(Scheduler):
         if has_crashed and disk:
             if self._inject("wipes", "the disk is there", "the disk is wiped"):
                 disk = tuple(each for each in disk[:1] if not each.contents)
-            disk = tuple(self._left_of(each) if each.contents else each for each in disk)
-        states, journal = self.states[name], self.picks.journal
-        self.programs[name] = states.down(disk)
-        if journal is not None and journal.is_live and states.live is not None:
-            self.programs[name] = states.live.before_start(self.programs[name])
+            disk = tuple(self._after_crash(each) if each.contents else each for each in disk)
+        cache, journal = self.caches[name], self.picks.journal
+        self.programs[name] = cache.down(disk)
+        if journal is not None and journal.is_live and cache.live is not None:
+            self.programs[name] = cache.live.before_start(self.programs[name])
         self._step(name, BEGIN, disk)
 
-    def _left_of(self, file: File) -> File:
+    def _after_crash(self, file: File) -> File:
         ways = {
             text: (paid, left)
             for text, paid, left in after_crash(file)
@@ -242,45 +242,45 @@ class Transition(Scheduler):
 
     def _step(self, name: str, kind: str, what: Any) -> None:
         """Run the program `name` until it is idle or has a choice. Its errors propagate."""
-        states = self.states[name]
-        self._start = states.start
-        self.picks.drawer = states.start.names.index(name)
-        may_overlap = self.burst.overlaps < states.start.overlaps
-        may_ring, may_arrive = self._at_once(name, may_overlap)
-        cancels = states.start.cancels
+        cache = self.caches[name]
+        self._config = cache.config
+        self.picks.drawer = cache.config.names.index(name)
+        may_overlap = self.burst.overlaps < cache.config.overlaps
+        may_fire, may_arrive = self._enabled_now(name, may_overlap)
+        cancels = cache.config.cancels
         may_cancel = cancels > 0 and self.spent.count(f"cancels {name}") < cancels
         while True:
-            if kind == GO_ON and (may_ring or may_arrive):  # One turn, for either reason.
-                may_ring = may_arrive = True
-            before, self._dialled = self.programs[name], []
-            step = states.step(before, (kind, what, may_ring, may_arrive, may_cancel), self)
+            if kind == GO_ON and (may_fire or may_arrive):  # One turn, for either reason.
+                may_fire = may_arrive = True
+            before, self._opened = self.programs[name], []
+            step = cache.step(before, (kind, what, may_fire, may_arrive, may_cancel), self)
             if step.error is not None:
                 raise step.error.with_traceback(None)
-            self._take_over(name, step)
+            self._apply(name, step)
             after = step.after
             if not after.is_busy:
                 return
             if step.is_polling:  # One more may reach it, whatever the bound.
                 self.burst, may_overlap = (
-                    Burst(True, min(self.burst.overlaps, states.start.overlaps - 1), True),
+                    Burst(True, min(self.burst.overlaps, cache.config.overlaps - 1), True),
                     True,
                 )
-            may_ring, may_arrive = self._at_once(name, may_overlap)
-            if may_ring and not self.burst.has_arrival:
+            may_fire, may_arrive = self._enabled_now(name, may_overlap)
+            if may_fire and not self.burst.has_arrival:
                 return
             if (
-                may_ring
-                or (may_arrive and not after.has_rung)
+                may_fire
+                or (may_arrive and not after.has_fired_timer)
                 or (may_cancel and after.cancellable)
             ):
                 if self.burst.is_stepwise or self.picks.choose(PACES, PickKind.OVERLAP) == STEPWISE:
                     self.burst = Burst(*self.burst[:2], True)
                     return
                 may_overlap = may_cancel = False
-                may_ring, may_arrive = self._at_once(name, may_overlap)
+                may_fire, may_arrive = self._enabled_now(name, may_overlap)
             kind, what = GO_ON, None
 
-    def _take_over(self, name: str, step: Step) -> None:
+    def _apply(self, name: str, step: Step) -> None:
         """Apply the effects of `step` of the program `name`."""
         before = self.programs[name]
         after = self.programs[name] = step.after
@@ -288,7 +288,7 @@ class Transition(Scheduler):
         if self.picks.journal is not None:
             self.picks.journal.stepped(name, step)
         if step.origins or before.keys:
-            pending = dues(name, after.pending, len(self.states) == 1)
+            pending = pending_events(name, after.pending, len(self.caches) == 1)
             self.timeline.reschedule(name, step.origins, pending)
         for packet in step.sent:
             self._send(packet)
@@ -297,14 +297,14 @@ class Transition(Scheduler):
         if after.is_done:
             for packet in rules.closes_at_exit(before.ends, step.sent):
                 self._send(packet)
-        self._forget()
+        self._prune_packets()
 
-    def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
+    def _enabled_now(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
         """Return whether a timer of `name` may fire at this instant, and a packet arrive."""
         if self.burst.has_arrival and not may_overlap:
             return None, None
-        may_ring, may_arrive = self.timeline.at_once(name)
-        return may_ring, may_arrive if may_overlap else None
+        may_fire, may_arrive = self.timeline.at_once(name)
+        return may_fire, may_arrive if may_overlap else None
 
     # -- the network -----------------------------------------------------------------------------
 
@@ -312,7 +312,7 @@ class Transition(Scheduler):
         return (packet.end.client in self.side) != (packet.end.server in self.side)
 
     def _arrival(self, packet: Packet) -> Event:
-        return arrival(packet, self.states[packet.end.owner].start.latency, len(self.states) == 1)
+        return arrival(packet, self.caches[packet.end.owner].config.latency, len(self.caches) == 1)
 
     def _send(self, packet: Packet) -> None:
         if self.side and self._crosses(packet):
@@ -338,7 +338,7 @@ class Transition(Scheduler):
         self.timeline.keep([at for at in range(len(events)) if at not in gone])
         return list(gone.values())
 
-    def _forget(self) -> None:
+    def _prune_packets(self) -> None:
         """Remove the packets that no program will receive."""
         if not (self.held or self.timeline.has_streams()):
             return
@@ -361,7 +361,7 @@ class Transition(Scheduler):
         return by_text[self.choose(list(by_text))]
 
     def _has(self, budget: str) -> bool:
-        return bool(self.spent.count(budget) < getattr(self._start.faults, budget))
+        return bool(self.spent.count(budget) < getattr(self._config.faults, budget))
 
     def _inject(self, budget: str, without: str, text: str) -> bool:
         """Choose whether a fault happens now. The two texts name the choices in traces."""
@@ -383,24 +383,24 @@ class Transition(Scheduler):
         number = self.picks.draw(outcomes)
         if self.picks.has_too_many:
             what = f"draws more than {BRANCHES_MAX:,} combinations of values in one step"
-            self._start.remarks.gaps.add(sampled(f"program {self._start.name} {what}"))
+            self._config.notes.gaps.add(sampled(f"program {self._config.name} {what}"))
         return number
 
     def seed(self) -> int:
         return self.picks.seed()
 
     def boots(self) -> int:
-        return self.spent.count(f"boots {self._start.name}")
+        return self.spent.count(f"boots {self._config.name}")
 
     def clock(self, is_exact: bool) -> int:
         """Return the earliest possible time. If `is_exact`, branch on that and the latest."""
         now, latest = self._elapsed()
         if is_exact and now != latest:
-            kind = "program" if self._start.server is None else "server"
-            self._start.remarks.fixed.add(
+            kind = "program" if self._config.server is None else "server"
+            self._config.notes.assumptions.add(
                 assumption(
-                    f"clock reads of {kind} {self._start.name} returned the earliest or the latest "
-                    "possible time; times in between were not tried",
+                    f"clock reads of {kind} {self._config.name} returned the earliest or the "
+                    "latest possible time; times in between were not tried",
                     "earliest or latest clock readings",
                 )
             )
@@ -433,14 +433,14 @@ class Transition(Scheduler):
 
     def connection_number(self, server: str, port: Port) -> int:
         """Return the smallest free number, so that equivalent states are merged."""
-        client = self._start.name
-        ends = [*self.programs[client].ends, *self.programs[server].ends, *self._dialled]
+        client = self._config.name
+        ends = [*self.programs[client].ends, *self.programs[server].ends, *self._opened]
         ends += [each.end for each in self._packets()]
         taken = {each.number for each in ends if each[:3] == (client, server, port)}
         number = next(each for each in count() if each not in taken)
-        self._dialled.append(End(client, server, port, number, serves=False))
+        self._opened.append(End(client, server, port, number, serves=False))
         if self.picks.journal is not None:
-            self.picks.journal.dialled(self._dialled[-1])
+            self.picks.journal.dialled(self._opened[-1])
         return number
 
     def is_window_full(self, end: End, room: int) -> bool:

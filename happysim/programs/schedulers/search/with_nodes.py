@@ -44,7 +44,7 @@ class _JointTransition(Transition):
 
     def end(self) -> None:
         """Keep a daemon running if scripts may need it."""
-        self.is_over = not self._start.scripts
+        self.is_over = not self._config.scripts
 
     def _send(self, packet: Packet) -> None:
         if packet.kind != LETTER:
@@ -52,27 +52,27 @@ class _JointTransition(Transition):
         elif self.host is not None:
             send_letter(self.host._of(packet.end.client), packet)
 
-    def _at_once(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
-        may_ring, may_arrive = super()._at_once(name, may_overlap)
+    def _enabled_now(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
+        may_fire, may_arrive = super()._enabled_now(name, may_overlap)
         local = self.programs[name]
         is_open = bool(local.awaits or local.reads or local.ports)
-        return may_ring, may_arrive if may_arrive is None else may_arrive or is_open
+        return may_fire, may_arrive if may_arrive is None else may_arrive or is_open
 
 
 class JointSearch(ProgramSearch):
     """Programs beside nodes. The world, not this class, decides on quiescence and partitions."""
 
-    def _options(self, moment: GlobalState) -> list[Any]:
-        for each in moment.programs:
+    def _options(self, global_state: GlobalState) -> list[Any]:
+        for each in global_state.programs:
             check_alive(each)
         of_world = Transition.partition, Transition.heal
-        found = super()._options(moment)
+        found = super()._options(global_state)
         return [each for each in found if each[0] != ENDS and each[1] not in of_world]
 
-    def _check_rest(self, moment: GlobalState) -> None:
-        for name, each in zip(self.states, moment.programs, strict=True):
-            if each.is_up and each.stuck is None and not self._start(name).is_app:
-                self.remarks.fixed.add(
+    def _check_quiescence(self, global_state: GlobalState) -> None:
+        for name, each in zip(self.caches, global_state.programs, strict=True):
+            if each.is_up and each.deadlock is None and not self._config(name).is_app:
+                self.notes.assumptions.add(
                     assumption(
                         f"program {name} was treated as a server, so waiting forever is not a "
                         "deadlock",
@@ -94,48 +94,50 @@ class JointProgram(Member):
     happysim_is_searched: ClassVar[bool] = True
     happysim_is_costly: ClassVar[bool] = True
     happysim_hidden: ClassVar[frozenset[str]] = frozenset({"own", "state"})
-    _system: ClassVar[JointSearch]
+    _search: ClassVar[JointSearch]
     _place: ClassVar[int]
 
     options: tuple[str, ...] = ()
     state: str = ""
 
     @classmethod
-    def _moment(cls, state: str) -> GlobalState:
-        system = cls._system
-        return system.known[state].moment if state else GlobalState(system.first)
+    def _global_state(cls, state: str) -> GlobalState:
+        search = cls._search
+        return search.known[state].state if state else GlobalState(search.first)
 
     @classmethod
     def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
         """Return the options of this program in `state`."""
         if not state:
             return {} if cls._place else {BEGINS: (BEGINS, Transition.begin, False)}
-        timeline, name = cls._moment(state).timeline, cls._states.start.name
+        timeline, name = cls._global_state(state).timeline, cls._cache.config.name
         return {
             text: each
-            for text, each in cls._system.known[state].options.items()
+            for text, each in cls._search.known[state].options.items()
             if name == (each[2] if isinstance(each[2], str) else timeline.event(each[2]).owner)
         }
 
     @classmethod
     def happysim_at(cls, state: str) -> tuple[dict[str, Any], set[str]]:
         """Return its fields in `state`, and its kinds of choices plus "down" and "waiting"."""
-        moment, options = cls._moment(state), cls._options(state)
-        local: LocalState = moment.programs[cls._place]
-        name = cls._states.start.name
-        has_begun = bool(state) and not moment.unstarted
-        rests = has_begun and not any(each.is_busy for each in moment.programs)
-        has_room = moment.burst.overlaps < cls._states.start.overlaps and not local.has_rung
+        global_state, options = cls._global_state(state), cls._options(state)
+        local: LocalState = global_state.programs[cls._place]
+        name = cls._cache.config.name
+        has_begun = bool(state) and not global_state.unstarted
+        rests = has_begun and not any(each.is_busy for each in global_state.programs)
+        has_room = (
+            global_state.burst.overlaps < cls._cache.config.overlaps and not local.has_fired_timer
+        )
         is_down = has_begun and not local.is_up and not local.is_done
         flags = {
             "crash": options.pop(f"crash {name}", None),
             "restart": options.pop(f"restart {name}", None),
             "fire": options,
             "deliver": (rests and not is_down) or (has_begun and local.is_busy and has_room),
-            "partition": rests and not cls._place and not moment.side,
-            "heal": rests and not cls._place and moment.side,
+            "partition": rests and not cls._place and not global_state.side,
+            "heal": rests and not cls._place and global_state.side,
             "down": is_down,
-            "waiting": (local.awaits or moment.held) and not moment.is_over,
+            "waiting": (local.awaits or global_state.held) and not global_state.is_over,
         }
         fields = {"tasks": local.tasks, "own": local.name, "options": (*options,), "state": state}
         return fields, {flag for flag, holds in flags.items() if holds}
@@ -143,41 +145,43 @@ class JointProgram(Member):
     @classmethod
     def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
         """Return the state after a choice. Its faults are added to `paid` even if it raises."""
-        with own_errors_rejected(cls._states.start.name):
+        with own_errors_rejected(cls._cache.config.name):
             return cls._step(host, state, kind, what, paid)
 
     @classmethod
     def _step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
-        moment, name = cls._moment(state), cls._states.start.name
-        change = _JointTransition(cls._system.states, moment, Picks(host, cls._system.mode))
-        change.host, change.is_over = host, moment.is_over
+        global_state, name = cls._global_state(state), cls._cache.config.name
+        transition = _JointTransition(
+            cls._search.caches, global_state, Picks(host, cls._search.mode)
+        )
+        transition.host, transition.is_over = host, global_state.is_over
         try:
             if kind == "fire":
                 options = cls._options(state)
-                text = change.picks.event(cls.happysim_at(state)[0]["options"], faults=0)
+                text = transition.picks.event(cls.happysim_at(state)[0]["options"], faults=0)
                 _, method, *arguments = options[text]
-                method(change, *arguments)
+                method(transition, *arguments)
             elif kind != "deliver":
-                getattr(change, kind)(*{"partition": [what], "heal": []}.get(kind, [name]))
-            elif cls._heeds(host, moment, what):
-                change.deliver(letter(host._sender or "", name, what, host.operation))
+                getattr(transition, kind)(*{"partition": [what], "heal": []}.get(kind, [name]))
+            elif cls._accepts(host, global_state, what):
+                transition.deliver(letter(host._sender or "", name, what, host.operation))
             else:
                 return state
         finally:
-            paid += (Counter(change.spent) - Counter(moment.spent)).elements()
-        change.spent = [each for each in change.spent if each not in _UNCOUNTED]
-        for record in change.records:
+            paid += (Counter(transition.spent) - Counter(global_state.spent)).elements()
+        transition.spent = [each for each in transition.spent if each not in _UNCOUNTED]
+        for record in transition.records:
             host._record_for(*record)
-        return cls._system._reached(change).name
+        return cls._search._visit(transition).name
 
     @classmethod
-    def _heeds(cls, host: Host, moment: GlobalState, message: Any) -> bool:
-        local = moment.programs[cls._place]
+    def _accepts(cls, host: Host, global_state: GlobalState, message: Any) -> bool:
+        local = global_state.programs[cls._place]
         if type(message) is HostPing:
             host.reply(HostPong(message.sequence, message.origin))
             return False
         is_late = type(message) is Response and message.number not in local.awaits
-        return local.is_up and not moment.is_over and not is_late
+        return local.is_up and not global_state.is_over and not is_late
 
     @on.timer("next")
     def go_on(self, host: Host) -> None:
@@ -185,8 +189,8 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:
-        return () if cls._place else cls._system.assumptions()
+        return () if cls._place else cls._search.assumptions()
 
     @classmethod
     def happysim_gap(cls) -> str:
-        return "" if cls._place else joined(cls._system.remarks.gaps)
+        return "" if cls._place else joined(cls._search.notes.gaps)

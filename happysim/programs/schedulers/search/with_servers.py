@@ -20,12 +20,12 @@ from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.global_state import GlobalState
 from happysim.programs.schedulers.search.pauses import PausingSearch
 from happysim.programs.schedulers.search.picks import Picks
-from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Reached
+from happysim.programs.schedulers.search.program_search import BEGINS, ENDS, Visited
 from happysim.programs.schedulers.search.server_transition import ServerTransition, is_start
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.servers.machine import Input
-from happysim.programs.servers.states import ServerLocal, ServerStates, input_of, wall_start_us
+from happysim.programs.servers.states import ServerCache, ServerLocal, input_of, wall_start_us
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.thread import without_address
@@ -55,28 +55,28 @@ def faults_with_servers(
 class ServerSearch(PausingSearch):
     """The state space of programs and servers."""
 
-    change = ServerTransition
+    transition_class = ServerTransition
 
-    def __init__(self, starts: Sequence[ProgramConfig], renumbers: bool = False) -> None:
-        self._origin = wall_start_us(list(starts))
-        super().__init__(starts, renumbers)
-        self._servers = {n: e for n, e in self.states.items() if type(e) is ServerStates}
-        self.servers = starts[0].servers
+    def __init__(self, configs: Sequence[ProgramConfig], renumbers: bool = False) -> None:
+        self._origin = wall_start_us(list(configs))
+        super().__init__(configs, renumbers)
+        self._servers = {n: e for n, e in self.caches.items() if type(e) is ServerCache}
+        self.servers = configs[0].servers
         # By state, choice and next state, or "" for any: the replies in that step.
         self.replies: dict[tuple[str, str, str], str] = {}
 
-    def _states_of(self, start: ProgramConfig, renumbers: bool) -> TransitionCache:
-        if start.server is None:
-            return super()._states_of(start, renumbers)
-        return ServerStates(start, self._origin)
+    def _cache_of(self, config: ProgramConfig, renumbers: bool) -> TransitionCache:
+        if config.server is None:
+            return super()._cache_of(config, renumbers)
+        return ServerCache(config, self._origin)
 
-    def after(self, name: str, text: str, picks: Picks) -> tuple[Reached, Transition]:
+    def after(self, name: str, text: str, picks: Picks) -> tuple[Visited, Transition]:
         for each in self._servers.values():
             each.last = None
-        reached = ""
+        visited = ""
         try:
             found = super().after(name, text, picks)
-            reached = found[0].name
+            visited = found[0].name
             if self.mode.below is None and self.mode.given is None and picks.journal is None:
                 self._compute_ahead(found[0])
             return found
@@ -84,17 +84,17 @@ class ServerSearch(PausingSearch):
             for each in self._servers.values():
                 if each.last is not None and not (picks.journal and picks.journal.is_live):
                     replies = each.machine.replies_text(each.last.given, each.last.effect)
-                    self.replies[name, text, reached] = replies
+                    self.replies[name, text, visited] = replies
 
-    def _reached(self, change: Any) -> Reached:
-        change.serve_handshakes()
-        return super()._reached(change)
+    def _visit(self, transition: Any) -> Visited:
+        transition.serve_handshakes()
+        return super()._visit(transition)
 
-    def _compute_ahead(self, reached: Reached) -> None:
+    def _compute_ahead(self, visited: Visited) -> None:
         for name, each in self._servers.items():
             if each.last is not None and each.machine.is_at(each.last.after):
-                timeline, state = reached.moment.timeline, each.last.after
-                due = (e[2] for e in reached.options.values() if e[1] is Transition.happen)
+                timeline, state = visited.state.timeline, each.last.after
+                due = (e[2] for e in visited.options.values() if e[1] is Transition.happen)
                 events = [e for e in map(timeline.event, due) if e.owner == name]
                 inputs = [input_of(e.packet) for e in events if e.packet]
                 inputs += [Input(event=e) for e in state.survey.events if e.at is None]
@@ -116,48 +116,48 @@ class ServerSearch(PausingSearch):
             text = kind.describe_reply(packet.data)
         return f"{end.other.owner} -> {end.owner}: {without_address(text)}"
 
-    def _options(self, moment: GlobalState) -> list[Any]:
-        programs = dict(zip(self.states, moment.programs, strict=True))
-        events = [each for each in moment.timeline.events if each.owner]
-        is_idle = not moment.unstarted and not any(each.is_busy for each in moment.programs)
+    def _options(self, state: GlobalState) -> list[Any]:
+        programs = dict(zip(self.caches, state.programs, strict=True))
+        events = [each for each in state.timeline.events if each.owner]
+        is_idle = not state.unstarted and not any(each.is_busy for each in state.programs)
         is_idle = is_idle and all(_is_passive(programs, each) for each in events)
         # A run does not go on only to let its keys expire.
-        if is_idle and events and not any(self._repairs(moment)):
-            self._check_rest(moment)
-            faults = [*self._faults(moment)]
+        if is_idle and events and not any(self._repairs(state)):
+            self._check_quiescence(state)
+            faults = [*self._faults(state)]
             return [*[(ENDS, ServerTransition.rest)] * bool(faults), *faults]
         starting = [(Transition.restart, each.owner) for each in events if is_start(each.packet)]
-        options = [each for each in super()._options(moment) if each[1:] not in starting]
-        return self._independent(moment, options) or options
+        options = [each for each in super()._options(state) if each[1:] not in starting]
+        return self._independent(state, options) or options
 
-    def _independent(self, moment: GlobalState, options: list[Any]) -> list[Any]:
+    def _independent(self, state: GlobalState, options: list[Any]) -> list[Any]:
         """Return the arrival and the loss of a packet that commutes with all other `options`."""
-        prompt = [end for each in moment.programs for end in each.waits.prompt]
-        if not (prompt or self.faults.drops) or any(each.is_busy for each in moment.programs):
+        prompt = [end for each in state.programs for end in each.waits.prompt]
+        if not (prompt or self.faults.drops) or any(each.is_busy for each in state.programs):
             return []
         of_packets = [each for each in options if each[1] in (Transition.happen, Transition.drop)]
-        change = ServerTransition(self.states, moment, Picks.__new__(Picks))  # It takes no step.
+        transition = ServerTransition(self.caches, state, Picks.__new__(Picks))  # It takes no step.
         for _, _, at in of_packets:
-            packet = moment.timeline.event(at).packet
+            packet = state.timeline.event(at).packet
             is_reply = packet and packet.end.server in self._servers and not packet.end.serves
-            if packet and (change.is_alone(packet) if is_reply else packet.end in prompt):
+            if packet and (transition.is_alone(packet) if is_reply else packet.end in prompt):
                 return [each for each in of_packets if each[2] == at]
         return []
 
     def _faults_of_packet(
-        self, moment: GlobalState, packet: Packet, text: str, at: int
+        self, state: GlobalState, packet: Packet, text: str, at: int
     ) -> Iterator[Any]:
-        client = moment.programs[self._world.names.index(packet.end.client)]
+        client = state.programs[self._world.names.index(packet.end.client)]
         if is_start(packet) or packet.end._replace(serves=False) in client.waits.spared:
             return
         if packet.end.owner not in self._servers:
-            yield from super()._faults_of_packet(moment, packet, text, at)
+            yield from super()._faults_of_packet(state, packet, text, at)
         else:
-            found = super()._faults_of_packet(moment, packet._replace(data=b""), text, at)
+            found = super()._faults_of_packet(state, packet._replace(data=b""), text, at)
             yield from (each for each in found if each[1] is Transition.drop)
 
-    def _faults(self, moment: GlobalState) -> Iterator[Any]:
-        for text, method, *arguments in super()._faults(moment):
+    def _faults(self, state: GlobalState) -> Iterator[Any]:
+        for text, method, *arguments in super()._faults(state):
             yield (
                 text,
                 ServerTransition.crash_client if method is Transition.crash else method,
@@ -168,8 +168,8 @@ class ServerSearch(PausingSearch):
         return local.is_up or is_start(event.packet)
 
     def _leases(self, programs: dict[str, LocalState]) -> list[int]:
-        states = [each.state for each in programs.values() if type(each) is ServerLocal]
-        return [at - e.now for e in states if e for at in e.survey.leases if at > e.now]
+        found = [each.state for each in programs.values() if type(each) is ServerLocal]
+        return [at - e.now for e in found if e for at in e.survey.leases if at > e.now]
 
     @contextmanager
     def confirming(self) -> Iterator[None]:
@@ -178,11 +178,11 @@ class ServerSearch(PausingSearch):
         with super().confirming():
             yield
         for each in self._servers.values():
-            way = each.moves[:1]
+            path = each.moves[:1]
             for move in each.moves[1:]:
-                way += [move] * (move.before.name == way[-1].after.name)
-            if way:
-                sandboxed(None, each.machine.confirm, way)
+                path += [move] * (move.before.name == path[-1].after.name)
+            if path:
+                sandboxed(None, each.machine.confirm, path)
 
     def assumptions(self) -> list[str]:
         found = super().assumptions()
@@ -191,11 +191,11 @@ class ServerSearch(PausingSearch):
                 f"program {name} lost requests and replies only inside {', '.join(names)}",
                 "drops only where droppable",
             )
-            for name in self.states
-            if (names := self._start(name).droppable)
+            for name in self.caches
+            if (names := self._config(name).droppable)
         ]
         for name, each in self._servers.items():
-            least, most = each.start.latency
+            least, most = each.config.latency
             took = seconds(least) + f" to {seconds(most)}" * (least != most)
             text = (
                 f"server {name} never failed; a request reached it after {took}, and a program "

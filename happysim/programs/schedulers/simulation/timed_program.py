@@ -67,7 +67,7 @@ class TimedProgram(Member):
     file: dict[str, bool] = durable(default={})
 
     def happysim_local(self) -> LocalState:
-        return self._states.known.get(self.ended or self.own) or self._states.down(self.disk)
+        return self._cache.known.get(self.ended or self.own) or self._cache.down(self.disk)
 
     def on_start(self, host: Host) -> None:
         host.set_timer("next", BEGINS, seconds=(0, 0.000999))
@@ -76,17 +76,17 @@ class TimedProgram(Member):
     def go_on(self, host: Host, what: str) -> None:
         """Run all events that are due."""
         with own_errors_rejected(self.name):
-            _Turn(self, host).finish()
+            _HandlerScheduler(self, host).finish()
 
     def take(self, host: Host, sender: str, message: Any) -> None:
         """Handle a message of any type."""
         with own_errors_rejected(self.name):
-            turn = _Turn(self, host)
+            scheduler = _HandlerScheduler(self, host)
             if isinstance(message, Segment | Acknowledged):
-                turn.hear(sender, message)
+                scheduler.hear(sender, message)
             else:
-                turn.plan(0, 0, PACKET, letter(sender, self.name, message, host.operation))
-            turn.finish()
+                scheduler.plan(0, 0, PACKET, letter(sender, self.name, message, host.operation))
+            scheduler.finish()
 
 
 TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks"}
@@ -97,13 +97,13 @@ def text_of_entry(kind: str, what: Any) -> str:
     return {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}.get(kind, GOES_ON)
 
 
-class _Turn(Scheduler):
+class _HandlerScheduler(Scheduler):
     """The scheduler for one call of a handler."""
 
     def __init__(self, node: TimedProgram, host: Host) -> None:
         self.node, self.host, self.now = node, host, host.now
-        self.start, self.local = node._states.start, node.happysim_local()
-        self.peers = [each for each in self.start.names if each != node.name]
+        self.config, self.local = node._cache.config, node.happysim_local()
+        self.peers = [each for each in self.config.names if each != node.name]
         self._kept = self._durable()
         if not node.own:
             self._begin()
@@ -116,19 +116,21 @@ class _Turn(Scheduler):
         node = self.node
         # Also derive it from the clock, because the disk may have been wiped.
         node.boot = max(node.boot + 1, self.now // _MS)
-        node.chance = (self.now * 1009 + self.start.names.index(node.name)) % 2**64
+        node.chance = (self.now * 1009 + self.config.names.index(node.name)) % 2**64
         for lane in node.lanes.split():
             self.host._record_for("abandon", lane, None)
         for peer in self.peers if node.boot else ():
             self._send(Packet(_IS_BACK, End(node.name, peer, 0, 0, True)))
         node.own, node.tasks = self.local.name, self.local.tasks
         if not self.local.is_done:
-            disk = tuple(self._left_of(each) if each.contents else each for each in self.local.disk)
-            self.local = node._states.down(disk)
+            disk = tuple(
+                self._after_crash(each) if each.contents else each for each in self.local.disk
+            )
+            self.local = node._cache.down(disk)
             self._step(BEGIN, disk)
 
-    def _left_of(self, file: File) -> File:
-        allowed = ("", "tears") if self._has("tears", self.start.faults.tears) else ("",)
+    def _after_crash(self, file: File) -> File:
+        allowed = ("", "tears") if self._has("tears", self.config.faults.tears) else ("",)
         if file.contents[-1] and (self.node.file or {}).get(file.name, True) is not True:
             allowed = ("rots",)
         _, paid, left = self.choose([each for each in after_crash(file) if each[1] in allowed])
@@ -171,7 +173,7 @@ class _Turn(Scheduler):
         event_queue, span = self.node.event_queue, (most_us - least_us) * _US
         at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
         when = min(at + -at % _MS, self.now + most_us * _US), self.sample(1 << 16)
-        if kind == DUE and self.local.pending[what].is_timer and not self.start.reorders_timers:
+        if kind == DUE and self.local.pending[what].is_timer and not self.config.reorders_timers:
             when = when[0], 0
         if kind == PACKET and what.kind != packets.DATAGRAM:
             before = [
@@ -199,8 +201,8 @@ class _Turn(Scheduler):
     def _step(self, kind: str, what: Any, runs: bool = True) -> None:
         node, before = self.node, self.local
         may_pause = None if node.polls < _POLLS_MAX else False
-        happened = kind, what, may_pause if runs else True, may_pause
-        step = node._states.step(before, happened, self)
+        step_input = kind, what, may_pause if runs else True, may_pause
+        step = node._cache.step(before, step_input, self)
         if step.error is not None:
             raise step.error.with_traceback(None)
         after = self.local = step.after
@@ -219,7 +221,7 @@ class _Turn(Scheduler):
             node.ended = after.name
             for packet in rules.closes_at_exit(before.ends, step.sent):
                 self._send(packet)
-        elif after.cancellable and self._befalls("cancels", self.start.cancels):
+        elif after.cancellable and self._injects("cancels", self.config.cancels):
             self.plan(0, 0, CANCEL, None)
 
     def _plan_pending(self, origins: tuple[int, ...]) -> None:
@@ -236,7 +238,7 @@ class _Turn(Scheduler):
     def _has(self, name: str, budget: float) -> bool:
         return self.node.spent.split().count(name) < budget
 
-    def _befalls(self, name: str, budget: float) -> bool:
+    def _injects(self, name: str, budget: float) -> bool:
         happens = self._has(name, budget) and not self.sample(_FAULT_EVERY)
         self.node.spent += f" {name}" * happens
         return happens
@@ -283,7 +285,7 @@ class _Turn(Scheduler):
     def hear(self, peer: str, message: Segment | Acknowledged) -> None:
         """Handle a `message` from the program `peer`."""
         if message.boots[0] > self._channel(peer).boots[1]:
-            self._lose(peer, message.boots[0])
+            self._reset_peer(peer, message.boots[0])
         channel = self._channel(peer)
         is_meant = message.boots == channel.boots[::-1]
         channel.acknowledge(message.taken * is_meant)
@@ -296,7 +298,7 @@ class _Turn(Scheduler):
             self.host.send(peer, Acknowledged(channel.taken, channel.boots))
         self._plan_resend(peer)
 
-    def _lose(self, peer: str, boot: int) -> None:
+    def _reset_peer(self, peer: str, boot: int) -> None:
         """Reset the connections to a restarted `peer`, except those still being opened."""
         node = self.node
         coming = [each[3] for each in node.event_queue if each[2] == PACKET]
@@ -316,12 +318,12 @@ class _Turn(Scheduler):
             self.node.ports[bool(end.number), end.port] = end.client
         elif kind == packets.ROOM:
             self.node.written.pop(end.other, None)
-        elif kind == packets.DATA and data[1:] and self._befalls("cuts", self.start.cuts):
+        elif kind == packets.DATA and data[1:] and self._injects("cuts", self.config.cuts):
             cut = 1 + self.sample(len(data) - 1)
-            self.plan(*self.start.latency, PACKET, packet._replace(data=data[:cut]))
+            self.plan(*self.config.latency, PACKET, packet._replace(data=data[:cut]))
             packet = packet._replace(data=data[cut:])
         if kind not in (_LISTENS, _IS_BACK):
-            self.plan(*self.start.latency, PACKET, packet)
+            self.plan(*self.config.latency, PACKET, packet)
 
     # -- Scheduler -------------------------------------------------------------------------------
 

@@ -47,7 +47,7 @@ class Backend:
         self._link, self._wait_of, self._poll = link, wait_of, select.poll()
         self._poll.register(link, select.POLLIN)
         self._unsent, self._partial = memoryview(startup), bytearray()
-        self._heard: list[wire.Message] = []
+        self._received: list[wire.Message] = []
         # How many `READY` messages are to come, and whether the last of them ends the request.
         self._owed, self._ends = 1, True
         self.pid, self.status, self.is_held = 0, wire.IDLE, False
@@ -89,13 +89,13 @@ class Backend:
 
     def _run(self) -> list[wire.Message]:
         if self.rest is not Rest.ENDED:
-            self.rest = self._until_rest()
+            self.rest = self._until_blocked()
         if self.rest is Rest.ENDED:
             self._link.close()
-        found, self._heard = self._heard, []
+        found, self._received = self._received, []
         return found
 
-    def _until_rest(self) -> Rest:
+    def _until_blocked(self) -> Rest:
         pause, waited = _POLL_FIRST, 0.0
         while waited < PATIENCE_SECONDS:
             if self._unsent:
@@ -135,7 +135,7 @@ class Backend:
         self._partial += data
         found = list(wire.messages(self._partial))
         del self._partial[: wire.length(found)]
-        self._heard += found
+        self._received += found
         for kind, body in found:
             if kind == wire.READY:
                 self.status, self._owed = body, self._owed - 1

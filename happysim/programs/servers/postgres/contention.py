@@ -31,12 +31,15 @@ class RowLocks:
         """Note that the current statement waits for the transaction of `holder`."""
         self._has_waited |= bool(holder._held - {self._statement})
 
-    def has_contended(self, said: list[wire.Message]) -> bool:
-        """Record the reply `said`. Return whether the statement and a holder lock several rows."""
+    def has_contended(self, messages: list[wire.Message]) -> bool:
+        """Record the reply `messages`. Return whether a deadlock was possible.
+
+        That is so if the statement has waited for another, and both lock several rows.
+        """
         features = self._features
         if features is None or not features.may_write:
             return False
-        if any(kind == wire.COMPLETE and _SEVERAL_ROWS.fullmatch(body) for kind, body in said):
+        if any(kind == wire.COMPLETE and _SEVERAL_ROWS.fullmatch(body) for kind, body in messages):
             self._held.add(self._statement)
             return self._has_waited
         # The rows that conflict are not counted.

@@ -106,9 +106,9 @@ class Database:
         if session is None:
             session = self.open(Saved(end, startup))
             self.isolation = max(self.isolation, isolation_in(startup.decode("latin-1")))
-            kinds, said = (wire.PARAMETER, wire.ERROR), session.backend.greeting
+            kinds, messages = (wire.PARAMETER, wire.ERROR), session.backend.greeting
             self._reply(
-                session, [each for each in said if each[0] in kinds and each not in greeting]
+                session, [each for each in messages if each[0] in kinds and each not in greeting]
             )
         self.outcome.session = session
         if session.backend.rest is not Rest.ENDED:
@@ -135,16 +135,16 @@ class Database:
             self._commit(session)
         else:
             found = session.backend.resume()
-            has_moved = bool(found) or event.at is None or self._began_to_wait(session)
-            self._heard(session, found, has_moved or was_waiting != session.is_waiting)
+            has_progressed = bool(found) or event.at is None or self._began_to_wait(session)
+            self._received(session, found, has_progressed or was_waiting != session.is_waiting)
         self._go_on(session)
 
     def _commit(self, session: Session) -> None:
         assert session.late is not None
         kind, body = session.late.commit()
-        said = session.backend.send(wire.message(kind, body), kind)
-        self._heard(session, said, True)
-        self.outcome.kind = self._kind(session, "", said, is_read=False, was_open=False)
+        messages = session.backend.send(wire.message(kind, body), kind)
+        self._received(session, messages, True)
+        self.outcome.kind = self._kind(session, "", messages, is_read=False, was_open=False)
 
     def _began_to_wait(self, session: Session) -> bool:
         sql = b"select from pg_lock_status() where pid = %d and not granted and waitstart = now()"
@@ -152,7 +152,7 @@ class Database:
 
     def _cancel(self, pid: int) -> None:
         for session in [each for each in self.sessions if each.pid == pid and each.is_waiting]:
-            self._heard(session, session.backend.resume(interrupts=True), True)
+            self._received(session, session.backend.resume(interrupts=True), True)
             self._go_on(session)
 
     def _go_on(self, session: Session) -> None:
@@ -163,8 +163,10 @@ class Database:
             self._release(session)
         for each in self.sessions:
             if each.listens and each.is_idle and each is not session:
-                self._heard(each, each.backend.send(wire.message(wire.SYNC), wire.SYNC)[:-1], True)
-        self._look_at_waiters()
+                self._received(
+                    each, each.backend.send(wire.message(wire.SYNC), wire.SYNC)[:-1], True
+                )
+        self._update_waiters()
 
     def _release(self, session: Session) -> None:
         self.sessions.remove(session)
@@ -199,17 +201,17 @@ class Database:
         is_read = (traits.is_read and not has_portal) or not kinds.strip(_PREPARES)
         session.is_reader &= is_read
         session.late = late_commit.LateCommit(kinds) if is_late else None
-        said = _sent(session, begin, found)
+        messages = _sent(session, begin, found)
         if traits.changes_cluster:
             outcome.reports.add(bootstrap.DDL)
             session.has_ddl = True
             self.cluster.forget_backends()
-        self._heard(session, said, True, was_open)
+        self._received(session, messages, True, was_open)
         if not outcome.reports.isdisjoint((bootstrap.DDL, bootstrap.NEW_TYPE, bootstrap.TEMPORARY)):
             self.recent_ddl += f"{sql};"
         outcome.notes += features.notes if wire.EXECUTE in kinds or kinds == wire.QUERY else ()
         if not (was_open or is_read or is_late):
-            self._offer_late_commit(session, features, kinds, said)
+            self._offer_late_commit(session, features, kinds, messages)
         if was_idle:
             is_open = not (session.is_idle or session.is_uncommitted)
             session.is_timed = (self.keeps_time or self.catalog.has_times) and is_open
@@ -218,20 +220,24 @@ class Database:
             outcome.notes += [_JOINT_BEGIN] * bool(begin and session.is_timed)
         if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
-        outcome.kind = self._kind(session, sql, said, is_read, was_open)
+        outcome.kind = self._kind(session, sql, messages, is_read, was_open)
         if was_idle and outcome.kind is Kind.READ:
             outcome.kind = self._kind_of_first_read(session, sql, kinds)
         if outcome.kind is Kind.NOTHING and (prepared != session.prepared or not backend.is_synced):
             outcome.kind = Kind.READ
 
     def _offer_late_commit(
-        self, session: Session, features: Features, kinds: bytes, said: list[wire.Message]
+        self, session: Session, features: Features, kinds: bytes, messages: list[wire.Message]
     ) -> None:
         """Give a request outside a transaction its variant, if the commit may release anything."""
         outcome = self.outcome
         outcome.notes += [rows.JOINT_COMMIT.note()] * features.copies_in
         is_possible = features.fits_transaction and late_commit.can_stop(kinds)
-        if is_possible and features.may_write and late_commit.may_hold_something(features, said):
+        if (
+            is_possible
+            and features.may_write
+            and late_commit.may_hold_something(features, messages)
+        ):
             # After a wait, the commit is at another instant, which may have other rivals.
             outcome.variants = (Variant(late_commit.VARIANT, needs_rival=not session.is_waiting),)
 
@@ -242,12 +248,17 @@ class Database:
         return Kind.NOTHING if is_over else Kind.READ
 
     def _kind(
-        self, session: Session, sql: str, said: list[wire.Message], is_read: bool, was_open: bool
+        self,
+        session: Session,
+        sql: str,
+        messages: list[wire.Message],
+        is_read: bool,
+        was_open: bool,
     ) -> Kind:
-        had_snapshot, has_ended = session.has_snapshot, _ends_transaction(said)
+        had_snapshot, has_ended = session.has_snapshot, _ends_transaction(messages)
         is_inside = session.backend.status == wire.IN_TRANSACTION and not has_ended
         session.has_snapshot = is_inside and (had_snapshot or bool(SELECT.match(sql)))
-        has_failed = any(kind == wire.ERROR for kind, _ in said)
+        has_failed = any(kind == wire.ERROR for kind, _ in messages)
         if session.is_waiting or session.listens or self.recent_ddl or has_failed:
             return Kind.OTHER
         if is_read and had_snapshot and CONSTANT.match(sql):
@@ -258,8 +269,12 @@ class Database:
 
     # -- messages from backends ------------------------------------------------------------------
 
-    def _heard(
-        self, session: Session, found: list[wire.Message], has_moved: bool, was_open: bool = False
+    def _received(
+        self,
+        session: Session,
+        found: list[wire.Message],
+        has_progressed: bool,
+        was_open: bool = False,
     ) -> None:
         """Process the messages `found` from `session`. `was_open`: it began in a transaction."""
         outcome, traits, sleep, shown = self.outcome, session.traits, 0, []
@@ -280,8 +295,8 @@ class Database:
             is_over = session.is_idle or session.backend.rest is Rest.ENDED
             session.late, shown = (None, late.reply()) if is_over else (late, [])
         session.read_timeouts()
-        session.set_deadlines(self.now, has_moved, sleep)
-        session.is_wait_timed &= not has_moved
+        session.set_deadlines(self.now, has_progressed, sleep)
+        session.is_wait_timed &= not has_progressed
         outcome.ticks |= bool(traits and traits.reads_clock)
         outcome.reads_clock |= bool(session.deadlines) or outcome.ticks
         if not session.is_waiting:
@@ -312,7 +327,7 @@ class Database:
 
     # -- waiters ---------------------------------------------------------------------------------
 
-    def _look_at_waiters(self) -> None:
+    def _update_waiters(self) -> None:
         """Find the waiters that got their lock, and start the deadlock timers that find a cycle.
 
         If a wait began at no exact time, its timer may fire before that of the latest wait.
@@ -371,8 +386,8 @@ class Database:
             self._release(session)
         return True
 
-    def _reports_in(self, session: Session, said: list[wire.Message]) -> None:
-        for code in (wire.fields_of(body)[b"C"] for kind, body in said if kind == wire.NOTICE):
+    def _reports_in(self, session: Session, messages: list[wire.Message]) -> None:
+        for code in (wire.fields_of(body)[b"C"] for kind, body in messages if kind == wire.NOTICE):
             if code in bootstrap.CODES:
                 self._report(session, code)
 
@@ -385,12 +400,12 @@ def _sent(
         has_timeout = bool(session.due(IDLE_IN_TRANSACTION, 0))
         begin, request = session.late.statement(request, has_timeout)
     kinds = b"".join(kind for kind, _ in begin + request)
-    said = session.backend.send(wire.joined(begin + request), kinds)
-    return said[said.index((wire.READY, wire.IN_TRANSACTION)) + 1 :] if begin else said
+    messages = session.backend.send(wire.joined(begin + request), kinds)
+    return messages[messages.index((wire.READY, wire.IN_TRANSACTION)) + 1 :] if begin else messages
 
 
-def _ends_transaction(said: list[wire.Message]) -> bool:
-    return any((wire.COMPLETE, tag) in said for tag in (b"COMMIT\0", b"ROLLBACK\0"))
+def _ends_transaction(messages: list[wire.Message]) -> bool:
+    return any((wire.COMPLETE, tag) in messages for tag in (b"COMMIT\0", b"ROLLBACK\0"))
 
 
 def _is_in_cycle(start: int, edges: dict[int, list[int]]) -> bool:

@@ -29,7 +29,7 @@ from happysim.programs.servers.postgres.snapshots import (
     Schema,
     Snapshot,
     identity_of,
-    with_traces,
+    observable_inputs,
 )
 from happysim.programs.servers.postgres.values import decoded, encoded
 
@@ -149,7 +149,7 @@ class Postgres(Engine):
     def _overdue_commits(self, request: Request) -> list[Event]:
         """Only inputs with a trace count, so that states with one identity behave alike."""
         commits = self._database.commits() if self._log else []
-        log = with_traces(self._base, self._log, self._database) if commits else []
+        log = observable_inputs(self._base, self._log, self._database) if commits else []
         sent = [each.given.request for each in log if each.given.end == request.end]
         repeats = sent.count(request.data) + sent.count(late_commit.MARK + request.data)
         return commits if repeats >= _REPEATS_MAX else []

@@ -23,11 +23,11 @@ def can_stop(kinds: bytes) -> bool:
     return kinds == wire.QUERY or (wire.EXECUTE in kinds and kinds.endswith(wire.SYNC))
 
 
-def may_hold_something(features: Features, said: list[wire.Message]) -> bool:
-    """Return whether a statement that has `said` this may have had writes or locks to commit."""
-    if any(kind == wire.ERROR for kind, _ in said):
+def may_hold_something(features: Features, messages: list[wire.Message]) -> bool:
+    """Return whether a statement with the reply `messages` may have writes or locks to commit."""
+    if any(kind == wire.ERROR for kind, _ in messages):
         return False
-    tags = [body for kind, body in said if kind == wire.COMPLETE]
+    tags = [body for kind, body in messages if kind == wire.COMPLETE]
     return not (features.counts_its_rows and tags and all(map(_NO_ROWS.fullmatch, tags)))
 
 
@@ -53,9 +53,9 @@ class LateCommit:
         self.has_begun = True
         return (wire.QUERY, b"commit\0") if self._is_simple else (wire.SYNC, b"")
 
-    def hold(self, said: list[wire.Message]) -> None:
-        """Keep what the backend has `said`."""
-        (self._after if self.has_begun else self._before).extend(said)
+    def hold(self, messages: list[wire.Message]) -> None:
+        """Keep what the backend has `messages`."""
+        (self._after if self.has_begun else self._before).extend(messages)
 
     def reply(self) -> list[wire.Message]:
         """Return the client's whole reply. A simple query commits before it sends its last tag."""

@@ -38,7 +38,7 @@ def scrubbed(
     return re.sub(rb"pg_temp_\d+", b"pg_temp", body) if fields else body
 
 
-def with_sorted_rows(said: list[wire.Message]) -> list[wire.Message]:
-    """Return the messages `said`, with the rows of each result in order."""
-    runs = groupby(said, lambda each: each[0] == wire.ROW)
+def with_sorted_rows(messages: list[wire.Message]) -> list[wire.Message]:
+    """Return the messages `messages`, with the rows of each result in order."""
+    runs = groupby(messages, lambda each: each[0] == wire.ROW)
     return [each for are_rows, run in runs for each in (sorted(run) if are_rows else run)]

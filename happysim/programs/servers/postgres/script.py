@@ -14,15 +14,15 @@ def run_script(sql: str, machine: Machine, state: State) -> State:
     startup = wire.message(b"", wire.VERSION + b"user\0postgres\0\0")
     given = Input(end, wire.query(sql.encode()), (startup,))
     move = machine.step(state, given, lambda ticks: state.now, lambda outcomes: 0)
-    said = dict(wire.messages(b"".join(data for _, data in move.effect.replies)))
-    if wire.ERROR in said:
-        fields = wire.fields_of(said[wire.ERROR])
+    messages = dict(wire.messages(b"".join(data for _, data in move.effect.replies)))
+    if wire.ERROR in messages:
+        fields = wire.fields_of(messages[wire.ERROR])
         line = sql[: int(fields.get(b"P", 0))].count("\n") + 1
         at = f" in line {line}" * (b"P" in fields)
         raise ScenarioError(
             f"the setup of server {machine.name} failed{at}: {fields[b'M'].decode()}"
         )
-    if said.get(wire.READY) != wire.IDLE:
+    if messages.get(wire.READY) != wire.IDLE:
         raise ScenarioError(
             f"the setup of server {machine.name} does not finish; end its transaction with COMMIT, "
             "and remove any pg_sleep or COPY"

@@ -164,21 +164,21 @@ class Session:
         """Return the times at which the timeout `name` may fire, if it begins at `start`."""
         return frozenset((name, start + value) for each, value in self.timeouts if each == name)
 
-    def set_deadlines(self, now: int, has_moved: bool, sleep: int) -> None:
+    def set_deadlines(self, now: int, has_progressed: bool, sleep: int) -> None:
         """Update the deadlines after a run at `now`. A timer that fires early has no effect."""
         backend, self.last_run = self.backend, now
         kept = frozenset(each for each in self.deadlines if each[1] > now)
         if backend.rest is Rest.ENDED or self.is_uncommitted:
             kept = frozenset()
-        elif has_moved and backend.is_synced:
+        elif has_progressed and backend.is_synced:
             kept = self.due(IDLE if backend.status == wire.IDLE else IDLE_IN_TRANSACTION, now)
-        elif has_moved:
+        elif has_progressed:
             kept = frozenset(each for each in kept if each[0] == STATEMENT)
             kept |= self.due(STATEMENT, now)
             kept |= self.due(LOCK, now) if backend.rest is Rest.LOCKED else set()
             kept |= {(SLEEP, now + sleep)} if backend.rest is Rest.SLEEPING else set()
         self.deadlines = kept
-        if has_moved:
+        if has_progressed:
             self.waits_since = now if backend.rest is Rest.LOCKED else None
         elif self.waits_since and all(at <= now for _, at in self.due(DEADLOCK, self.waits_since)):
             self.waits_since = None

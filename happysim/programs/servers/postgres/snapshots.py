@@ -83,19 +83,19 @@ def _hashed(*parts: object) -> bytes:
     return blake2b(ascii(parts).encode(), digest_size=16).digest()
 
 
-def with_traces(base: Snapshot, log: list[Logged], database: Database) -> list[Logged]:
+def observable_inputs(base: Snapshot, log: list[Logged], database: Database) -> list[Logged]:
     """Return the inputs in `log` that leave a trace. An ended session that only read has none."""
     had_state = {each.end for each in base.sessions}
     forgets_readers = _PASSES[database.isolation] and not database.has_waited
 
-    def leaves_trace(given: Input, outcome: Outcome) -> bool:
+    def is_observable(given: Input, outcome: Outcome) -> bool:
         session = outcome.session
         is_gone = session and session.is_reader and session not in database.sessions
         if is_gone and forgets_readers and given.end not in had_state:
             return False
         return outcome.kind is not Kind.NOTHING or outcome.reads_clock
 
-    return [each for each in log if leaves_trace(each.given, each.outcome)]
+    return [each for each in log if is_observable(each.given, each.outcome)]
 
 
 def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Logged]:
@@ -130,7 +130,7 @@ def identity_of(base: Snapshot, log: list[Logged], database: Database) -> bytes:
     ordered = []
     passes = _PASSES[database.isolation]
     held: dict[Session | None, list[tuple[Kind, Input]]] = {}
-    for given, outcome, _ in _with_prompt_commits(with_traces(base, log, database), passes):
+    for given, outcome, _ in _with_prompt_commits(observable_inputs(base, log, database), passes):
         session, kind = outcome.session, outcome.kind
         if kind is not Kind.PRIVATE and kind not in passes:
             readers = [x for x in held if x is not session and Kind.READ in dict(held[x])]

@@ -145,7 +145,7 @@ class Redis(RedisProtocol):
     def close(self, now: int, end: End) -> Effect:
         self._begin(now)
         self._end(end)
-        self._rest()
+        self._wait_until_idle()
         return self._finish()
 
     def fire(self, now: int, event: Event) -> Effect:
@@ -178,10 +178,10 @@ class Redis(RedisProtocol):
             self._ask(("SELECT", key.db), ("EXISTS", key.name), ("SELECT", 0))
             self._keys = None
         if self._sessions:
-            self._rest()
+            self._wait_until_idle()
 
     @property
-    def _is_expiry_heard(self) -> bool:
+    def _is_expiry_published(self) -> bool:
         flags = [each[-1] for each in self._settings if each[0] == b"CONFIG"]
         is_sent = any(each in flags[-1] for each in b"xA") if flags else False
         return is_sent and any(each.channels for each in self._sessions.values())
@@ -198,7 +198,7 @@ class Redis(RedisProtocol):
         output = self._output
         replies = (*sorted(output.replies.items()), *((end, b"") for end in output.closed))
         notes = *output.notes, *output.orders.notes
-        if self._is_expiry_heard and any(each.expires for each in self._read_keys()):
+        if self._is_expiry_published and any(each.expires for each in self._read_keys()):
             notes += (rows.EXPIRY.note(),)
         variants = () if output.orders.variant is None else (*output.orders.variants.values(),)
         return Effect(replies, output.reads_clock, output.draws, notes, output.ticks, variants)
@@ -224,12 +224,12 @@ class Redis(RedisProtocol):
         if timeout is None and not session.channels and name not in commands.SUBSCRIBES:
             self._answer(end, command, script, session.read())
             if len(self._sessions) > 1:
-                self._rest()
+                self._wait_until_idle()
             return
         # The order of `_sessions` is that in which Redis serves blocked clients.
         self._sessions[end] = self._sessions.pop(end)
         session.blocked, session.deadline = command, None
-        self._rest(len(data) // _READ_BYTES)
+        self._wait_until_idle(len(data) // _READ_BYTES)
         if session.blocked and timeout:
             session.deadline, output.reads_clock = (self._now // 1000 + timeout + 1) * 1000, True
         if session.blocked and name.startswith(b"XREAD"):
@@ -307,7 +307,7 @@ class Redis(RedisProtocol):
     def _measure(self, db: int, *key: bytes) -> Size:
         return Size(*self._ask(("EVAL", MEASURE, 0, db, *key))[0])
 
-    def _rest(self, turns: int = 0) -> None:
+    def _wait_until_idle(self, turns: int = 0) -> None:
         """Wait until the server has sent all that it can, and collect it."""
         while True:
             for _ in range(2 + turns):
@@ -315,12 +315,12 @@ class Redis(RedisProtocol):
             arrived = [(end, each.drain()) for end, each in self._sessions.items()]
             for end, frames in arrived:
                 for frame in frames:
-                    self._hear(end, frame)
+                    self._receive(end, frame)
             if not any(frames for _, frames in arrived):
                 return
             self._keys, turns = None, 0
 
-    def _hear(self, end: End, frame: Frame) -> None:
+    def _receive(self, end: End, frame: Frame) -> None:
         session = self._sessions[end]
         command = session.blocked
         first = frame.value[0].value if type(frame.value) is list and frame.value else None
@@ -367,9 +367,11 @@ class Redis(RedisProtocol):
             if each.blocked and each.deadline is not None:
                 texts[each.deadline].append(f"{each.blocked[0].decode()} of {end.client} times out")
                 awaited.add(each.deadline)
-        is_heard = self._is_expiry_heard
+        is_published = self._is_expiry_published
         return tuple(
-            Event(", ".join(texts[at][:3]), at, at in awaited, not is_heard and at not in awaited)
+            Event(
+                ", ".join(texts[at][:3]), at, at in awaited, not is_published and at not in awaited
+            )
             for at in sorted(texts)
         )
 
@@ -388,7 +390,7 @@ class Redis(RedisProtocol):
         if self._sessions:
             while self._sessions:
                 self._sessions.popitem()[1].sock.close()
-            self._rest()
+            self._wait_until_idle()
         self._server.clock.set(now)
         steps: list[tuple[Any, ...]] = [("FLUSHALL",)]
         if tuple(self._settings) != settings:

@@ -50,7 +50,7 @@ def _write(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
 def _pipe(disk: VirtualDisk, flags: int = 0) -> tuple[int, ...]:
     # Other processes need real descriptors.
     is_shared = "multiprocessing" in map(package_of, callers())
-    if is_shared or "processes" in disk.loop.start.allows or is_aside():
+    if is_shared or "processes" in disk.loop.config.allows or is_aside():
         raise IsReal
     unread = bytearray()
     ends = zip(system.pipe(), (os.O_RDONLY, os.O_WRONLY), strict=True)

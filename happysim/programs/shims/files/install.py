@@ -156,7 +156,7 @@ def _call(
 
 
 def _open_dbm(around: ProgramSandbox, real: Any, *args: Any, **how: Any) -> Any:
-    if "files" not in around.loop.start.allows and not is_aside():
+    if "files" not in around.loop.config.allows and not is_aside():
         around.loop.reject("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
     return real(*args, **how)
 

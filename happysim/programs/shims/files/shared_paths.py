@@ -14,22 +14,22 @@ CHANGES, USES, LISTS = "!", "?", "*"
 def note_own_disk(loop: Loop) -> None:
     """Note that the files of the program of `loop` are its own, if there are other programs."""
     if _has_others(loop):
-        text = f"other programs did not see the files that {loop.start.name} wrote"
+        text = f"other programs did not see the files that {loop.config.name} wrote"
         loop.note(assumption(text, "private files"))
 
 
 def _has_others(loop: Loop) -> bool:
-    return len(loop.start.names) - len(loop.start.servers) > 1
+    return len(loop.config.names) - len(loop.config.servers) > 1
 
 
 def record(loop: Loop, how: str, path: str) -> None:
     """Note what the program of `loop` has done with `path`, in any run."""
-    start = loop.start
-    if not _has_others(loop) or (start.name, how + path) in start.remarks.facts:
+    config = loop.config
+    if not _has_others(loop) or (config.name, how + path) in config.notes.facts:
         return
-    start.remarks.facts.add((start.name, how + path))
-    for name, fact in start.remarks.facts:
-        if name != start.name and (_is_seen(fact, how + path) or _is_seen(how + path, fact)):
+    config.notes.facts.add((config.name, how + path))
+    for name, fact in config.notes.facts:
+        if name != config.name and (_is_seen(fact, how + path) or _is_seen(how + path, fact)):
             loop.note(SHARED.note())
 
 

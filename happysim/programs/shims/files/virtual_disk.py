@@ -79,7 +79,7 @@ class VirtualDisk:
 
     def __init__(self, loop: Loop, disk: Disk) -> None:
         self.loop, self.overlay = loop, Overlay(self._copied)
-        self.declared = loop.start.folder and os.path.realpath(loop.start.folder)
+        self.declared = loop.config.folder and os.path.realpath(loop.config.folder)
         self.open: dict[int, OpenFile] = {}
         self.inheritable: set[int] = set()
         # The file objects that it has opened, and its SQLite connections in order, each with the
@@ -90,7 +90,7 @@ class VirtualDisk:
         self.cwd = self.order = ""
         # True while a finalizer closes a file: no thread can pause there.
         self.is_finalizing = False
-        clocks = loop.start.real_clocks
+        clocks = loop.config.real_clocks
         self._start_ns = WALL_START_NS if clocks is None else clocks.wall_ns
         self._keeps_times = not _TIME_WORDS.isdisjoint(loop.words)
         # By the inode of the copy.
@@ -120,7 +120,7 @@ class VirtualDisk:
             else:
                 system.mkdir(real)
             node = self._new_node(path, system.lstat(real))
-            if first is not None and self.loop.start.real_clocks:
+            if first is not None and self.loop.config.real_clocks:
                 node.times = (first.st_mtime_ns,) * 3
         self._scanned = None
         self._first_rest = self._scan()[1]
@@ -142,7 +142,7 @@ class VirtualDisk:
         found = self.overlay.resolve(text, follows or text.endswith("/"))
         if self.overlay.owns(found) or is_inside:
             return found
-        if "files" in self.loop.start.allows or is_aside():
+        if "files" in self.loop.config.allows or is_aside():
             raise IsReal
         shared_paths.record(self.loop, shared_paths.USES, found)
         return found
@@ -176,7 +176,7 @@ class VirtualDisk:
 
     def writable(self, path: str, is_entry: bool = False) -> str:
         """Return the real path at which to change `path`, or with `is_entry` to add or move it."""
-        overlay, start = self.overlay, self.loop.start
+        overlay, config = self.overlay, self.loop.config
         if not overlay.owns(path):
             guard = parent_of(path) if is_entry else path
             if not overlay.has_copy(guard) or is_entry:
@@ -184,7 +184,7 @@ class VirtualDisk:
                 if not may_write and (is_entry or system.lstat(guard).st_uid != system.geteuid()):
                     raise failure(errno.EACCES)
             is_temporary = "tempfile" in map(package_of, callers())
-            if (start.faults.crashes or start.may_crash) and not is_temporary:
+            if (config.faults.crashes or config.may_crash) and not is_temporary:
                 raise NotEmulated(
                     f"changes {path}, which would not survive a crash",
                     'name its folder, as in program(..., folder="data") or `try --folder data`',
@@ -194,7 +194,7 @@ class VirtualDisk:
                 shared_paths.record(self.loop, shared_paths.CHANGES, path)
         self._scanned = None
         if is_entry:
-            if start.faults.tracks_writes and self._is_declared(path):
+            if config.faults.tracks_writes and self._is_declared(path):
                 self.loop.note(_DURABLE_NAMES)
             real = overlay.own_tree(path)
             self.touch(self.node_at(parent_of(path)))
@@ -299,7 +299,7 @@ class VirtualDisk:
 
     def before_write(self, node: Node, path: str | None) -> None:
         """Keep the content of the file at `path`, if a fault may bring that back."""
-        faults = self.loop.start.faults
+        faults = self.loop.config.faults
         if faults.fills and self.loop.scheduler.is_disk_full():
             raise failure(errno.ENOSPC)
         if (faults.tracks_writes or faults.images_kept) and path and self._is_declared(path):
@@ -309,7 +309,7 @@ class VirtualDisk:
     def sync(self, node: Node | None) -> None:
         """Emulate `os.fsync`."""
         if node is not None and node.unsynced:
-            if self.loop.start.faults.images_kept:
+            if self.loop.config.faults.images_kept:
                 node.older = node.unsynced[0]
             node.unsynced, self._scanned = [], None
 
@@ -387,8 +387,8 @@ class VirtualDisk:
                 (path, told, link, node.mode or status.st_mode, node.number, node.times, owner)
             )
             if self._is_declared(path):
-                name = os.path.basename(self.loop.start.folder) + path[len(self.declared) :]
-                earlier = node.unsynced * (self.loop.start.faults.tracks_writes > node.is_database)
+                name = os.path.basename(self.loop.config.folder) + path[len(self.declared) :]
+                earlier = node.unsynced * (self.loop.config.faults.tracks_writes > node.is_database)
                 disk.append(File(name, () if data is None else (*earlier, data), node.older, link))
         deleted = [each for each in overlay.owned if not overlay.status(each) and status_of(each)]
         self._scanned = tuple(sorted(disk)), rest + sorted(deleted)

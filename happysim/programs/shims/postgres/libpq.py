@@ -144,8 +144,8 @@ class Call:
         except OSError as error:
             ctypes.set_errno(error.errno or errno.EIO)
         except (Gone, Exception) as error:
-            if not isinstance(error, Gone) and self.loop.refused is None:
-                self.loop.refused = rejection(self.loop.start.name, error)
+            if not isinstance(error, Gone) and self.loop.aborted_by is None:
+                self.loop.aborted_by = rejection(self.loop.config.name, error)
             _caught.error = _caught.error or error
             ctypes.set_errno(errno.EIO)
         return -1
@@ -161,7 +161,7 @@ class Call:
 
     def _getaddrinfo(self) -> int:
         host = ctypes.string_at(self.args[0]).decode(errors="replace") if self.args[0] else None
-        return _resolve(self.args, [*self.loop.start.servers].index(server_at(self.loop, host)))
+        return _resolve(self.args, [*self.loop.config.servers].index(server_at(self.loop, host)))
 
     def _socket(self) -> int:
         for package in KNOWN.keys() & map(package_of, callers()):
@@ -177,7 +177,7 @@ class Call:
     def _connect(self) -> None:
         address = ctypes.string_at(self.args[1], ctypes.c_uint(self.args[2]).value)
         number = address.partition(_SERVER_AT)[2].partition(b"\0")[0]
-        by_number = {b"%d" % at: name for at, name in enumerate(self.loop.start.servers)}
+        by_number = {b"%d" % at: name for at, name in enumerate(self.loop.config.servers)}
         endpoint = self._endpoint()
         self.loop.network.connect_server(endpoint, server_at(self.loop, by_number.get(number)))
         Link.of(endpoint)

@@ -32,7 +32,7 @@ _BEGUN = wire.joined([(wire.COMPLETE, b"BEGIN\0"), (wire.READY, wire.IN_TRANSACT
 
 def servers_of(loop: Any) -> list[str]:
     """Return the names of the world's PostgreSQL servers."""
-    return [name for name, each in loop.start.servers.items() if "psycopg" in each.kind.drivers]
+    return [name for name, each in loop.config.servers.items() if "psycopg" in each.kind.drivers]
 
 
 def server_at(loop: Any, host: object) -> str:
@@ -147,8 +147,8 @@ class Link(ServerEndpoint):
 
         BEGIN takes no snapshot and no lock, so the two are one step, unless time passes between.
         """
-        start = self.network.loop.start
-        is_prompt = not (start.faults.pauses or start.faults.partitions)
+        config = self.network.loop.config
+        is_prompt = not (config.faults.pauses or config.faults.partitions)
         self.begins = is_prompt and self.is_ready and not self.is_readable()
 
     def _with_reminders(self, found: list[wire.Message]) -> list[wire.Message]:
