@@ -30,7 +30,7 @@ from happysim import World, check, postgres_server, program, quiescent
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.cluster import find_postgres
 from happysim.programs.servers.postgres.engine import Postgres
-from happysim.programs.servers.preload import unsupported
+from happysim.programs.servers.virtual_clock import unsupported
 
 WORKERS = ("ann", "bob")
 

@@ -22,7 +22,8 @@ _MOVES = {
     ("content", "spec.coverage"): ("branches"),
     ("programs", "programs"): ("start>config"),
     ("programs", "programs.net"): (
-        "sockets>network wires>transports tls connections network_loop exchange mail>node_messages"
+        "sockets>network wires>transports tls connections>connection_numbers network_loop exchange "
+        "mail>node_messages"
     ),
     ("programs", "programs.net.asgi"): "asgi>server",
     ("programs", "sandbox"): ("held_early>early_bindings"),
@@ -33,8 +34,10 @@ _MOVES = {
     ("programs", "programs.shims.files"): "files>virtual_disk file_calls>install",
     ("programs", "programs.shims.sqlite"): "databases>connection sql_functions",
     ("programs", "programs.states"): (
-        "running>instance isolation local>local_state spare_runs>instance_pool shown>task_text view"
+        "running>instance isolation local>local_state spare_runs>instance_pool"
     ),
+    ("programs", "programs.states.captions"): "shown>task_text",
+    ("programs", "programs.states.views"): "view>program_view",
     ("programs", "programs.schedulers"): "member members node",
     ("programs", "programs.schedulers.search"): (
         "zone moment>global_state change>transition system>program_search "

@@ -32,8 +32,8 @@ from happysim import Faults, Host
 from happysim._moved import new_paths
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
-from happysim.programs.servers.preload import unsupported
 from happysim.programs.servers.redis.engine import Redis
+from happysim.programs.servers.virtual_clock import unsupported
 from tests.support.commands import Command, commands
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -16,8 +16,8 @@ import pytest
 
 from happysim import ChainServer, FencedStore, Host, LeaderElection, PaxosNode, RaftNode
 from happysim.programs.servers.machine import missing
-from happysim.programs.servers.preload import unsupported
 from happysim.programs.servers.redis.engine import Redis
+from happysim.programs.servers.virtual_clock import unsupported
 from happysim.protocols.election import BullyStrategy
 from happysim.protocols.multi_leader import LastWriterWins
 from properties.crdt.bugs.safety import GossipsOnce

@@ -83,8 +83,8 @@ ORDERS = {
     "programs": [
         "config errors fidelity frames output packets pending",
         "scheduler",
-        "blame engine heap tasks",
-        "clock misplaced",
+        "engine heap internal_errors tasks",
+        "clock driver_guard",
         "threads timers",
         "other_loop",
         "loop",
@@ -127,7 +127,7 @@ ORDERS = {
 }
 # Allowed lazy imports of a higher layer, for methods that the higher layer implements.
 OFFERED = {
-    ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenarios"),
+    ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
     ("happysim.search.runs.mixed_runs", "happysim.sim.declared_swarm"),
     ("happysim.worlds.client_history.history", "happysim.histories.files"),

@@ -20,10 +20,10 @@ from weakref import ref
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
-from happysim.programs.blame import own_error, rejection
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
+from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.other_loop import OtherLoop
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import PACES, STEPWISE

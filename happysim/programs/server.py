@@ -16,10 +16,10 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
 from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.servers.machine import Machine, State
-from happysim.programs.servers.outside import guard_drivers, relay_of
 from happysim.programs.servers.postgres.engine import Postgres
-from happysim.programs.servers.postgres.script import run_script
+from happysim.programs.servers.postgres.setup_script import run_script
 from happysim.programs.servers.redis.engine import Redis
+from happysim.programs.servers.relay import guard_drivers, relay_of
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.ownership import Ownership

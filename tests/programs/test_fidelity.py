@@ -19,7 +19,7 @@ import pytest
 from happysim import Faults, World, check, no_deadlock, postgres_server, program, redis_server
 from happysim.programs.fidelity import postgres, redis, system
 from happysim.programs.fidelity.behavior import Status
-from happysim.programs.net import limits
+from happysim.programs.net import approximations
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.fidelity import features_of
 from happysim.programs.shims.files import virtual_disk as files

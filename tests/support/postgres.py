@@ -10,7 +10,7 @@ import pytest
 from happysim import Faults, Holds, World, bfs, check, postgres_server, program, quiescent
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
-from happysim.programs.servers.preload import unsupported
+from happysim.programs.servers.virtual_clock import unsupported
 
 _WHY_NOT = unsupported() or missing(Postgres)
 needs_postgres = pytest.mark.skipif(bool(_WHY_NOT), reason=_WHY_NOT)

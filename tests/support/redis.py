@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from happysim.programs.servers.machine import missing
-from happysim.programs.servers.preload import unsupported
 from happysim.programs.servers.redis.engine import Redis
+from happysim.programs.servers.virtual_clock import unsupported
 
 redis = pytest.importorskip("redis")
 _WHY = unsupported() or missing(Redis)

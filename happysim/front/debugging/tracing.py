@@ -16,7 +16,7 @@ from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
 from happysim.model.raised import is_deadlock
-from happysim.programs.states.task_text import shown_frame
+from happysim.programs.states.captions.task_text import shown_frame
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run

@@ -15,9 +15,9 @@ from typing import Any, cast
 from happysim.programs import packets
 from happysim.programs.config import WINDOW
 from happysim.programs.fidelity.system import STREAM_BUFFER
-from happysim.programs.net import limits
+from happysim.programs.net import approximations
 from happysim.programs.net.addresses import HERE, error_of, is_loopback, parts_of
-from happysim.programs.net.connections import Route, give_ports
+from happysim.programs.net.connection_numbers import Route, give_ports
 from happysim.programs.packets import End, Packet, Port
 
 _DATAGRAM_MAX = 65_507
@@ -75,14 +75,14 @@ class Endpoint:
         self.network, self.family, self.is_datagram = network, int(family), is_datagram
         # Connections that are not yet accepted, or datagrams that are not yet read.
         self.queue: list[Any] = []
-        limits.count_sockets(network, 1)
+        approximations.count_sockets(network, 1)
 
     # -- incoming packets ------------------------------------------------------------------------
 
     def hear(self, kind: str, data: bytes = b"") -> None:
         if kind == packets.DATA:
             self.buffer += data
-            limits.after_data(self, was_empty=len(self.buffer) == len(data))
+            approximations.after_data(self, was_empty=len(self.buffer) == len(data))
             self.coming = max(0, self.coming - len(data))
         elif kind in (packets.EOF, packets.CLOSE):
             self.has_heard_end, self.is_peer_gone = True, kind == packets.CLOSE
@@ -201,7 +201,7 @@ class Endpoint:
         network = self.network
         host, port = parts_of(address)
         server = network.find(host, port, self.is_datagram)
-        limits.before_connect(self, host, port)
+        approximations.before_connect(self, host, port)
         if self.is_datagram:
             if isinstance(port, str):
                 self._unix_receiver(port)
@@ -359,7 +359,7 @@ class Endpoint:
             source = HERE if is_loopback(host) else network.address_of(network.name)
             end = End(network.name, owner, port, int(self.port), serves=True)
             network.send(Packet(packets.DATAGRAM, end, data, source))
-            limits.after_datagram(network, end)
+            approximations.after_datagram(network, end)
         return len(data)
 
     # -- closing ---------------------------------------------------------------------------------
@@ -394,8 +394,8 @@ class Endpoint:
         if self.holders:
             self.holders -= 1
             return
-        limits.before_close(self)
-        limits.count_sockets(network, -1)
+        approximations.before_close(self)
+        approximations.count_sockets(network, -1)
         network.bound.pop((self.is_datagram, self.port), None)
         # It was used to find a free port, so the next such search gets another one.
         if self.is_unused:

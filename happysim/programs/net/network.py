@@ -13,9 +13,9 @@ from typing import Any
 from happysim.programs import packets
 from happysim.programs.frames import driver_calling
 from happysim.programs.loop import Loop
-from happysim.programs.net import limits
+from happysim.programs.net import approximations
 from happysim.programs.net.addresses import HERE, is_loopback
-from happysim.programs.net.connections import Route
+from happysim.programs.net.connection_numbers import Route
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.packets import ANY_PORT, End, Packet, Port
 
@@ -170,7 +170,7 @@ class Network:
                 at.wake()
             elif at is not None and at.accepts_from(end.client, end.number):
                 at.queue.append((data, (host, end.number)))
-                limits.after_arrival(at)
+                approximations.after_arrival(at)
                 at.wake()
         elif at := self.ends.get(end):
             at.hear(kind, data)
@@ -187,7 +187,7 @@ class Network:
             made.join(end)
             made.is_connected = True
             listener.queue.append(made)
-            limits.after_arrival(listener)
+            approximations.after_arrival(listener)
             listener.wake()
             answer = Packet(packets.ACCEPT, end.other)
         if end.client == end.server:

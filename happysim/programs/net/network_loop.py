@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from happysim.programs.config import ProgramConfig
 from happysim.programs.fidelity.system import OPTION
 from happysim.programs.loop import Loop, settle
-from happysim.programs.net import inherited, names, server_link
+from happysim.programs.net import inherited_sockets, name_lookup, server_link
 from happysim.programs.net.addresses import error_of
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.network import Network
@@ -124,7 +124,7 @@ class SocketMethods(asyncio.BaseEventLoop):
                 host = next(iter(host))
             is_six = how.get("family") == socket.AF_INET6 or ":" in str(host)
             family = socket.AF_INET6 if is_six else socket.AF_INET
-            how["sock"] = _bound(family, (host or "", names.port_of(port)), how)
+            how["sock"] = _bound(family, (host or "", name_lookup.port_of(port)), how)
             host = port = None
         elif how.get("sock") is not None:
             how["sock"] = self._own(how["sock"])
@@ -266,7 +266,7 @@ class ProgramLoop(SocketMethods, Loop):
     def __init__(self, config: ProgramConfig) -> None:
         Loop.__init__(self, config)
         self.network = Network(self)
-        self.network.on_unknown_port = inherited.copy_listener
+        self.network.on_unknown_port = inherited_sockets.copy_listener
         self.network.connect_server = server_link.connect
         self.mail: Mail | None = None
 

@@ -13,7 +13,7 @@ from functools import partialmethod
 from typing import Any, TypeVar
 
 from happysim.programs.fidelity.system import OPTION
-from happysim.programs.net import inherited, limits
+from happysim.programs.net import approximations, inherited_sockets
 from happysim.programs.net.addresses import error_of, in_family, parts_of
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.network import Network
@@ -88,7 +88,7 @@ class Socket(socket.socket):
         """Return what stands for the `real` socket in this run, if it can be copied."""
         descriptor = socket.SocketType.fileno(real)
         made: Socket | None = network.setting("copies", {}).get(descriptor)
-        if made is None and (endpoint := inherited.copy_of(network, descriptor)):
+        if made is None and (endpoint := inherited_sockets.copy_of(network, descriptor)):
             made = Socket.on(endpoint)
             made.settimeout(real.timeout)
             network.keep("copies", network.setting("copies", {}) | {descriptor: made})
@@ -196,7 +196,7 @@ class Socket(socket.socket):
         if isinstance(path, str) and path[:1] not in "\0" and has_file and not endpoint.port:
             create_socket_file(path, path in self.network.setting("paths", ()))
         endpoint.bind(address)
-        limits.after_bind(endpoint, address)
+        approximations.after_bind(endpoint, address)
 
     def listen(self, backlog: int = _BACKLOG) -> None:
         self._switch()
@@ -318,7 +318,7 @@ class Socket(socket.socket):
             self._reject("setsockopt() for a timeout, instead of settimeout()")
         if option == (socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP):
             self._reject("setsockopt() for multicast")
-        limits.after_option(endpoint, option, value)
+        approximations.after_option(endpoint, option, value)
         self.options = self.options | {option: int(value) if type(value) is bool else value}
 
     def getsockopt(self, level: int, name: int, buflen: int = 0) -> Any:

@@ -12,7 +12,7 @@ from happysim.model.program_step import Actor, Role
 from happysim.programs.frames import name_of, package_of
 from happysim.programs.heap.libraries import is_followed
 from happysim.programs.observing.values import text_of
-from happysim.programs.states.details import chain_of, thread_name
+from happysim.programs.states.captions.details import chain_of, thread_name
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.ownership import Owner, Ownership

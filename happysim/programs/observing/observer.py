@@ -35,7 +35,7 @@ from happysim.programs.observing.actors import Actors, arguments_of, stack_of
 from happysim.programs.observing.sites import commands_in, is_library, line_of, site_of
 from happysim.programs.observing.values import Entry, Reader, Scope, Snapshot, differences, text_of
 from happysim.programs.shims.sqlite.session import Session
-from happysim.programs.states.details import chain_of, holder_for
+from happysim.programs.states.captions.details import chain_of, holder_for
 from happysim.programs.states.instance import CANCEL, DUE, Instance
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread

@@ -10,7 +10,7 @@ from happysim.model.raised import Raised
 from happysim.programs.errors import Stuck
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
-from happysim.programs.states.view import ProgramView
+from happysim.programs.states.views.program_view import ProgramView
 
 
 class _AnyMessage(dict[type, str]):

@@ -6,13 +6,13 @@ import functools
 from collections.abc import Sequence
 
 from happysim.programs.config import ProgramConfig
-from happysim.programs.net.rules import owners_of
+from happysim.programs.net.os_rules import owners_of
 from happysim.programs.packets import Port
 from happysim.programs.schedulers.member import Member
 from happysim.programs.schedulers.search.program_search import ProgramSearch
 from happysim.programs.schedulers.search.with_nodes import JointProgram, JointSearch
 from happysim.programs.schedulers.simulation.timed_program import TimedProgram
-from happysim.programs.states.view import startup_states
+from happysim.programs.states.views.program_view import startup_states
 
 
 def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:

@@ -20,8 +20,8 @@ from happysim.model.node import ONE_NODE, TIMED, Node, durable, on
 from happysim.model.note import joined
 from happysim.model.program_control import Branched
 from happysim.model.program_node import ProgramNode
-from happysim.programs.blame import own_errors_rejected
 from happysim.programs.config import ProgramConfig, in_one_world
+from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.schedulers.members import joint, timed
 from happysim.programs.schedulers.search.branches import branches
 from happysim.programs.schedulers.search.pauses import PausingSearch
@@ -29,8 +29,8 @@ from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSearch, Visited
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.schedulers.search.with_servers import ServerSearch, faults_with_servers
-from happysim.programs.servers.states import ServerCache
-from happysim.programs.states.view import ProgramView
+from happysim.programs.servers.server_cache import ServerCache
+from happysim.programs.states.views.program_view import ProgramView
 
 # The name of the node of several programs.
 SEVERAL = "programs"

@@ -23,8 +23,8 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial, update_wrapper
 from typing import Any
 
+from happysim.programs.driver_guard import check_driver, driver_in_scenario, scenario_guard
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.misplaced import check_driver, driver_in_scenario, scenario_guard
 from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
 from happysim.programs.shims.postgres.link import servers_of
 from happysim.programs.shims.postgres.versions import KNOWN, check_version

@@ -12,7 +12,12 @@ from functools import cache
 from types import CodeType
 from typing import Any
 
-from happysim.programs.blame import INTERNAL_ERROR_TYPES, is_internal_error, is_ours, rejection
+from happysim.programs.internal_errors import (
+    INTERNAL_ERROR_TYPES,
+    is_internal_error,
+    is_ours,
+    rejection,
+)
 from happysim.sandbox.intercept import here
 
 # Python reserves the others for debuggers, coverage, profilers and optimizers.

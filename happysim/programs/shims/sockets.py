@@ -17,7 +17,7 @@ from typing import Any
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.fingerprint import register_rules
 from happysim.programs.heap.stable_hashes import replace_identity_hash
-from happysim.programs.net import names, polling, tls
+from happysim.programs.net import name_lookup, polling, tls
 from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
@@ -102,11 +102,11 @@ def _no_kqueue(network: Any) -> None:
 
 _EMULATED: dict[str, Callable[..., Any]] = {
     "socket:socketpair": lambda network, *args, **how: socket_pair(*args, **how),
-    "socket:getaddrinfo": names.getaddrinfo,
-    "socket:getnameinfo": names.getnameinfo,
-    "socket:gethostbyname": names.gethostbyname,
-    "socket:gethostbyname_ex": names.gethostbyaddr,
-    "socket:gethostbyaddr": names.gethostbyaddr,
+    "socket:getaddrinfo": name_lookup.getaddrinfo,
+    "socket:getnameinfo": name_lookup.getnameinfo,
+    "socket:gethostbyname": name_lookup.gethostbyname,
+    "socket:gethostbyname_ex": name_lookup.gethostbyaddr,
+    "socket:gethostbyaddr": name_lookup.gethostbyaddr,
     "socket:gethostname": lambda network: network.name,
     "socket:getdefaulttimeout": lambda network: network.setting("timeout"),
     "socket:setdefaulttimeout": lambda network, seconds: network.keep("timeout", seconds),

@@ -34,8 +34,8 @@ from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.leftovers import close_unstarted, mark_coroutines
 from happysim.programs.states.main_function import run_main
+from happysim.programs.states.teardown import close_unstarted, mark_coroutines
 from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWorkers
 from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.strand import Gone

@@ -18,14 +18,13 @@ from happysim.programs.heap.fingerprint import HeapEncoder, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
 from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
 from happysim.programs.loop import Future, Pending, Task
-from happysim.programs.net.connections import Numbering
+from happysim.programs.net.connection_numbers import Numbering
 from happysim.programs.packets import End, Port
 from happysim.programs.shims.captures import heard
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.cancellation import cancel_text
-from happysim.programs.states.details import details_of, with_waits
-from happysim.programs.states.instance import Instance
-from happysim.programs.states.task_text import (
+from happysim.programs.states.captions.details import details_of, with_waits
+from happysim.programs.states.captions.task_text import (
     globals_text,
     is_shown,
     task_texts,
@@ -33,6 +32,7 @@ from happysim.programs.states.task_text import (
     thread_waits,
     waits_for,
 )
+from happysim.programs.states.instance import Instance
 from happysim.programs.states.waits import Waits, waits_of
 from happysim.programs.threads.reductions import twins
 from happysim.programs.threads.state import (

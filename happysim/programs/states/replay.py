@@ -9,13 +9,13 @@ from itertools import zip_longest
 from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.errors import HappysimError
-from happysim.programs.blame import own_error, rejection
-from happysim.programs.net.connections import Numbering, renumber
+from happysim.programs.internal_errors import own_error, rejection
+from happysim.programs.net.connection_numbers import Numbering, renumber
 from happysim.programs.packets import Packet
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.instance import DUE, Instance
 from happysim.programs.states.local_state import LocalState, Move
-from happysim.programs.states.questions import Answer, RecordingScheduler
+from happysim.programs.states.recording_scheduler import Answer, RecordingScheduler
 
 
 class Diverged(HappysimError):

@@ -20,11 +20,13 @@ from happysim.programs.heap.difference import first_difference
 from happysim.programs.heap.fingerprint import Opaque, digest, hashed
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.files.virtual_disk import Disk
+from happysim.programs.states.captions.task_text import task_texts
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.live import LiveSteps
+from happysim.programs.states.live_steps import LiveSteps
 from happysim.programs.states.local_state import Fingerprinter, LocalState, Move
-from happysim.programs.states.questions import Answer, Question, ask
+from happysim.programs.states.paused_instances import Mark, PausedInstances
+from happysim.programs.states.recording_scheduler import Answer, Question, ask
 from happysim.programs.states.replay import (
     Diverged,
     Recorded,
@@ -36,8 +38,6 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
-from happysim.programs.states.shown import Mark, PausedInstances
-from happysim.programs.states.task_text import task_texts
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
 

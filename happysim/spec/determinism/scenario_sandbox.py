@@ -35,7 +35,7 @@ class ScenarioSandbox(Sandbox):
     def guard_drivers(self) -> None:
         """Block database drivers from connecting to real servers until the scenario returns."""
         # It is slow to import, and most scenarios have no driver.
-        from happysim.programs.servers.scenarios import guarding  # noqa: PLC0415
+        from happysim.programs.servers.scenario_guard import guarding  # noqa: PLC0415
 
         if self._guard is None:
             self._guard = self._stack.enter_context(guarding(self._function))

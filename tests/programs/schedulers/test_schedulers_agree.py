@@ -14,7 +14,7 @@ import pytest
 
 from happysim import Node, World, program, run_programs, simulate
 from happysim.programs.scheduler import Scheduler
-from happysim.programs.states.questions import RecordingScheduler, ask
+from happysim.programs.states.recording_scheduler import RecordingScheduler, ask
 from tests.support.programs import assert_holds, verdict_on
 
 

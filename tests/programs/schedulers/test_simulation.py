@@ -43,7 +43,7 @@ from happysim.search.programs.until_raised import until_raised
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay as replay_trace
 from tests.programs.net.test_network import Store, ask
-from tests.programs.schedulers.test_search_with_nodes import adding
+from tests.programs.schedulers.search.test_search_with_nodes import adding
 from tests.programs.test_program import borrows, both_wait, polls_for_jobs
 
 

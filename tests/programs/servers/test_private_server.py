@@ -16,7 +16,7 @@ import pytest
 
 from happysim import ProgramError, World, program, redis_server, run_programs
 from happysim.front.commands import doctor
-from happysim.programs.servers import machine, preload
+from happysim.programs.servers import machine, virtual_clock
 from happysim.programs.servers.redis.engine import Redis
 from tests.support.commands import Command, commands
 from tests.support.redis import connect, needs_redis, redis
@@ -223,7 +223,7 @@ def test_a_server_on_the_real_clock_is_rejected(monkeypatch, tmp_path: Path) -> 
 
 
 def test_a_platform_without_a_virtual_clock_is_rejected(monkeypatch) -> None:
-    monkeypatch.setattr(preload.platform, "machine", lambda: "riscv64")
+    monkeypatch.setattr(virtual_clock.platform, "machine", lambda: "riscv64")
     with pytest.raises(ProgramError, match="needs a virtual clock"):
         a_world()
 

@@ -7,7 +7,7 @@ import pytest
 
 from happysim import Faults, World, always, bfs, check, explore, program, reachable
 from happysim.errors import HandlerRaised
-from happysim.programs.net.connections import renumbered
+from happysim.programs.net.connection_numbers import renumbered
 from happysim.programs.packets import End
 from happysim.programs.states import instance_pool as spare_runs
 from happysim.programs.states import local_state as local

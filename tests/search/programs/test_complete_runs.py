@@ -30,8 +30,8 @@ from happysim import (
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.note import NoteKind
-from happysim.programs.states import live
-from happysim.programs.states.live import LiveSteps
+from happysim.programs.states import live_steps
+from happysim.programs.states.live_steps import LiveSteps
 from happysim.programs.states.local_state import Fingerprinter
 from happysim.sandbox import watchdog
 from happysim.search.checked_search import CheckedSearch
@@ -270,8 +270,8 @@ def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeyp
     def fails_if_live(running, happened, scheduler):
         return real(running, happened, scheduler) or running._placed(ValueError())
 
-    real = live.happen
-    monkeypatch.setattr(live, "happen", fails_if_live)
+    real = live_steps.happen
+    monkeypatch.setattr(live_steps, "happen", fails_if_live)
     verdict, report = until_raised(lambda: World.of(program("p", sleeps, 20)))
     assert verdict.holds
     assert [each.kind for each in report.warnings] == [NoteKind.WARNING]

@@ -29,9 +29,9 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.program import Program, program
 from happysim.programs.schedulers.runs.server_run import ServerRun
-from happysim.programs.servers.outside import relay_of
 from happysim.programs.servers.postgres.engine import Postgres
-from happysim.programs.servers.postgres.script import run_script
+from happysim.programs.servers.postgres.setup_script import run_script
+from happysim.programs.servers.relay import relay_of
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation

@@ -22,7 +22,7 @@ from happysim.front.options import UsageError
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.program import program
 from happysim.programs.server import ENGINES, server_after_outside
-from happysim.programs.servers.outside import redirected
+from happysim.programs.servers.relay import redirected
 
 
 @contextmanager

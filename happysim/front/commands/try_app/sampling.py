@@ -22,9 +22,9 @@ from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.servers.machine import Input, Machine, Move
 from happysim.programs.shims.files.disk_image import Disk, File
 from happysim.programs.states.cancellation import cancel_text
+from happysim.programs.states.captions.task_text import globals_text, task_texts, thread_texts
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.task_text import globals_text, task_texts, thread_texts
 from happysim.programs.tasks import Task
 from happysim.programs.threads.switching import NEXT_LINE
 from happysim.programs.threads.thread import ProgramThread

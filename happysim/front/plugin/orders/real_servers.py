@@ -10,7 +10,7 @@ import pytest
 from happysim.programs.engine import ServerError
 from happysim.programs.program import Program
 from happysim.programs.server import ENGINES, server_after_outside
-from happysim.programs.servers.outside import redirected
+from happysim.programs.servers.relay import redirected
 
 _REDIRECTION = pytest.StashKey[ExitStack]()
 

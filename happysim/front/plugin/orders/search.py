@@ -29,7 +29,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.program import program
 from happysim.programs.schedulers.runs.single_run import run_muted
 from happysim.programs.server import ENGINES
-from happysim.programs.servers.outside import relay_of
+from happysim.programs.servers.relay import relay_of
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import first_world

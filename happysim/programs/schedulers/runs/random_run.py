@@ -14,7 +14,7 @@ from random import Random  # noqa: TID251 - it is seeded, and `random()` is the 
 from typing import Any, TypeVar
 
 from happysim.programs import packets
-from happysim.programs.net import rules
+from happysim.programs.net import os_rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import first_disk
@@ -75,7 +75,7 @@ class RandomRun(Scheduler):
         if not run.is_done:
             self._step(run, PACKET if is_packet else DUE, what)
         elif is_packet:
-            for reply in rules.replies_while_down(what):
+            for reply in os_rules.replies_while_down(what):
                 self._send(reply)
 
     def _enter(self, run: Instance | None) -> None:
@@ -111,7 +111,7 @@ class RandomRun(Scheduler):
             sandboxed(None, run.isolation.check)
             self.awaited -= not run.config.daemon
             loop.pending.clear()
-            for packet in rules.closes_at_exit(open_ends, loop.network.sent):
+            for packet in os_rules.closes_at_exit(open_ends, loop.network.sent):
                 self._send(packet)
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
@@ -156,7 +156,7 @@ class RandomRun(Scheduler):
     def port_owner(self, is_datagram: bool, port: Port) -> str:
         runs = self.runs.items()
         bound = ((name, run.loop.network.bound) for name, run in runs if not run.is_done)
-        return rules.port_owner(rules.owners_of(bound), is_datagram, port)
+        return os_rules.port_owner(os_rules.owners_of(bound), is_datagram, port)
 
     def connection_number(self, server: str, port: Port) -> int:
         return next(self.connections)

@@ -14,7 +14,7 @@ from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.servers.machine import Input, Move, State
-from happysim.programs.servers.states import delay_of, input_of, replies_of, wall_start_us
+from happysim.programs.servers.server_cache import delay_of, input_of, replies_of, wall_start_us
 from happysim.programs.states.instance import Instance
 
 _EVENT = "event"

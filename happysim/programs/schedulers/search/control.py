@@ -15,9 +15,9 @@ from happysim.model.program_step import Observation, ProgramStep
 from happysim.programs.schedulers.search.journal import Journal, Recording, Repeating
 from happysim.programs.schedulers.search.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
-from happysim.programs.states.live import LiveSteps
-from happysim.programs.states.read_log import LOG, ReadLog
+from happysim.programs.states.live_steps import LiveSteps
 from happysim.programs.states.transition_cache import TransitionCache
+from happysim.programs.states.views.read_log import LOG, ReadLog
 
 
 class Control(ProgramControl):
@@ -124,10 +124,10 @@ class Control(ProgramControl):
     def why_unmerged(self) -> str:
         return "; ".join(filter(None, (each.why_unmerged for each in self.caches.values())))
 
-    # Only a diagram needs these modules, and `steps` imports the subclasses of this class.
+    # Only a diagram needs these modules, and `step_captions` imports the subclasses of this class.
 
     def step_of(self, choice: Choice, node: Any, moved: Any, message: Any) -> ProgramStep:
-        steps = import_module("happysim.programs.schedulers.search.steps")
+        steps = import_module("happysim.programs.schedulers.search.step_captions")
         return cast("ProgramStep", steps.step_of(self, choice, node, moved, message))
 
     def observing(self) -> AbstractContextManager[Observation]:

@@ -18,12 +18,12 @@ from typing import Any
 from happysim.model.program_runs import Decisions, Guide, Offer, OfferKind, PickKind
 from happysim.programs import packets
 from happysim.programs.config import ProgramConfig
-from happysim.programs.net.connections import renumbered
+from happysim.programs.net.connection_numbers import renumbered
 from happysim.programs.packets import End
 from happysim.programs.schedulers.search.global_state import GlobalState
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.states.replay import Step
-from happysim.programs.states.strands import thread_strand, traced_line
+from happysim.programs.states.waiters import thread_strand, traced_line
 
 # The names of the methods of `Transition` that are options, other than faults.
 _HAPPEN = "happen"

@@ -21,7 +21,7 @@ from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.search.pauses import PausingTransition
 from happysim.programs.schedulers.search.transition import Transition
-from happysim.programs.servers.states import ServerCache
+from happysim.programs.servers.server_cache import ServerCache
 
 # A program that starts late does so at a datagram to this port, which no socket can have.
 _START = -3

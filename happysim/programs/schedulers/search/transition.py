@@ -15,8 +15,8 @@ from happysim.model.note import assumption, sampled
 from happysim.model.program_runs import PickKind
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, seconds
-from happysim.programs.net import rules
-from happysim.programs.net.connections import Numbering, renumbered
+from happysim.programs.net import os_rules
+from happysim.programs.net.connection_numbers import Numbering, renumbered
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import PACES, STEPWISE, Scheduler
 from happysim.programs.schedulers.search.branches import Branch
@@ -133,7 +133,7 @@ class Transition(Scheduler):
     def _deliver(self, name: str, packet: Packet) -> None:
         if self.programs[name].is_up:
             self._step(name, PACKET, packet)
-        elif replies := rules.replies_while_down(packet):
+        elif replies := os_rules.replies_while_down(packet):
             for reply in replies:
                 self._send(reply)
             self._prune_packets()
@@ -295,7 +295,7 @@ class Transition(Scheduler):
         if step.numbering:
             self._renumber_connections(name, step.numbering)
         if after.is_done:
-            for packet in rules.closes_at_exit(before.ends, step.sent):
+            for packet in os_rules.closes_at_exit(before.ends, step.sent):
                 self._send(packet)
         self._prune_packets()
 
@@ -349,7 +349,7 @@ class Transition(Scheduler):
         if deaf:
             self.held = [each for each in self.held if each.end not in deaf]
             self._remove(lambda each: each.end in deaf)
-            for each in rules.resets_for(found, deaf, self._is_open):
+            for each in os_rules.resets_for(found, deaf, self._is_open):
                 self._send(each)
 
     def _is_open(self, end: End) -> bool:
@@ -428,8 +428,8 @@ class Transition(Scheduler):
         return now
 
     def port_owner(self, is_datagram: bool, port: Port) -> str:
-        owners = rules.owners_of((name, each.ports) for name, each in self.programs.items())
-        return rules.port_owner(owners, is_datagram, port)
+        owners = os_rules.owners_of((name, each.ports) for name, each in self.programs.items())
+        return os_rules.port_owner(owners, is_datagram, port)
 
     def connection_number(self, server: str, port: Port) -> int:
         """Return the smallest free number, so that equivalent states are merged."""

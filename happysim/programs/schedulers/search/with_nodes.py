@@ -16,7 +16,7 @@ from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
 from happysim.model.note import assumption, joined
 from happysim.model.script import Response
-from happysim.programs.blame import own_errors_rejected
+from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.net.node_messages import letter, send_letter
 from happysim.programs.packets import LETTER, Packet
 from happysim.programs.schedulers.member import Member, check_alive

@@ -25,7 +25,7 @@ from happysim.programs.schedulers.search.server_transition import ServerTransiti
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.servers.machine import Input
-from happysim.programs.servers.states import ServerCache, ServerLocal, input_of, wall_start_us
+from happysim.programs.servers.server_cache import ServerCache, ServerLocal, input_of, wall_start_us
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.thread import without_address

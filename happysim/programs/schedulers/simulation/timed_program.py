@@ -16,8 +16,8 @@ from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
 from happysim.programs import packets
-from happysim.programs.blame import own_errors_rejected
-from happysim.programs.net import rules
+from happysim.programs.internal_errors import own_errors_rejected
+from happysim.programs.net import os_rules
 from happysim.programs.net.node_messages import letter, send_letter
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
@@ -188,7 +188,7 @@ class _HandlerScheduler(Scheduler):
         if kind == _RESEND:
             self._resend(what)
         elif not local.is_up:
-            for reply in rules.replies_while_down(what) if kind == PACKET else ():
+            for reply in os_rules.replies_while_down(what) if kind == PACKET else ():
                 self._send(reply)
         elif kind in (DUE, PACKET):
             self._step(kind, local.keys[what] if kind == DUE else what, is_last)
@@ -219,7 +219,7 @@ class _HandlerScheduler(Scheduler):
         self._announce(sorted(after.ports - before.ports, key=repr), self.peers)
         if after.is_done:
             node.ended = after.name
-            for packet in rules.closes_at_exit(before.ends, step.sent):
+            for packet in os_rules.closes_at_exit(before.ends, step.sent):
                 self._send(packet)
         elif after.cancellable and self._injects("cancels", self.config.cancels):
             self.plan(0, 0, CANCEL, None)
@@ -349,7 +349,7 @@ class _HandlerScheduler(Scheduler):
 
     def port_owner(self, is_datagram: bool, port: Port) -> str:
         ports = type(self.node)._first_ports() | self.node.ports
-        return rules.port_owner(ports, is_datagram, port)
+        return os_rules.port_owner(ports, is_datagram, port)
 
     def connection_number(self, server: str, port: Port) -> int:
         """Use new numbers after each restart, because a peer may still know the old ones."""

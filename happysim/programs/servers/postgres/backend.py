@@ -17,7 +17,7 @@ from pathlib import Path
 
 from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
-from happysim.programs.servers.process import PATIENCE_SECONDS
+from happysim.programs.servers.private_server import PATIENCE_SECONDS
 
 # Seconds between two looks at a backend that has not answered: the first, and the longest.
 _POLL_FIRST, _POLL_MAX = 0.0004, 0.02

@@ -13,7 +13,7 @@ from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.servers.postgres import bootstrap
 from happysim.programs.servers.postgres.backend import Backend, Rest, rows_of
-from happysim.programs.servers.process import PATIENCE_SECONDS, PrivateServer
+from happysim.programs.servers.private_server import PATIENCE_SECONDS, PrivateServer
 
 SUPERUSER = b"postgres"
 _VERSION_MIN = 15

@@ -13,8 +13,8 @@ from happysim.programs.net.postgres_wire import Bind, Parse
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres.backend import Backend, QueryError, Rest, rows_of
 from happysim.programs.servers.postgres.cluster import Cluster
-from happysim.programs.servers.postgres.contention import RowLocks
 from happysim.programs.servers.postgres.late_commit import LateCommit
+from happysim.programs.servers.postgres.row_locks import RowLocks
 from happysim.programs.servers.postgres.sql_text import TIMEOUTS, Traits, literal, microseconds
 from happysim.programs.servers.postgres.values import encoded
 

@@ -18,12 +18,12 @@ from happysim.model.note import assumption
 from happysim.programs.engine import Effect, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.fidelity import redis as rows
 from happysim.programs.packets import End, Peers
-from happysim.programs.servers.process import PrivateServer
+from happysim.programs.servers.private_server import PrivateServer
 from happysim.programs.servers.redis import commands, fidelity, keyspace, resp
 from happysim.programs.servers.redis.clients import Clients
 from happysim.programs.servers.redis.keyspace import Key
-from happysim.programs.servers.redis.orders import MEASURE, Orders, Size
 from happysim.programs.servers.redis.protocol import RedisProtocol
+from happysim.programs.servers.redis.reply_orders import MEASURE, Orders, Size
 from happysim.programs.servers.redis.resp import Command, Frame
 from happysim.programs.servers.redis.session import Connection, Session
 from happysim.sandbox.virtual_system import OUTCOMES_MAX

@@ -24,7 +24,7 @@ from happysim.model.note import assumption
 from happysim.programs.fidelity import system as rows
 from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.loop import Loop
-from happysim.programs.net.limits import DESCRIPTORS_MAX
+from happysim.programs.net.approximations import DESCRIPTORS_MAX
 from happysim.programs.shims.files import shared_paths
 from happysim.programs.shims.files.disk_image import Disk, File, after_crash, first_disk
 from happysim.programs.shims.files.inodes import Node, OpenFile, virtual_status

@@ -18,8 +18,8 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from happysim.programs.blame import rejection
 from happysim.programs.frames import callers, package_of
+from happysim.programs.internal_errors import rejection
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.shims.postgres.link import Link, server_at

@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 
 from happysim.programs.servers.postgres.cluster import _STARTS
-from happysim.programs.servers.preload import unsupported
+from happysim.programs.servers.virtual_clock import unsupported
 
 # A shell starts a background process with SIGQUIT ignored.
 SLOW_TO_START = """

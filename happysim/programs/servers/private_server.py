@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.programs.engine import ServerError
-from happysim.programs.servers.preload import Code, VirtualClock, beyond_the_shell
+from happysim.programs.servers.virtual_clock import Code, VirtualClock, beyond_the_shell
 from happysim.sandbox.virtual_system import WALL_START
 
 # The wall-clock timeout, in seconds, for a server to start or to answer.

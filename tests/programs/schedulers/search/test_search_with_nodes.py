@@ -100,7 +100,7 @@ def test_a_race_at_a_node_is_found_shrunk_drawn_and_replayed(by) -> None:
     picture = show(verdict, width=120)
     assert ["ann", "cell", "bob"] in [line.split() for line in picture.splitlines()]
     assert "answer 0 to call 1" in picture
-    again = replay(trace_of(verdict), Path(__file__).parents[3])
+    again = replay(trace_of(verdict), Path(__file__).parents[4])
     assert again.broken
     assert again.exact
 

@@ -17,9 +17,9 @@ from happysim.programs.net.asgi.server import is_serving
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Instance
 from happysim.programs.states.local_state import LocalState
-from happysim.programs.states.read_log import LOG, Source, call_text
-from happysim.programs.states.reads import Uncacheable, key_of, plain_copy
 from happysim.programs.states.transition_cache import TransitionCache
+from happysim.programs.states.views.read_cache import Uncacheable, key_of, plain_copy
+from happysim.programs.states.views.read_log import LOG, Source, call_text
 from happysim.sandbox.type_calls import View
 
 # An app that has not started after this many steps is waiting for another program.

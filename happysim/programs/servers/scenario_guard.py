@@ -16,11 +16,11 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any
 
-from happysim.programs import misplaced
+from happysim.programs import driver_guard
 from happysim.programs.engine import Engine
-from happysim.programs.servers.outside import watch_sockets
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
+from happysim.programs.servers.relay import watch_sockets
 from happysim.programs.shims.drivers import GUARD
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -30,20 +30,20 @@ _IMPORTED = re.compile(r"""\b(?:from\s+|import\s+|import_module\(["'])(\w+)""")
 
 
 @contextmanager
-def guarding(function: Callable[..., Any]) -> Iterator[misplaced.ScenarioGuard]:
+def guarding(function: Callable[..., Any]) -> Iterator[driver_guard.ScenarioGuard]:
     """Guard the drivers while the scenario `function` runs, and those in the threads it starts.
 
     Raises `ServerError` if one was rejected, even if the scenario has caught that error.
     """
     is_named = cache(partial(_is_named, Ownership.of(function)))
-    guard = misplaced.ScenarioGuard((Redis, Postgres), is_named)
+    guard = driver_guard.ScenarioGuard((Redis, Postgres), is_named)
     watch_sockets()
     GUARD.arm()
-    misplaced.RUNNING.append(guard)
+    driver_guard.RUNNING.append(guard)
     try:
         yield guard
     finally:
-        misplaced.RUNNING.remove(guard)
+        driver_guard.RUNNING.remove(guard)
         GUARD.disarm()
         if guard.error is not None:
             raise guard.error

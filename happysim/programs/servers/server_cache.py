@@ -16,14 +16,14 @@ from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import End, Packet
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import Scheduler
-from happysim.programs.servers.data import data_of
+from happysim.programs.servers.data_reader import data_of
 from happysim.programs.servers.machine import Input, Machine, Move, State
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.instance import BEGIN, DUE
 from happysim.programs.states.local_state import LocalState
-from happysim.programs.states.read_log import LOG, Source
 from happysim.programs.states.replay import Recorded, Step
 from happysim.programs.states.transition_cache import TransitionCache
+from happysim.programs.states.views.read_log import LOG, Source
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.virtual_system import WALL_START_NS
 

@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from typing import Any, NamedTuple
 
 from happysim.model.program_control import ValuesRead
-from happysim.programs.states.reads import Uncacheable, plain_copy
+from happysim.programs.states.views.read_cache import Uncacheable, plain_copy
 from happysim.sandbox.type_calls import View
 
 _OF_ONE = {"len": "len({})", "bool": "bool({})", "str": "str({})", "repr": "repr({})", "iter": "{}"}

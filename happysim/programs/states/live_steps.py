@@ -13,13 +13,13 @@ from happysim.errors import HappysimError
 from happysim.programs.errors import StartAgain
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.cancellation import cancel_text
+from happysim.programs.states.captions.task_text import task_texts, thread_texts
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.local_state import LocalState, Move, deadlock_of
-from happysim.programs.states.questions import Answer
+from happysim.programs.states.recording_scheduler import Answer
 from happysim.programs.states.replay import Diverged, Recorded, Step, happen, recorder, replay
-from happysim.programs.states.strands import waiter_of
-from happysim.programs.states.task_text import task_texts, thread_texts
+from happysim.programs.states.waiters import waiter_of
 from happysim.programs.states.waits import waits_of
 from happysim.programs.threads.reductions import twins
 from happysim.sandbox.intercept import sandboxed

@@ -7,8 +7,9 @@ from collections import defaultdict
 import pytest
 
 from happysim import World, always, bfs, check, program, simulate
-from happysim.programs.states import transition_cache, view
+from happysim.programs.states import transition_cache
 from happysim.programs.states.instance import Instance
+from happysim.programs.states.views import program_view
 
 beats = 0
 counts = defaultdict(int)
@@ -34,8 +35,8 @@ def after_beats(times):
 
 
 def test_a_read_runs_once_for_each_local_state(monkeypatch):
-    looks, seen = [], view._seen
-    monkeypatch.setattr(view, "_seen", lambda *given: looks.append(given) or seen(*given))
+    looks, seen = [], program_view._seen
+    monkeypatch.setattr(program_view, "_seen", lambda *given: looks.append(given) or seen(*given))
 
     def three():
         return World.of(*(program(name, beat, 2) for name in "abc"))

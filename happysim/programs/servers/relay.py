@@ -23,13 +23,13 @@ from itertools import count
 from typing import Any
 from weakref import WeakSet
 
-from happysim.programs import misplaced
+from happysim.programs import driver_guard
 from happysim.programs.engine import Engine, Handshake, ServerError
 from happysim.programs.frames import driver_calling, is_aside, own_caller, place
 from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
 from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
-from happysim.programs.servers.process import PrivateServer
+from happysim.programs.servers.private_server import PrivateServer
 from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.states import late_imports
@@ -225,9 +225,9 @@ def _relay_of_caller() -> Relay | None:
 
 def _check_caller() -> None:
     if not LOCK._is_owned():  # type: ignore[attr-defined]
-        package = misplaced.driver_in_scenario() or driver_calling()
+        package = driver_guard.driver_in_scenario() or driver_calling()
         if not any(package in each.drivers for each in _ACTIVE):
-            misplaced.check_driver(package)
+            driver_guard.check_driver(package)
 
 
 @cache
@@ -241,7 +241,7 @@ def guard_drivers(kind: type[Engine]) -> None:
     """Keep the drivers of `kind` from real servers in scenarios and properties."""
     sandboxed(None, patch_sockets)
     sandboxed(None, GUARD.guard_entries)
-    misplaced.declare(kind)
+    driver_guard.declare(kind)
 
 
 def _connect(real: Any, sock: socket.socket, address: Any) -> Any:

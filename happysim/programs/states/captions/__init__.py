@@ -1,0 +1,1 @@
+"""Describes the tasks and threads of a program as text, for counterexamples."""

@@ -1,0 +1,1 @@
+"""The read-only views through which properties read a program, and the log of those reads."""
