@@ -332,7 +332,7 @@ def test_many_descriptors_could_reach_the_limit(monkeypatch):
         with Path(__file__).open(), Path(__file__).open():
             pass
 
-    for module in limits, files:
+    for module in approximations, files:
         monkeypatch.setattr(module, "DESCRIPTORS_MAX", 1)
     assert noted(opens) == noted(wakes, 0, False) == {"no limit on descriptors"}
     assert noted(binds_again, True, True) == set()

@@ -13,7 +13,7 @@ from happysim import program, run_programs
 from happysim.programs.clock import Clock
 from happysim.programs.errors import ProgramError
 from happysim.programs.schedulers.search.transition import Transition
-from happysim.programs.states.local_state import Fingerprinter
+from happysim.programs.states.fingerprinter import Fingerprinter
 from tests.support.programs import verdict_on
 
 

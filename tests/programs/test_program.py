@@ -21,7 +21,7 @@ from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.programs import program
 from happysim.programs.errors import ProgramError
 from happysim.programs.heap.fingerprint import Opaque
-from happysim.programs.states import local_state as local
+from happysim.programs.states import fingerprinter
 from happysim.sandbox import watchdog as watch
 
 
@@ -370,7 +370,7 @@ def test_merged_states_have_the_same_future(monkeypatch) -> None:
     def only_histories(*parts, known):
         raise Opaque
 
-    monkeypatch.setattr(local, "with_walk", only_histories)
+    monkeypatch.setattr(fingerprinter, "with_walk", only_histories)
     by_history, all_of_them = outcomes()
     assert by_content == by_history
     assert len(by_content) > 3

@@ -30,6 +30,7 @@ from happysim.programs.schedulers.search.program_search import BEGINS, ProgramSe
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.schedulers.search.with_servers import ServerSearch, faults_with_servers
 from happysim.programs.servers.server_cache import ServerCache
+from happysim.programs.servers.server_view import ServerView
 from happysim.programs.states.views.program_view import ProgramView
 
 # The name of the node of several programs.
@@ -137,7 +138,7 @@ class Program(ProgramNode, Node):
         if field := self.happysim_members.get(name):
             local = cache.known.get(getattr(self, f"{field}_state"), first)
             if isinstance(cache, ServerCache):
-                return cache.view(local)
+                return ServerView(cache, local)
             return ProgramView(cache, local)
         return ProgramView(
             cache, search.known[self.state].state.programs[0] if self.state else first

@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
-import copy
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze
 from happysim.model.note import NoteKind, kind_of
 from happysim.programs import packets
 from happysim.programs.config import ProgramConfig, whole_milliseconds
-from happysim.programs.engine import Event, ServerError
+from happysim.programs.engine import Event
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import End, Packet
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import Scheduler
-from happysim.programs.servers.data_reader import data_of
 from happysim.programs.servers.machine import Input, Machine, Move, State
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.instance import BEGIN, DUE
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Recorded, Step
 from happysim.programs.states.transition_cache import TransitionCache
-from happysim.programs.states.views.read_log import LOG, Source
-from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.virtual_system import WALL_START_NS
 
 
@@ -132,54 +126,5 @@ class ServerCache(TransitionCache):
         made.ends = _Sessions.fromkeys(survey.sessions, 0)
         return made
 
-    def view(self, local: Any) -> ServerView:
-        return ServerView(self, local)
-
     def keep_apart(self, why: str) -> None:
         """The identity of a server's state comes from the server, and is not a fingerprint."""
-
-
-class ServerView:
-    """A real server in one state, as `world[name]` returns it. See `redis_server`."""
-
-    is_up, is_done, result = True, False, None
-
-    def __init__(self, cache: ServerCache, local: ServerLocal) -> None:
-        self._cache, self._local = cache, local
-        self._state = local.state or cache.initial
-        self.name, self.tasks = cache.config.name, local.tasks
-
-    def happysim_local(self) -> LocalState:
-        """Return its state."""
-        return self._local
-
-    def __repr__(self) -> str:
-        return f"<{self.name}: {'; '.join(self.tasks)}>"
-
-    def query(self, *arguments: Any, **options: Any) -> Any:
-        """Run one command or statement in this state, and return its result. Nothing changes."""
-        machine = self._cache.machine
-        result = copy.deepcopy(sandboxed(None, machine.query, self._state, arguments, options))
-        if (log := LOG.get()) is not None:
-            text = f"query({', '.join(map(repr, arguments))})"
-            log.note(Source(self.name, self._local.name, text), result)
-        return result
-
-    def happysim_data(self) -> dict[str, Frozen] | None:
-        """Return its keys or tables by name, or None if an open transaction has locked one."""
-        machine = self._cache.machine
-
-        def query(*arguments: Any) -> Any:
-            return sandboxed(None, machine.query, self._state, arguments, {})
-
-        try:
-            return {name: freeze(each) for name, each in data_of(machine.kind.title, query).items()}
-        except ServerError:
-            return None
-
-    def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
-        """Run `function` as a program against this state, and return its result.
-
-        It may be a coroutine function, and may use any driver. What it writes is discarded.
-        """
-        return sandboxed(None, self._cache.config.main, self._state, function, arguments)

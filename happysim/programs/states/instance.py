@@ -5,12 +5,10 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
-import traceback
 import warnings
 from asyncio import events
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
-from contextvars import copy_context
+from contextlib import nullcontext
 from functools import partial
 from itertools import filterfalse, islice
 from typing import Any, TypeVar
@@ -19,8 +17,8 @@ from weakref import WeakValueDictionary
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.programs.clock import CLOCK_WORDS
 from happysim.programs.errors import ProgramError, is_assertion
-from happysim.programs.frames import name_of, own_frame, place, place_of_error, with_traceback
-from happysim.programs.loop import OWN_LOOP, Task
+from happysim.programs.frames import name_of, own_frame, place
+from happysim.programs.loop import Task
 from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.output import mute_streams
@@ -33,16 +31,18 @@ from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.libraries import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.cancellation import cancellable
+from happysim.programs.states.error_location import with_location
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.main_function import run_main
-from happysim.programs.states.teardown import close_unstarted, mark_coroutines
+from happysim.programs.states.teardown import (
+    end_tasks_and_threads,
+    mark_coroutines,
+)
 from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWorkers
 from happysim.programs.threads.locks import SCHEDULED
-from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.switching import NeedsThread
-from happysim.sandbox.finalizers import FINALIZERS, CutOff
+from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
-from happysim.sandbox.stacks import variables_of
 
 _T = TypeVar("_T")
 # The kinds of input, whose arguments are: the disk; the key of the due event; a packet; the number
@@ -52,8 +52,6 @@ BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 TURNS_MAX = 10_000
 # The virtual time that those turns take, in microseconds.
 _SPIN_US = 50_000
-# A discarded run gets this many turns to end.
-_CLOSINGS_MAX = 64
 # By the name of the exception that pytest raises: the function of pytest that raises it.
 _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
 
@@ -372,7 +370,7 @@ class Instance:
                 loop.note(Note(NoteKind.PYTEST_OUTCOME, text, detail=(how, str(raised))))
             else:
                 error = error or raised
-        return None if error is None else self._with_location(error, names.get(id(error), ""))
+        return None if error is None else with_location(loop, error, names.get(id(error), ""))
 
     def _report_unretrieved(self, ended: list[Any]) -> None:
         ended[:0] = self.failed
@@ -394,21 +392,7 @@ class Instance:
     def unawaited(self) -> Exception | None:
         """Return the failed assertion of a task that is never awaited, for use at quiescence."""
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
-        return next((self._with_location(each) for each in errors if is_assertion(each)), None)
-
-    def _with_location(self, error: BaseException, task: str = "") -> Exception:
-        while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-            error = error.exceptions[0]
-        at, name = place_of_error(error, self.config.ownership), self.config.name
-        if _is_from_nested_run(error):
-            raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
-        at = with_traceback(at or "in no line of its own", error, self.loop, task)
-        if hasattr(error, "pytrace"):
-            error = AssertionError(str(error))
-        found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
-        vars(found).update(happysim_place=at, happysim_where=f"program {name}")
-        FINALIZERS.watch_error(found)
-        return found
+        return next((with_location(self.loop, each) for each in errors if is_assertion(each)), None)
 
     def close(self) -> None:
         """End the run from inside it. The effects of its `finally` blocks are discarded."""
@@ -418,36 +402,11 @@ class Instance:
         FINALIZERS.watch(self)
         guard = nullcontext() if "network" in self.config.allows else FINALIZERS.discarding()
         with warnings.catch_warnings(action="ignore"), guard:
-            self._cancel_all()
-            frames = [frame for each in loop.threads.all for frame in each.strand.frames()]
-            held = [each for frame in frames for each in variables_of(frame).values()]
-            del frames
-            loop.threads.close()
-            close_unstarted([*held, *loop._ready])
-            del held
-            for task in [each for each in loop.tasks if isinstance(each, asyncio.Task)]:
-                for _ in range(_CLOSINGS_MAX):  # once more for each `await` in a `finally` block
-                    with suppress(Exception, Gone, CutOff):
-                        copy_context().run(task.get_coro().close)  # It may set a variable.
-                        break
-            loop.tasks = []
+            end_tasks_and_threads(loop)
         for each in self.sandbox.at_end:
             each()
         if self.sandbox.folder is not None:
             sandboxed(None, self.sandbox.folder.close)
-
-    def _cancel_all(self) -> None:
-        loop = self.loop
-        for number in range(_CLOSINGS_MAX):
-            left = [task for task in loop.tasks if not task.done()]
-            if not left or loop.is_blocked:
-                return
-            # Give unstarted tasks a turn first, because they may hold coroutines to await.
-            for task in left if not loop._ready or number % 8 == 2 else ():
-                if getattr(task.get_coro(), "cr_suspended", True):
-                    task.cancel()
-            with suppress(SystemExit):
-                loop.turn()
 
 
 def _swap_task(loop: Any, task: Any) -> Any:
@@ -459,11 +418,3 @@ def _swap_task(loop: Any, task: Any) -> Any:
 
 def _is_busy(task: Any) -> bool:
     return not task.done() and task._fut_waiter is None
-
-
-def _is_from_nested_run(error: BaseException) -> bool:
-    """Return whether `asyncio.run` or `uvloop.run` raised `error` because a loop is running."""
-    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-    if type(error) is not RuntimeError or not frames or frames[-1].f_code.co_name != "run":
-        return False
-    return frames[-1].f_globals.get("__name__") in ("asyncio.runners", "uvloop")

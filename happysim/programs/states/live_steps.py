@@ -14,9 +14,10 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.captions.task_text import task_texts, thread_texts
+from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.programs.states.local_state import LocalState, Move, deadlock_of
+from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.recording_scheduler import Answer
 from happysim.programs.states.replay import Diverged, Recorded, Step, happen, recorder, replay
 from happysim.programs.states.waiters import waiter_of

@@ -13,9 +13,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.instance_pool import InstancePool
-from happysim.programs.states.local_state import Fingerprinter, LocalState, Move
+from happysim.programs.states.local_state import LocalState, Move
 
 
 class Mark(NamedTuple):

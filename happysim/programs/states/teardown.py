@@ -9,16 +9,53 @@ import asyncio
 import gc
 import sys
 import warnings
+from contextlib import suppress
+from contextvars import copy_context
 from types import CellType, CoroutineType, FunctionType
 from typing import Any
 
+from happysim.programs.threads.strand import Gone
+from happysim.sandbox.finalizers import CutOff
 from happysim.sandbox.intercept import here
+from happysim.sandbox.stacks import variables_of
 
+# A discarded run gets this many turns to end.
+_CLOSINGS_MAX = 64
 # How many frames of its origin a coroutine of a run records. asyncio's debug mode records ten.
 _MARK = 1
 # From a handle to a coroutine in the closure of its callback, as `run_coroutine_threadsafe` has it.
 _HOLDERS, _DEPTH = (asyncio.Handle, FunctionType, tuple, CellType), 5
 _warn = vars(warnings)["_warn_unawaited_coroutine"]
+
+
+def end_tasks_and_threads(loop: Any) -> None:
+    """Cancel and close all tasks and threads of the discarded run of `loop`."""
+    _cancel_all(loop)
+    frames = [frame for each in loop.threads.all for frame in each.strand.frames()]
+    held = [each for frame in frames for each in variables_of(frame).values()]
+    del frames
+    loop.threads.close()
+    _close_unstarted([*held, *loop._ready])
+    del held
+    for task in [each for each in loop.tasks if isinstance(each, asyncio.Task)]:
+        for _ in range(_CLOSINGS_MAX):  # once more for each `await` in a `finally` block
+            with suppress(Exception, Gone, CutOff):
+                copy_context().run(task.get_coro().close)  # It may set a variable.
+                break
+    loop.tasks = []
+
+
+def _cancel_all(loop: Any) -> None:
+    for number in range(_CLOSINGS_MAX):
+        left = [task for task in loop.tasks if not task.done()]
+        if not left or loop.is_blocked:
+            return
+        # Give unstarted tasks a turn first, because they may hold coroutines to await.
+        for task in left if not loop._ready or number % 8 == 2 else ():
+            if getattr(task.get_coro(), "cr_suspended", True):
+                task.cancel()
+        with suppress(SystemExit):
+            loop.turn()
 
 
 def mark_coroutines() -> int:
@@ -28,7 +65,7 @@ def mark_coroutines() -> int:
     return before
 
 
-def close_unstarted(roots: list[Any]) -> None:
+def _close_unstarted(roots: list[Any]) -> None:
     """Close the coroutines of runs that `roots` hold closely, and that have not started.
 
     Python fails to even look up its warning if it collects one inside a named tuple's constructor.

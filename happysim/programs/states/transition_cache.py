@@ -21,10 +21,11 @@ from happysim.programs.heap.fingerprint import Opaque, digest, hashed
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.captions.task_text import task_texts
+from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.live_steps import LiveSteps
-from happysim.programs.states.local_state import Fingerprinter, LocalState, Move
+from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.paused_instances import Mark, PausedInstances
 from happysim.programs.states.recording_scheduler import Answer, Question, ask
 from happysim.programs.states.replay import (

@@ -35,7 +35,7 @@ from happysim import (
 from happysim.errors import ScenarioError
 from happysim.programs.errors import Stuck
 from happysim.programs.heap.fingerprint import Opaque
-from happysim.programs.states import local_state as local
+from happysim.programs.states import fingerprinter
 from properties.support.sizes import sized
 from tests.support.programs import arrival, assert_holds, verdict_on
 
@@ -126,10 +126,10 @@ def test_fingerprints_histories_and_single_runs_give_the_same_results(monkeypatc
     once = program("main", all_in_one, latency=(0.001, 100))
     assert {run_programs(once, seed=seed)["main"] for seed in range(20)} == by_content
 
-    def no_content(*parts, known):
+    def no_fingerprint(*parts, known):
         raise Opaque
 
-    monkeypatch.setattr(local, "with_walk", no_content)
+    monkeypatch.setattr(fingerprinter, "with_walk", no_fingerprint)
     assert results_of(all_in_one, overlaps=0) == by_content
 
 

@@ -9,9 +9,7 @@ from happysim import Faults, World, always, bfs, check, explore, program, reacha
 from happysim.errors import HandlerRaised
 from happysim.programs.net.connection_numbers import renumbered
 from happysim.programs.packets import End
-from happysim.programs.states import instance_pool as spare_runs
-from happysim.programs.states import local_state as local
-from happysim.programs.states import transition_cache as states
+from happysim.programs.states import fingerprinter, instance_pool, transition_cache
 from happysim.programs.states.instance import Instance
 from happysim.search.programs.until_raised import until_raised
 from tests.support.programs import arrival, assert_holds, verdict_on
@@ -79,17 +77,19 @@ def results(*arguments, faults=None, **options):
 
 def without_shortcuts(monkeypatch):
     """Replay each step from the start, and do not renumber connections or timers."""
-    told = local.Fingerprinter
+    original = fingerprinter.Fingerprinter
 
     def as_made(self, walk):
         walk.all([self.instance.loop.pending[key] for key in self.keys])
         return self.keys
 
     monkeypatch.setattr(
-        spare_runs.InstancePool, "nearest", lambda self, at: (None, at.first_path())
+        instance_pool.InstancePool, "nearest", lambda self, at: (None, at.first_path())
     )
-    monkeypatch.setattr(states, "Fingerprinter", lambda instance, renumbers: told(instance, False))
-    monkeypatch.setattr(told, "_hash_pending", as_made)
+    monkeypatch.setattr(
+        transition_cache, "Fingerprinter", lambda instance, renumbers: original(instance, False)
+    )
+    monkeypatch.setattr(original, "_hash_pending", as_made)
 
 
 @pytest.mark.slow
@@ -114,7 +114,7 @@ def test_random_programs_have_the_same_results_after_as_many_choices(monkeypatch
         ((*more, draw.choice(ACTS[:3])), (draw.choice(ACTS if seed % 6 < 5 else ACTS[3:5]),)),
         draw.random() < 0.3,
     )
-    monkeypatch.setattr(states, "_CHECKED_EVERY", 1)
+    monkeypatch.setattr(transition_cache, "_CHECKED_EVERY", 1)
     found, _ = results(*arguments, **options)
     monkeypatch.undo()
     without_shortcuts(monkeypatch)
@@ -172,7 +172,7 @@ async def loops_over_tasks():
 
 
 def test_a_run_whose_sets_have_another_order_is_not_used_for_the_first(monkeypatch):
-    monkeypatch.setattr(states, "_CHECKED_EVERY", 1)
+    monkeypatch.setattr(transition_cache, "_CHECKED_EVERY", 1)
     assert_holds(verdict_on(program("p", loops_over_tasks, overlaps=0)))
 
 
@@ -187,7 +187,9 @@ async def jobs(rounds, is_wrong=False):
 
 def test_most_steps_go_on_with_a_run_that_is_alive(monkeypatch):
     made = []
-    monkeypatch.setattr(states, "Instance", lambda each: made.append(each) or Instance(each))
+    monkeypatch.setattr(
+        transition_cache, "Instance", lambda each: made.append(each) or Instance(each)
+    )
     report = explore(World.of(program("p", jobs, 12, overlaps=0)))
 
     # If only the first instance of each state were kept, half of these steps would need a new one.

@@ -13,7 +13,7 @@ import pytest
 
 from happysim import World, bfs, check, no_deadlock, program
 from happysim.programs.shims import threads
-from happysim.programs.states import local_state
+from happysim.programs.states import fingerprinter
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads import locks
 from happysim.sandbox.stacks import is_iterated_next
@@ -105,7 +105,7 @@ def explored(monkeypatch, function, options):
 def test_no_outcome_is_lost(monkeypatch, function, options) -> None:
     outcomes, steps = explored(monkeypatch, function, options)
     monkeypatch.setattr(locks, "is_needless_in_future", lambda *given: False)
-    monkeypatch.setattr(local_state, "twins", lambda *given: ())
+    monkeypatch.setattr(fingerprinter, "twins", lambda *given: ())
     monkeypatch.setattr(threads, "jobs_of_map", lambda *given: 0)
     all_outcomes, all_steps = explored(monkeypatch, function, options)
     assert outcomes == all_outcomes

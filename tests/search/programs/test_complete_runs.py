@@ -31,8 +31,8 @@ from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.note import NoteKind
 from happysim.programs.states import live_steps
+from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.live_steps import LiveSteps
-from happysim.programs.states.local_state import Fingerprinter
 from happysim.sandbox import watchdog
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs import complete_runs

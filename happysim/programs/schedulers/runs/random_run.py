@@ -18,8 +18,8 @@ from happysim.programs.net import os_rules
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import first_disk
+from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, PACKET, Instance
-from happysim.programs.states.local_state import deadlock_of
 from happysim.programs.states.replay import raised_in
 from happysim.sandbox.intercept import sandboxed
 

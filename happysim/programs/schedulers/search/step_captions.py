@@ -13,8 +13,8 @@ from happysim.programs.pending import Pending
 from happysim.programs.scheduler import PACES
 from happysim.programs.schedulers.search.pauses import is_resume
 from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON, ProgramSearch
+from happysim.programs.schedulers.search.search_scheduler import EARLY
 from happysim.programs.schedulers.search.server_transition import is_start
-from happysim.programs.schedulers.search.transition import EARLY
 from happysim.programs.schedulers.search.with_servers import ServerSearch
 from happysim.programs.schedulers.simulation.channel import Acknowledged, Segment
 from happysim.programs.schedulers.simulation.timed_program import text_of_entry

@@ -1,0 +1,66 @@
+"""Deadlock detection: decides whether an idle program is blocked forever, or is a server."""
+
+from __future__ import annotations
+
+from happysim.programs.errors import Stuck
+from happysim.programs.frames import own_frame, place
+from happysim.programs.states.captions.details import with_waits
+from happysim.programs.states.captions.task_text import (
+    is_shown,
+    thread_waits,
+    waits_for,
+)
+from happysim.programs.states.instance import Instance
+from happysim.programs.threads.state import (
+    paused,
+)
+from happysim.programs.threads.thread import Wait
+
+# The waits in which a server's main task is idle. "" is a bare future, or `gather`.
+_IDLE = (
+    "",
+    "Server.serve_forever()",
+    "Server.wait_closed()",
+    "BaseSelectorEventLoop.sock_accept()",
+    "Listener.serve_forever()",
+    "Listener.wait_closed()",
+    "Event.wait()",
+    "sleep()",
+    "wait()",
+    "ProgramLoop.sock_accept()",
+    "receive()",
+)
+
+
+def deadlock_of(instance: Instance) -> Exception | None:
+    """Return the deadlock or failure of `instance` if no further event happens, or None."""
+    config, loop = instance.config, instance.loop
+    if (failed := instance.unawaited()) is not None:
+        return failed
+    listens = loop.network.bound or (loop.mail and loop.mail.is_read)
+    threads = paused(loop.threads)
+    is_idle = config.is_plain or waits_for(instance.main) in _IDLE
+    is_server = (config.names[1 + len(config.servers) :] or config.others) and listens and is_idle
+    may_wait = config.daemon or (
+        (config.is_app or is_server) and not (loop.mail and loop.mail.open)
+    )
+    # A server waits for requests, and never for a mutex.
+    if may_wait and not any(each.why is Wait.LOCK for each in threads):
+        return None
+    waits = [(own_frame(task), waits_for(task)) for task in loop.tasks if is_shown(task)]
+    texts = {
+        f"{at.f_code.co_name} awaits {what} in line {at.f_lineno}"
+        for at, what in waits
+        if at and what
+    }
+    blocked = [(each.title, *thread_waits(each, config.ownership)) for each in threads]
+    texts |= {
+        f"{title} waits in {what} ({at.f_code.co_name}, line {at.f_lineno})"
+        for title, at, what in blocked
+        if at and what
+    }
+    frames = (*(at for at, _ in waits), *(at for _, at, _ in blocked))
+    frame = own_frame(instance.main) or next(filter(None, frames), None)
+    error = Stuck(with_waits(place(frame), loop, instance.sandbox.locks), ", ".join(sorted(texts)))
+    vars(error)["happysim_where"] = f"program {config.name}"
+    return error

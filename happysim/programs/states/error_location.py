@@ -1,0 +1,35 @@
+"""Attaches the user's line and the traceback to an exception that a program has raised."""
+
+from __future__ import annotations
+
+import traceback
+from typing import Any
+
+from happysim.programs.errors import ProgramError
+from happysim.programs.frames import place_of_error, with_traceback
+from happysim.programs.loop import OWN_LOOP
+from happysim.sandbox.finalizers import FINALIZERS
+
+
+def with_location(loop: Any, error: BaseException, task: str = "") -> Exception:
+    """Return `error` with its line and traceback attached. `task` is the name of its task."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    at, name = place_of_error(error, loop.config.ownership), loop.config.name
+    if _is_from_nested_run(error):
+        raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
+    at = with_traceback(at or "in no line of its own", error, loop, task)
+    if hasattr(error, "pytrace"):
+        error = AssertionError(str(error))
+    found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
+    vars(found).update(happysim_place=at, happysim_where=f"program {name}")
+    FINALIZERS.watch_error(found)
+    return found
+
+
+def _is_from_nested_run(error: BaseException) -> bool:
+    """Return whether `asyncio.run` or `uvloop.run` raised `error` because a loop is running."""
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    if type(error) is not RuntimeError or not frames or frames[-1].f_code.co_name != "run":
+        return False
+    return frames[-1].f_globals.get("__name__") in ("asyncio.runners", "uvloop")

@@ -1,0 +1,278 @@
+"""Hashes the current state of a running program, and summarizes it as a `LocalState`."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections import OrderedDict, deque
+from itertools import groupby
+from typing import Any
+from weakref import ref
+
+from happysim.model.note import assumption
+from happysim.programs.errors import StartAgain
+from happysim.programs.frames import logged_kinds
+from happysim.programs.heap.fingerprint import HeapEncoder, hashed, with_walk
+from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
+from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
+from happysim.programs.loop import Future, Pending, Task
+from happysim.programs.net.connection_numbers import Numbering
+from happysim.programs.packets import End
+from happysim.programs.shims.captures import heard
+from happysim.programs.states.cancellation import cancel_text
+from happysim.programs.states.captions.details import details_of
+from happysim.programs.states.captions.task_text import (
+    globals_text,
+    task_texts,
+    thread_texts,
+)
+from happysim.programs.states.deadlock import deadlock_of
+from happysim.programs.states.instance import Instance
+from happysim.programs.states.local_state import LocalState
+from happysim.programs.states.waits import waits_of
+from happysim.programs.threads.reductions import twins
+from happysim.programs.threads.state import (
+    hash_locals,
+    hash_locks,
+    hash_stacks,
+    stack_values,
+)
+
+# Iterators that fail if their container is emptied and filled again.
+_ORDERED: tuple[Any, ...] = ({}, {}.values(), {}.items(), OrderedDict(), deque())
+_FRAGILE = frozenset(map(type, (*map(iter, _ORDERED), *map(reversed, _ORDERED), iter({0}))))
+# These outlive a step, and a reader that only its stream holds is never read.
+_NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
+
+
+class Fingerprinter:
+    """The current state of a running program. Use it inside the run, but outside its sandbox."""
+
+    def __init__(self, instance: Instance, renumbers: bool) -> None:
+        self.instance, self.renumbers = instance, renumbers
+        loop, folder = instance.loop, instance.sandbox.folder
+        self.keys = sorted(instance.keys, key=self._rank)
+        self.disk = () if folder is None else folder.disk()
+        changed = instance.isolation.changed().items()
+        self.changes = [each for at, held in changed for each in at.changes(held)]
+        instance.config.notes.changed.update(path for path, _ in self.changes)
+        # Set by `name`: all objects that it holds, and new numbers for its connections.
+        self.held: list[Any] = loop.tasks
+        self.numbering: Numbering = {}
+        self.incidentals: Any = None
+        self._has_lost_lock, self.size_bytes = False, 0
+        self._unreachable: set[End] = set()
+        # The bytes that were hashed, for `first_difference`.
+        self.encoding = b""
+
+    def _pending(self, key: int) -> Pending:
+        return self.instance.loop.pending[key][0]
+
+    def _rank(self, key: int) -> tuple[int, Pending]:
+        """Timers that keep their order are sorted by age, and all other events by value."""
+        what = self._pending(key)
+        return key if what.is_timer and not self.instance.config.reorders_timers else 0, what
+
+    def name(self) -> str:
+        """Return a fingerprint that equivalent states share. Raises `Opaque` or `StartAgain`."""
+        return with_walk(self._name, self.instance.isolation.reachable.names)
+
+    def partial_name(self) -> str:
+        """Return the fingerprint of all but the objects that cannot be hashed."""
+
+        def skipping(walk: HeapEncoder) -> str:
+            walk.skips_opaque = True
+            return self._name(walk)
+
+        return with_walk(skipping, self.instance.isolation.reachable.names)
+
+    def _name(self, walk: HeapEncoder) -> str:
+        instance = self.instance
+        loop, sandbox, network = instance.loop, instance.sandbox, instance.loop.network
+        walk.all((instance.main, instance.has_exited, self.changes, self.disk, *logged_kinds(loop)))
+        if not instance.is_done:
+            walk.all(
+                (loop.has_fired_timer, loop.clock.parts(), sandbox.uniques, instance.was_cancelled)
+            )
+            walk.all((loop.threads.failed or None, loop.threads.named, *loop.threads.unread))
+            walk.all(
+                (network.gives_ports, network.late_ports, sorted(sandbox.calls), sandbox.seeded)
+            )
+            walk.all((sandbox.folder and sandbox.folder.descriptors(), sandbox.identified))
+            walk.add([network.bound[key] for key in sorted(network.bound, key=repr)])
+            walk.all((*instance.stored_on_loop(), *sandbox.patches.parts()))
+            walk.all(walk.in_order(kept_for(loop)))
+            if sandbox.listeners:
+                walk.all(heard(sandbox))
+            if loop.mail is not None:
+                walk.add(loop.mail)
+            numbering = self._hash_connections(walk) if network.ends else {}
+            keys = self._hash_pending(walk) if self.keys else []
+            walk.add(loop._ready)
+            if loop.due or loop.left or loop.by_delay or loop.is_lent:
+                joinable = [key in loop.by_delay.values() for key in keys]
+                walk.all((loop.due, loop.left, joinable, loop.is_lent))
+            hash_stacks(walk, loop.threads)
+            walk.add(walk.in_order(instance.failed))
+            # The tasks that are only weakly referenced.
+            walk.all(walk.in_order([each for each in loop.tasks if not walk.has_visited(each)]))
+            walk.finish()
+            hash_locals(walk, loop.threads, instance.isolation.thread_locals)
+            hash_locks(walk, sandbox.locks)
+            if instance.config.servers:
+                self._hash_disposable(walk)
+                walk.all(sorted(sandbox.uniques_of.items()))
+            if sandbox.of_sqlite:  # Garbage, too, may hold a lock.
+                lost = [
+                    each
+                    for each in sandbox.of_sqlite
+                    if each.may_lock and not walk.has_visited(each)
+                ]
+                walk.all(walk.in_order(lost))
+                self._has_lost_lock = bool(lost)
+            if "get_name" in instance.isolation.reachable.words:
+                walk.all([each.given_name for each in walk.kept if type(each) is Task])
+            if "cancel" in instance.isolation.reachable.words:
+                walk.all(cancel_messages(walk.kept))
+            # Iterating over a set of tasks reveals their order of creation.
+            for tasks in [each for each in walk.kept if type(each) is set] if loop.hashed else ():
+                if len(tasks) > 1 and {Task, Future}.issuperset(map(type, tasks)):
+                    walk.all(tasks)
+            self.keys, self.numbering = keys, numbering
+        self._note_incidentals(walk)
+        self.encoding = walk.encoding()
+        self.size_bytes = len(self.encoding)
+        return hashed(self.encoding)
+
+    def _note_incidentals(self, walk: HeapEncoder) -> None:
+        """Record what may differ between runs in this state, such as the order of a set."""
+        instance, loop, isolation = self.instance, self.instance.loop, self.instance.isolation
+        walk.finish()
+        if walk.orders and (kinds := unstable_in_sets(walk.kept, isolation.reachable.names)):
+            isolation.stabilize(kinds)
+            raise StartAgain
+        self.held = walk.kept
+        self.incidentals = [walk.orders, numbering_of(instance.sandbox, walk.kept)]
+        if loop.hashed:
+            futures = [each for each in self.held if type(each) in (Task, Future)]
+            self.incidentals += loop.hashed, [each._happysim_hash for each in futures]
+        if instance.config.cancels:
+            numbers = [each._happysim_number for each in walk.in_order(loop.tasks)]
+            self.incidentals += loop.made, numbers
+
+    def _hash_connections(self, walk: HeapEncoder) -> Numbering:
+        ends = self.instance.loop.network.ends
+        clients: list[Any] = []
+        servers: list[Any] = []
+        for end in sorted(ends, key=lambda end: (str(end[2]), end[3:], end[:2])):
+            if ends[end].is_disposable:
+                continue
+            if not self.renumbers or end.client != end.server:
+                walk.all((*end, ends[end]))
+            elif not end.serves:
+                clients.append(ends[end])
+            elif ends[end].far not in ends:
+                servers.append(ends[end])
+        found: Numbering = {}
+        for sockets in clients, servers:
+            for sock in walk.in_order(sockets):
+                walk.all((sock.end.serves, sock, ends.get(sock.far)))
+                found.setdefault(sock.end.port, []).append(sock.end.number)
+        return {port: old for port, old in found.items() if old != [*range(len(old))]}
+
+    def _hash_disposable(self, walk: HeapEncoder) -> None:
+        walk.finish()
+        ends = sorted(e for e in self.instance.loop.network.ends.items() if e[1].is_disposable)
+        self._unreachable = {end for end, sock in ends if not walk.has_visited(sock)}
+        walk.all([(*end, sock) for end, sock in ends if end not in self._unreachable])
+
+    def _hash_pending(self, walk: HeapEncoder) -> list[int]:
+        pending, found = self.instance.loop.pending, []
+        for (_, what), alike in groupby(self.keys, self._rank):
+            keys = list(alike)
+            if len(keys) > 1:
+                keys.sort(key=lambda key: walk.alone(pending[key][1]))
+            for key in keys:
+                walk.all((*what, pending[key][1]))
+            found += keys
+        return found
+
+    def _holds_only_weakly(self) -> bool:
+        weak = [each for each in self.held if issubclass(type(each), ref)]
+        names, loop = self.instance.isolation.reachable.names, self.instance.loop
+        targets = (each for each in map(ref.__call__, weak) if id(each) not in names)
+        doubtful = [each for each in targets if not issubclass(type(each), _NOT_MISSED)]
+        if not doubtful:
+            return False
+        roots: Any = (
+            loop.tasks,
+            loop._ready,
+            loop.due,
+            loop.pending,
+            loop.network.bound,
+            loop.network.ends,
+        )
+        roots += stack_values(loop.threads), self.instance.stored_on_loop()
+
+        def misses_any(walk: HeapEncoder) -> bool:
+            walk.all((*roots, self.changes))
+            walk.finish()
+            return not all(map(walk.has_visited, doubtful))
+
+        return with_walk(misses_any, names | dict.fromkeys(map(id, weak), "weak"))
+
+    @property
+    def may_pause(self) -> bool:
+        """Return False if a paused instance would behave differently from a replayed one.
+
+        It may have garbage that it can observe, because the collector runs only between steps. Or
+        it may be iterating over a global, which restoring the global would disturb.
+        """
+        if self._has_lost_lock or self._holds_only_weakly():
+            return False
+        iterated = gc.get_referents(*(each for each in self.held if type(each) in _FRAGILE))
+        return self.instance.isolation.may_pause_in(iterated)
+
+    def fill(self, local: LocalState, tasks: tuple[str, ...] | None) -> None:
+        """Set the fields of the new state `local` that schedulers read. `tasks` may be given."""
+        instance, loop = self.instance, self.instance.loop
+        local.is_done, local.disk = instance.is_done, self.disk
+        local.details = details_of(loop)
+        if loop.hashed > 1 or (self.incidentals and self.incidentals[0]):
+            loop.note(
+                assumption("only one iteration order was tried for sets", "one order of sets")
+            )
+        local.calls = tuple(sorted(instance.sandbox.calls))
+        local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
+        if local.is_done:
+            return
+        local.is_up, local.is_busy, local.has_fired_timer = (
+            True,
+            instance.is_busy,
+            loop.has_fired_timer,
+        )
+        local.keys, local.incidentals = tuple(range(len(self.keys))), self.incidentals
+        local.pending = tuple(map(self._pending, self.keys))
+        local.twins = tuple(twins(loop, self.keys)) if loop.threads.all else ()
+        ends = loop.network.ends.items()
+        local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
+        for task in () if local.is_busy else instance.failed:
+            name = type(task._exception).__name__
+            # It may still be awaited. If it never is, the loop reports it when the program ends.
+            loop.note(
+                f"a task of program {instance.config.name} raised {name}, "
+                "and was not awaited at once"
+            )
+        if loop.mail is not None:
+            local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
+        if instance.config.servers or instance.config.faults.pauses:
+            local.waits = waits_of(loop, self.keys)
+        local.ports = frozenset(loop.network.bound)
+        local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
+        if instance.config.cancels and (instance.has_turned or not local.is_busy):
+            targets = instance.cancellable()
+            local.cancellable = tuple(
+                (cancel_text(each), each._happysim_number) for each in targets
+            )
+        if not local.is_busy and not local.pending:
+            local.deadlock = deadlock_of(instance)
