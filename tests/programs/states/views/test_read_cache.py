@@ -35,8 +35,10 @@ def after_beats(times):
 
 
 def test_a_read_runs_once_for_each_local_state(monkeypatch):
-    looks, seen = [], program_view._seen
-    monkeypatch.setattr(program_view, "_seen", lambda *given: looks.append(given) or seen(*given))
+    looks, seen = [], program_view._read_inside
+    monkeypatch.setattr(
+        program_view, "_read_inside", lambda *given: looks.append(given) or seen(*given)
+    )
 
     def three():
         return World.of(*(program(name, beat, 2) for name in "abc"))
