@@ -13,7 +13,7 @@ from happysim.programs.schedulers.search.timeline import (
     PlainTimeline,
     Timeline,
     arrival,
-    dues,
+    pending_events,
 )
 from properties.support.sizes import sized
 
@@ -30,7 +30,7 @@ def change(draw, timeline):
         old = [e.place for e in timeline.events if e.owner == name and e.place >= 0]
         origins = [*draw.sample(old, draw.randint(0, len(old))), *[-1] * draw.randrange(3)]
         pending = tuple(Pending("", n := draw.randrange(4), n + 1, n > 1) for _ in origins)
-        return "reschedule", name, origins, dues(name, pending, False)
+        return "reschedule", name, origins, pending_events(name, pending, False)
     if kind == "limit":
         one, other = draw.randrange(size), draw.randrange(size)
         return "limit", one, other, max(-timeline.bound(other, one), draw.randrange(3))
@@ -63,7 +63,7 @@ def test_events_sort_by_their_parts_and_a_stream_keeps_its_order():
     def event(client, kind, data):
         return arrival(Packet(kind, End(client, "s", 1, 0, True), data), (0, 1), False)
 
-    wanted = [EPOCH, *dues("z", (Pending("", 1, 1, True),), False)]
+    wanted = [EPOCH, *pending_events("z", (Pending("", 1, 1, True),), False)]
     wanted += event("a", DATA, b"2"), event("a", DATA, b"1"), event("a-", DATA, b"")
     wanted += event("b", DATAGRAM, b"1"), event("b", DATAGRAM, b"2")
     timeline = Timeline(NOW)
