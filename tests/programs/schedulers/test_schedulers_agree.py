@@ -178,7 +178,7 @@ class Spy:
 def test_a_recorded_question_calls_the_same_method_again(method) -> None:
     arguments = list(inspect.signature(getattr(Scheduler, method)).parameters)[1:]
     recorder, later = (
-        RecordingScheduler((), Spy(), pytest.fail, SimpleNamespace(refused=None)),
+        RecordingScheduler((), Spy(), pytest.fail, SimpleNamespace(aborted_by=None)),
         Spy(),
     )
     getattr(recorder, method)(*arguments)
