@@ -20,7 +20,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
-from happysim.model.adopted_outside import CHANCE_ASSUMED, AdoptedSandbox, Outside
+from happysim.model.adopted_outside import RANDOMNESS_ASSUMED, AdoptedSandbox, Outside
 from happysim.model.latency import NS_PER_S
 from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.early_bindings import rebind_from
@@ -54,7 +54,7 @@ class _Call(NamedTuple):
             return sandboxed(sandbox, partial(function, *target, *arguments, **keywords))
 
 
-class _Held:
+class _AdoptedState:
     """An adopted object: a snapshot and, once it is used, a live copy with its recent calls."""
 
     def __init__(self, snapshot: Snapshot, outside: Outside) -> None:
@@ -65,10 +65,10 @@ class _Held:
     @property
     def object(self) -> Any:
         if self._object is _ABSENT:
-            self._object = self._repeated() if self.snapshot.uncopied else self.snapshot.copy()
+            self._object = self._replayed() if self.snapshot.uncopied else self.snapshot.copy()
         return self._object
 
-    def _repeated(self) -> Any:
+    def _replayed(self) -> Any:
         origin, *calls = self.snapshot.history
         made = origin.repeat() if isinstance(origin, _Call) else origin.copy()
         for each in calls:
@@ -78,7 +78,7 @@ class _Held:
             was, now = Texts(self.snapshot.tree).by_path, Texts(found).by_path
             path = next((each for each in was if was[each] != now.get(each)), "")
             raise DeterminismError(
-                f"{_why_repeated(made, self.snapshot)}; but after the replay self{path} is "
+                f"{_why_replayed(made, self.snapshot)}; but after the replay self{path} is "
                 f"{now.get(path, 'unset'):.60}, not {was[path]:.60}. To change it, {_BY_CALL}"
             )
         return made
@@ -99,9 +99,9 @@ class _Held:
         return result
 
     def call(self, function: Any, /, *arguments: Any, **keywords: Any) -> Any:
-        return self.given_out(self.run((self.object,), function, arguments, keywords))
+        return self.checked_result(self.run((self.object,), function, arguments, keywords))
 
-    def given_out(self, value: Any) -> Any:
+    def checked_result(self, value: Any) -> Any:
         """Return `value`, a result that the adopted object hands to a handler.
 
         Raises `ProtocolError` if it is opaque, because changes to it could not be recorded.
@@ -109,7 +109,7 @@ class _Held:
         may_be_opaque = self.snapshot.is_opaque or self.calls
         if may_be_opaque and _is_opaque(value) and (now := self.now()).is_opaque:
             raise ProtocolError(
-                f"{_why_repeated(self.object, now)}; changes to the {type(value).__name__} that "
+                f"{_why_replayed(self.object, now)}; changes to the {type(value).__name__} that "
                 "it returned would be lost. Make them all inside one adopt.call(object, "
                 "function) that returns plain data"
             )
@@ -137,18 +137,18 @@ def _snapshot(made: Any, history: tuple[Any, ...]) -> Snapshot:
     found = Snapshot.of(made, history, is_own=True)
     if found.uncopied and not history:
         raise FreezeError(
-            f"{_why_repeated(made, found)}, including its constructor: write "
+            f"{_why_replayed(made, found)}, including its constructor: write "
             f"adopt({type(made).__name__}, *arguments), or adopt(function) with a factory function"
         )
     if found.uncopied and any(type(each) is _Call and each.given is None for each in history):
         raise FreezeError(
-            f"{_why_repeated(made, found)}; but one call had an argument that cannot be saved, "
+            f"{_why_replayed(made, found)}; but one call had an argument that cannot be saved, "
             "such as the host or the node. Pass plain data, and send what the call returns"
         )
     return found
 
 
-def _why_repeated(made: Any, snapshot: Snapshot) -> str:
+def _why_replayed(made: Any, snapshot: Snapshot) -> str:
     return (
         f"the adopted {type(made).__name__} holds a {snapshot.uncopied}, which cannot be copied, "
         "so it is rebuilt by replaying its calls"
@@ -159,7 +159,7 @@ def _method(target: Any, name: str, /, *arguments: Any, **keywords: Any) -> Any:
     return getattr(target, name)(*arguments, **keywords)
 
 
-def _passed_on(function: Callable[..., Any]) -> Any:
+def _forwarding(function: Callable[..., Any]) -> Any:
     return lambda self, /, *given, **named: self._happysim.call(function, *given, **named)
 
 
@@ -168,10 +168,10 @@ class Adopted:
 
     __slots__ = ("_happysim",)
     __hash__ = None  # type: ignore[assignment]
-    _happysim: _Held
+    _happysim: _AdoptedState
 
     def __init__(self, snapshot: Snapshot, *outside: Any) -> None:
-        object.__setattr__(self, "_happysim", _Held(snapshot, Outside(*outside)))
+        object.__setattr__(self, "_happysim", _AdoptedState(snapshot, Outside(*outside)))
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("__") and name.endswith("__"):
@@ -184,18 +184,18 @@ class Adopted:
         else:
             found = getattr(held.object, name)
         is_method = inspect.isroutine(found)
-        return partial(held.call, _method, name) if is_method else held.given_out(found)
+        return partial(held.call, _method, name) if is_method else held.checked_result(found)
 
-    __setattr__ = _passed_on(setattr)
-    __delattr__ = _passed_on(delattr)
-    __call__ = _passed_on(operator.call)
-    __getitem__ = _passed_on(operator.getitem)
-    __setitem__ = _passed_on(operator.setitem)
-    __delitem__ = _passed_on(operator.delitem)
-    __contains__ = _passed_on(operator.contains)
-    __len__ = _passed_on(len)
-    __bool__ = _passed_on(bool)
-    __next__ = _passed_on(next)
+    __setattr__ = _forwarding(setattr)
+    __delattr__ = _forwarding(delattr)
+    __call__ = _forwarding(operator.call)
+    __getitem__ = _forwarding(operator.getitem)
+    __setitem__ = _forwarding(operator.setitem)
+    __delitem__ = _forwarding(operator.delitem)
+    __contains__ = _forwarding(operator.contains)
+    __len__ = _forwarding(len)
+    __bool__ = _forwarding(bool)
+    __next__ = _forwarding(next)
 
     def __iter__(self) -> Any:
         held = self._happysim
@@ -259,11 +259,11 @@ class Saved(NamedTuple):
 
     def copy(self) -> Any:
         """Return a plain copy of the object."""
-        return _Held(*self).object
+        return _AdoptedState(*self).object
 
     def read(self, function: Callable[..., _T]) -> _T:
         """Return `function(object)`, and discard any change to the object."""
-        held = _Held(*self)
+        held = _AdoptedState(*self)
         return held.run((held.object,), function, (), {})  # type: ignore[no-any-return]
 
     def after(self, seconds: int, function: Callable[..., _T], *given: Any) -> tuple[Saved, _T]:
@@ -271,7 +271,7 @@ class Saved(NamedTuple):
 
         The object's clock shows `seconds` during the call, and is then set back.
         """
-        held = _Held(self.snapshot, self.outside._replace(now_ns=seconds * NS_PER_S))
+        held = _AdoptedState(self.snapshot, self.outside._replace(now_ns=seconds * NS_PER_S))
         result = held.run((held.object,), function, given, {})
         return Saved(held.now(), held.outside._replace(now_ns=self.outside.now_ns)), result
 
@@ -280,7 +280,7 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
     """Yield the assumptions that were made when the adopted objects in `frozen` were created."""
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and thaw(frozen)._happysim.outside.draws:
-            yield CHANCE_ASSUMED
+            yield RANDOMNESS_ASSUMED
         for part in frozen:
             yield from assumed_of(part)
 
@@ -317,7 +317,7 @@ class _Adopt:
         watch()
         if isinstance(target, type | partial) or inspect.isroutine(target):
             rebind_from(target)
-            maker = _Held(Snapshot(None), Outside())
+            maker = _AdoptedState(Snapshot(None), Outside())
             made = maker.run((), target, arguments, keywords)
             return _adopted(_snapshot(made, tuple(maker.calls)), maker.outside)
         if arguments or keywords:
@@ -348,7 +348,7 @@ def _adopted(snapshot: Snapshot, outside: Outside) -> Adopted:
     return Adopted(snapshot, *outside)
 
 
-def _held(adopted: Any, function: str) -> _Held:
+def _held(adopted: Any, function: str) -> _AdoptedState:
     if not isinstance(adopted, Adopted):
         raise ProtocolError(
             f"adopt.{function}: expected the result of adopt(...), got a {type(adopted).__name__}"

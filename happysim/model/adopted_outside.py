@@ -19,7 +19,9 @@ from happysim.sandbox.rejecting_sandbox import is_free
 from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, WALL_START_NS, VirtualSystem
 
 CLOCK_ASSUMED = "the clocks of adopted objects moved only when a handler advanced them"
-CHANCE_ASSUMED = unexplored("only one outcome was tried for some random draws of adopted objects")
+RANDOMNESS_ASSUMED = unexplored(
+    "only one outcome was tried for some random draws of adopted objects"
+)
 PID_ASSUMED = "all adopted objects had the same process id"
 
 
@@ -51,7 +53,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self.seeded = outside.seeded.copy() if outside.seeded else None
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.sandbox
-        self._repeated = None if repeated is None else iter(repeated)
+        self._replayed = None if repeated is None else iter(repeated)
         self._caller: FrameType | None = sys._getframe(2)
 
     @property
@@ -89,7 +91,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         if found is NotImplemented:
             return super().answer(reach, real, *args, **kwargs)
         if reach.kind == "chance" and self.seeded is not None:
-            self._assume(CHANCE_ASSUMED)
+            self._assume(RANDOMNESS_ASSUMED)
         return found
 
     def elapsed_ns(self, caller: FrameType) -> int:
@@ -119,13 +121,13 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         return FIRST_PID
 
     def below(self, outcomes: int) -> int:
-        if self._repeated is not None:
-            return next(self._repeated, 0)
+        if self._replayed is not None:
+            return next(self._replayed, 0)
         host = self._host
         if host is not None and outcomes <= OUTCOMES_MAX:
             found = host.choose(range(outcomes))
         else:
-            self._assume(CHANCE_ASSUMED)
+            self._assume(RANDOMNESS_ASSUMED)
             self.draws += 1
             seed = int(digest(f"{host.name if host else ''} {self._seed} {self.draws}"), 16)
             found = random.Random(seed).getrandbits(outcomes.bit_length() + 32) % outcomes

@@ -126,11 +126,11 @@ class DeviantHost:
     def send(self, to: str, message: Any) -> None:
         """Send `message`, an altered one or nothing, and then possibly a forgery or a replay."""
         node, host = self._node, self._host
-        others = self._others(message, to)
-        sent = self._choose({HONEST: ("", (message,)), **self._instead(others)})
+        others = self._altered_messages(message, to)
+        sent = self._choose({HONEST: ("", (message,)), **self._replacements(others)})
         if sent is not None:
             host.send(to, sent[0])
-        besides = self._choose({ALONE: ("", None), **self._besides(to, [message, *others])})
+        besides = self._choose({ALONE: ("", None), **self._extra_messages(to, [message, *others])})
         if besides is not None:
             source, receiver, content = besides
             if source == host.name:
@@ -151,7 +151,7 @@ class DeviantHost:
             setattr(self._node, f"{budget}_left", left - 1)
         return what
 
-    def _instead(self, others: list[Any]) -> dict[str, tuple[str, Any]]:
+    def _replacements(self, others: list[Any]) -> dict[str, tuple[str, Any]]:
         """Return the alternatives to an honest send: one of the altered `others`, or silence."""
         node = self._node
         ways: dict[str, tuple[str, Any]] = {}
@@ -162,7 +162,7 @@ class DeviantHost:
             ways[SILENT] = "silent", None
         return ways
 
-    def _besides(self, to: str, contents: list[Any]) -> dict[str, tuple[str, Any]]:
+    def _extra_messages(self, to: str, contents: list[Any]) -> dict[str, tuple[str, Any]]:
         """Return the extra messages that may follow a send, as (sender, receiver, message)."""
         node, host = self._node, self._host
         ways: dict[str, tuple[str, Any]] = {}
@@ -177,7 +177,7 @@ class DeviantHost:
                 ways[way] = "replays", (host.name, receiver, old)
         return ways
 
-    def _others(self, message: Any, to: str) -> list[Any]:
+    def _altered_messages(self, message: Any, to: str) -> list[Any]:
         if not (self._node.equivocates_left or self._node.forges_left):
             return []
         made = self._mutate(message, to)
@@ -203,7 +203,7 @@ class DeviantHost:
         """Respond to a client with `value`, with a corrupted value, or not at all."""
         other = corrupted(freeze(value))
         others = [] if other is None else [thaw(other)]
-        ways = {HONEST: ("", (value,)), **self._instead(others)}
+        ways = {HONEST: ("", (value,)), **self._replacements(others)}
         answer = self._choose(ways)
         if answer is not None:
             self._host.respond(answer[0], to)

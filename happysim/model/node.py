@@ -33,7 +33,7 @@ _Action = TypeVar("_Action", bound="Callable[[Any, Host], object]")
 Guard = Callable[[Any], object]
 # How programs become nodes: for a search, for a simulation, or always all in a single node.
 SEARCHED, TIMED, ONE_NODE = "searched", "in time", "one node"
-_TAKEN = {
+_RESERVED_FIELDS = {
     "name": "every node already has this field; remove it",
     "timers": "this name is reserved for the node's pending timers; rename the field",
     "unsynced": "this name is reserved for the node's unsynced writes; rename the field",
@@ -316,8 +316,8 @@ class Node:
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         reject_class(cls, "a node cannot hold another node; store that node's name instead")
-        for taken in sorted(_TAKEN.keys() & inspect.get_annotations(cls).keys()):
-            raise ProtocolError(f"{cls.__name__}.{taken}: {_TAKEN[taken]}")
+        for taken in sorted(_RESERVED_FIELDS.keys() & inspect.get_annotations(cls).keys()):
+            raise ProtocolError(f"{cls.__name__}.{taken}: {_RESERVED_FIELDS[taken]}")
         _own_defaults(cls)
         # Each check makes a class for its programs, which mostly inherits all fields.
         if not is_program(cls) or inspect.get_annotations(cls):

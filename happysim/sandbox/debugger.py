@@ -127,15 +127,15 @@ def _quits(debugger: Any, prompt: Callable[[], None]) -> bool:
 def _clock_stopped() -> Iterator[None]:
     """Take the time spent in the block out of `time.perf_counter`, which all time limits read."""
     watch()
-    gate: Any = time.perf_counter
-    real = getattr(gate, "__wrapped__", gate)
+    interceptor: Any = time.perf_counter
+    real = getattr(interceptor, "__wrapped__", interceptor)
     began, PROMPT.is_open = real(), True
     try:
         yield
     finally:
         PROMPT.seconds += real() - began
-        if real is not gate:
-            gate._real = lambda: real() - PROMPT.seconds
+        if real is not interceptor:
+            interceptor._real = lambda: real() - PROMPT.seconds
         PROMPT.is_open = False
 
 

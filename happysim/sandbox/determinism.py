@@ -17,7 +17,7 @@ from functools import lru_cache
 from typing import Any, TypeVar
 
 _T = TypeVar("_T")
-_ONE_AT_A_TIME = threading.RLock()
+_LOCK = threading.RLock()
 _SALT = 0x5DEECE66D
 # The types whose hash differs from process to process.
 _SALTED = (str, bytes)
@@ -25,7 +25,7 @@ _BUILTINS = vars(builtins)
 
 
 @lru_cache(maxsize=2)
-def _others(
+def _perturbed_functions(
     real_id: Callable[[Any], int],
     real_hash: Callable[[Any], int],
     real_stat: Callable[..., Any],
@@ -40,7 +40,7 @@ def _others(
         return _SALT if threading.get_ident() == thread else 0
 
     def stat(*where: Any, **how: Any) -> Any:
-        return _other_stat(real_stat, *where, **how) if salt() else real_stat(*where, **how)
+        return _perturbed_stat(real_stat, *where, **how) if salt() else real_stat(*where, **how)
 
     hashed = 0
 
@@ -52,14 +52,14 @@ def _others(
             return number
         return number ^ salt()
 
-    def other_hash(thing: Any) -> int:
+    def perturbed_hash(thing: Any) -> int:
         before, number = hashed, real_hash(thing)
         return shifted(number) if type(thing) in _SALTED or hashed > before else number
 
-    return {"id": lambda thing: shifted(real_id(thing)), "hash": other_hash, "stat": stat}
+    return {"id": lambda thing: shifted(real_id(thing)), "hash": perturbed_hash, "stat": stat}
 
 
-def _other_stat(real: Callable[..., Any], *where: Any, **how: Any) -> os.stat_result:
+def _perturbed_stat(real: Callable[..., Any], *where: Any, **how: Any) -> os.stat_result:
     """Call `os.stat`, and report all times of the file as one second later."""
     made: Any = real(*where, **how).__reduce__()
     kind, (shown, rest) = made
@@ -78,19 +78,23 @@ def run_shifted(run: Callable[[], _T]) -> _T:
     The real functions are restored however the call ends.
     """
     # Without the lock, another thread could save our replacements as the real functions.
-    with _ONE_AT_A_TIME:
+    with _LOCK:
         real = {"id": _BUILTINS["id"], "hash": _BUILTINS["hash"], "stat": os.stat}
         try:
             try:
-                _put(_others(real["id"], real["hash"], real["stat"], threading.get_ident()))
+                _install(
+                    _perturbed_functions(
+                        real["id"], real["hash"], real["stat"], threading.get_ident()
+                    )
+                )
                 return run()
             finally:
-                _put(real)
+                _install(real)
         finally:
             # Again, because Ctrl-C may have interrupted the first attempt.
-            _put(real)
+            _install(real)
 
 
-def _put(functions: dict[str, Any]) -> None:
+def _install(functions: dict[str, Any]) -> None:
     _BUILTINS["id"], _BUILTINS["hash"] = functions["id"], functions["hash"]
     os.stat = functions["stat"]

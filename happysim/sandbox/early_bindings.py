@@ -124,8 +124,8 @@ def intercepted(value: Any) -> Any:
         return intercepted(REPLACED[id(value)])
     if kind is BuiltinFunctionType and value.__self__ is datetime and "now" in value.__name__:
         return getattr(datetime, value.__name__)
-    if kind is staticmethod and (gate := intercepted(value.__func__)) is not value.__func__:
-        return staticmethod(gate)
-    if kind is partial and (gate := intercepted(value.func)) is not value.func:
-        return partial(gate, *value.args, **value.keywords)
+    if kind is staticmethod and (interceptor := intercepted(value.__func__)) is not value.__func__:
+        return staticmethod(interceptor)
+    if kind is partial and (interceptor := intercepted(value.func)) is not value.func:
+        return partial(interceptor, *value.args, **value.keywords)
     return value

@@ -97,7 +97,7 @@ FUNCTIONS: dict[str, dict[str, str]] = {
     "uuid": {"chance": "uuid1 uuid4 uuid6 uuid7 getnode"},
 }
 # These are deterministic if they get a time or a seed as the argument at this position (from 1).
-_GIVEN = {
+_DETERMINISTIC_WITH_ARGUMENT = {
     "time.gmtime": 1,
     "time.localtime": 1,
     "time.ctime": 1,
@@ -162,7 +162,7 @@ _EXEMPT = sys.stdlib_module_names | {
     "rich",
 }
 # The exceptions, which bind a clock for their users, also as a default argument.
-_LEND_CLOCKS = ("sched", "timeit")
+_BIND_CLOCKS = ("sched", "timeit")
 
 
 def is_exempt(module: object) -> bool:
@@ -187,7 +187,7 @@ class _Interceptor:
         sandbox = here.sandbox
         if self._is_clock and (sandbox is None or sandbox.logs_clocks):
             return _logged(self._reach, self._real(*args, **kwargs))
-        if sandbox is None or _is_given(self._reach, args):
+        if sandbox is None or _has_time_or_seed(self._reach, args):
             return self._real(*args, **kwargs)
         return sandbox.answer(self._reach, self._real, *args, **kwargs)
 
@@ -201,18 +201,18 @@ class _Interceptor:
 def _method_interceptor(method: Any, reach: InterceptedCall, is_of_class: bool) -> Any:
     checks = BEFORE_NETWORK if reach.kind == "network" else ()
 
-    def gate(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
+    def interceptor(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
         for each in checks:
             each()
         real = method.__get__(None, owner) if is_of_class else method.__get__(owner)
         if is_of_class and (here.sandbox is None or here.sandbox.logs_clocks):
             return _logged(reach, real(*args, **kwargs))
-        if here.sandbox is None or _is_given(reach, args):
+        if here.sandbox is None or _has_time_or_seed(reach, args):
             return real(*args, **kwargs)
         return here.sandbox.answer(reach, real, *args, **kwargs)
 
-    update_wrapper(gate, method)
-    return classmethod(gate) if is_of_class else gate
+    update_wrapper(interceptor, method)
+    return classmethod(interceptor) if is_of_class else interceptor
 
 
 def _logged(reach: InterceptedCall, value: _T) -> _T:
@@ -226,8 +226,8 @@ def _logged(reach: InterceptedCall, value: _T) -> _T:
 _is_exempt = lru_cache(maxsize=1024)(is_exempt)
 
 
-def _is_given(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
-    number = _GIVEN.get(reach.name)
+def _has_time_or_seed(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
+    number = _DETERMINISTIC_WITH_ARGUMENT.get(reach.name)
     return number is not None and len(args) >= number and args[number - 1] is not None
 
 
@@ -251,28 +251,32 @@ def watch() -> None:
 
 
 def _patch_modules(modules: list[ModuleType]) -> None:
-    gates = {}
+    interceptors = {}
     for module in modules:
         for kind, names in FUNCTIONS.get(module.__name__, {}).items():
             for name in names.split():
                 real = getattr(module, name, None)
                 if real is not None:
-                    gates[real] = REPLACED[id(real)] = _Interceptor(real, module.__name__, kind)
+                    interceptors[real] = REPLACED[id(real)] = _Interceptor(
+                        real, module.__name__, kind
+                    )
         for owner, methods in METHODS.get(module.__name__, {}).items():
             for kind, names in methods.items():
                 _patch_methods(getattr(module, owner), kind, names.split())
-    kinds = {type(real) for real in gates}
+    kinds = {type(real) for real in interceptors}
 
     def intercepted(value: Any) -> Any:
-        return gates.get(value, value) if type(value) in kinds else value
+        return interceptors.get(value, value) if type(value) in kinds else value
 
     # Also patch the modules that did `from time import time`.
-    for name, each in list(sys.modules.items()) if gates else ():
-        is_searched = name in FUNCTIONS or name in _LEND_CLOCKS or not is_exempt(name)
+    for name, each in list(sys.modules.items()) if interceptors else ():
+        is_searched = name in FUNCTIONS or name in _BIND_CLOCKS or not is_exempt(name)
         if is_searched and isinstance(each, ModuleType):
             held = [(name, value) for name, value in vars(each).items() if type(value) in kinds]
-            vars(each).update({name: gates[value] for name, value in held if value in gates})
-            for function in _functions_of(each) if name in _LEND_CLOCKS else ():
+            vars(each).update(
+                {name: interceptors[value] for name, value in held if value in interceptors}
+            )
+            for function in _functions_of(each) if name in _BIND_CLOCKS else ():
                 function.__defaults__ = tuple(map(intercepted, function.__defaults__ or ())) or None
 
 
@@ -289,13 +293,13 @@ def _patch_methods(owner: type, kind: str, names: list[str]) -> None:
     for name in names:
         method = next(vars(base)[name] for base in owner.__mro__ if name in vars(base))
         is_of_class = owner.__module__ == "datetime"
-        gate = _method_interceptor(
+        interceptor = _method_interceptor(
             method, InterceptedCall(kind, f"{owner.__name__}.{name}"), is_of_class
         )
         if is_of_class:
-            namespace[name] = gate
+            namespace[name] = interceptor
         else:
-            setattr(owner, name, gate)
+            setattr(owner, name, interceptor)
     if owner.__module__ == "datetime":
         (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
 

@@ -20,7 +20,7 @@ _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
 # A property may have side effects, but may not use randomness.
 _ALLOWED_IN_PROPERTIES = frozenset(KINDS) - {"chance"}
-_INSTEAD = {
+_ADVICE = {
     "time": "use a timer, host.set_timer(name, seconds)",
     "chance": "use host.choose([...]), so that the search tries every option",
     "files": "keep data in the node's fields, and make them durable to survive a crash",
@@ -30,7 +30,7 @@ _INSTEAD = {
 }
 # Packages whose calls do not affect a run: log lines have timestamps, an import runs only once, and
 # debuggers and coverage tools only observe.
-_FREE = {
+_EXEMPT_PACKAGES = {
     *("logging", "loguru", "structlog", "warnings", "weakref"),
     *("importlib", "_frozen_importlib", "_frozen_importlib_external"),
     *("bdb", "pdb", "coverage", "debugpy", "pydevd", "_pydevd_bundle"),
@@ -84,7 +84,7 @@ class RejectingSandbox(Sandbox):
             return
         where = self.where or _title(callers)
         instead = self.instead or (
-            f"{_INSTEAD[reach.kind]}. If its behaviour does not depend on the result, write "
+            f"{_ADVICE[reach.kind]}. If its behaviour does not depend on the result, write "
             f'World.of(..., allows=["{reach.kind}"])'
         )
         self.refused = DeterminismError(
@@ -123,8 +123,8 @@ def _callers() -> list[FrameType] | None:
 def _is_sandbox_frame(frame: FrameType) -> bool:
     """Return whether `frame` belongs to a sandbox or an interceptor."""
     module = frame.f_globals.get("__name__")
-    gates = Sandbox.__module__, "happysim.programs.shims.install"
-    return module in gates or isinstance(frame.f_locals.get("self"), Sandbox)
+    interceptors = Sandbox.__module__, "happysim.programs.shims.install"
+    return module in interceptors or isinstance(frame.f_locals.get("self"), Sandbox)
 
 
 def _lines(callers: list[FrameType]) -> str:
@@ -149,7 +149,7 @@ def _title(callers: list[FrameType]) -> str:
 @lru_cache(maxsize=4096)
 def is_free_module(name: object) -> bool:
     """Return whether the module called `name` is exempt from the sandbox, as `logging` is."""
-    return str(name).partition(".")[0] in _FREE
+    return str(name).partition(".")[0] in _EXEMPT_PACKAGES
 
 
 def is_free(frame: FrameType) -> bool:

@@ -15,7 +15,7 @@ from happysim.sim.fault_text import wall_text
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import seconds_text
-from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
+from happysim.sim.runtime.node import Interrupt, LiveNode, StepDetails
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.step.local_step import DOWN, FAILING
@@ -30,7 +30,7 @@ class Controls:
         # For each degraded link: the original, followed by the link of each active fault.
         self._degraded: dict[tuple[str, str], list[Link | None]] = {}
 
-    def _note_end(self) -> None:
+    def _update_broken(self) -> None:
         """Record the violation or exception that stopped the run, if any."""
         raise NotImplementedError
 
@@ -85,7 +85,7 @@ class Controls:
         live.watch(interrupt, self.cluster.delivery == "ordered")
 
     def crash_inside(
-        self, live: LiveNode, step: CutShort, run: HandlerRun, point: CrashPoint
+        self, live: LiveNode, step: StepDetails, run: HandlerRun, point: CrashPoint
     ) -> None:
         """Internal: crash the node `live` at `point` inside the handler that it has just run."""
         kind, source, what, operation = step
@@ -110,7 +110,7 @@ class Controls:
             live.observe(kind, live, source, what, operation)
             live.crashing = ""
 
-    def crash_at(self, live: LiveNode, step: CutShort, crashing: str) -> bool:
+    def crash_at(self, live: LiveNode, step: StepDetails, crashing: str) -> bool:
         """Internal: crash `live` at the point `crashing`. Return False if it is impossible."""
         assert live.host.held is not None
         point, run = CrashPoint.parse(crashing), live.host.held.run(self.disk(live.name), True)
@@ -130,7 +130,7 @@ class Controls:
         if live.status == DOWN:
             live.upgrade(number)
             live.start(Kind.RESTART, f"as {to.__name__}")
-            self._note_end()
+            self._update_broken()
 
     def upgrade_number(self, live: LiveNode, to: type[Node]) -> int:
         """Internal: return the number of a pending upgrade, or raise `ScenarioError`."""
@@ -163,7 +163,7 @@ class Controls:
             live.start(Kind.RESTART, fault.text)
         else:
             live.start(Kind.RESTART)
-        self._note_end()
+        self._update_broken()
 
     def _disk_fault(self, name: str, text: str) -> DiskFault:
         possible = {each.text: each for each in self.disk(name).restarts()}

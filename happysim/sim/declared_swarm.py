@@ -68,11 +68,11 @@ class DeclaredSwarm:
             return drawn if tables.network.kind == "duplicating" else drawn.with_(duplicate=0.0)
 
         # In the untimed replay a lost message is still in flight, so the state is not quiescent.
-        judged = [each for each in properties if each.sort is not Sort.QUIESCENT]
+        checked = [each for each in properties if each.sort is not Sort.QUIESCENT]
         simulation = Simulation(
             self.world,
             seed=knobs.seed,
-            properties=[*judged, self.no_raise],
+            properties=[*checked, self.no_raise],
             faults=[*knobs.faults, *self._crashes(Random(knobs.seed, "crashes"))],
             link=link,
             trace=trace,

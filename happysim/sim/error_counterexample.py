@@ -14,14 +14,14 @@ from happysim.spec.property import Property, PropertyError, Sort
 
 def noted_errors(simulation: Simulation) -> tuple[type[HappysimError], ...]:
     """Return the error classes that count as counterexamples in `simulation`."""
-    return () if simulation.first_world.tables.errors is None else (ProtocolError, PropertyError)
+    return () if simulation.initial_world.tables.errors is None else (ProtocolError, PropertyError)
 
 
 def record_last_step(simulation: Simulation) -> None:
     """Add the step that an error interrupted to the recorded schedule."""
     for live in simulation.processes.values():
-        if live.cut_short is not None and simulation.recorder is not None:
-            kind, source, what, operation = live.cut_short
+        if live.aborted_step is not None and simulation.recorder is not None:
+            kind, source, what, operation = live.aborted_step
             simulation.recorder.step(kind, live, source, what, operation)
 
 
@@ -33,7 +33,7 @@ def broken_by(
         prop = error.of
     else:
         prop = next((each for each in properties if each.sort is Sort.NO_RAISE), None)
-    errors = simulation.first_world.tables.errors
+    errors = simulation.initial_world.tables.errors
     if prop is None or errors is None:
         raise error
     record_last_step(simulation)

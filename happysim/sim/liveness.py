@@ -56,13 +56,13 @@ def heal_core(simulation: Simulation, core: tuple[str, ...]) -> None:
     nemesis.stop()
     clients = [each.name for each in simulation.processes.values() if isinstance(each, LiveClient)]
     spared = {*core, *clients}
-    hurting = [fault for fault, _ in nemesis.active if not fault.spares(simulation, spared)]
-    nemesis.end_where(lambda fault: any(fault is each for each in hurting))
+    affecting_core = [fault for fault, _ in nemesis.active if not fault.spares(simulation, spared)]
+    nemesis.end_where(lambda fault: any(fault is each for each in affecting_core))
     for name in core:
         simulation.heal_node(name)
     for source, target in permutations([*core, *clients], 2):
         simulation.heal_link(source, target)
-    for fault in hurting:
+    for fault in affecting_core:
         outlast = getattr(fault, "outlast", None)
         if outlast is not None:
             outlast(simulation, core)

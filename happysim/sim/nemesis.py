@@ -135,7 +135,7 @@ def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
     fault: Any = plan.fault
     if not getattr(fault, "interrupts", False):
         return False
-    process = live.first_process
+    process = live.original_process
     has_disk = any(each.disk.names for each in (process, *process.upgrades))
     is_exposed = has_disk or process.faults.partial_sends > 0
     return is_exposed and fault.node in ("", live.name) and not is_program(live.kind)
@@ -190,11 +190,11 @@ class Nemesis:
             else:
                 draw = floats(seed, stream)
                 gap = exponential(plan.every).sampler(draw)
-                spell = None
+                duration = None
                 if plan.lasting is not None:
                     lasts: Latency = exponential(plan.lasting)
-                    spell = lasts.sampler(draw)
-                self._plan(gap(), plan, (gap, spell), random)
+                    duration = lasts.sampler(draw)
+                self._plan(gap(), plan, (gap, duration), random)
 
     def _plan(self, wait: int, plan: Randomly, draws: Any, random: Random, rest: int = 0) -> None:
         """Schedule the next fault of `plan` in `wait` nanoseconds.
@@ -202,34 +202,36 @@ class Nemesis:
         A crash may be moved earlier, into a handler, but not into the first `rest` nanoseconds.
         """
         now = self._event_queue.now
-        again: Callable[[], None] = partial(self._again, plan, draws, random)
+        again: Callable[[], None] = partial(self._inject_and_reschedule, plan, draws, random)
         nodes = [live for live in self._target.nodes if _may_interrupt(plan, live)]
         if nodes and not self._stopped:
             again = self._early.offer(plan.fault, nodes, now + rest, again)
         self._event_queue.at(now + wait, optional, again)
 
-    def _again(
+    def _inject_and_reschedule(
         self, plan: Randomly, draws: Any, random: Random, early: Fault | None = None
     ) -> None:
         """Inject the fault of `plan` that is due, and schedule the next.
 
         If `early` is given, it is that fault: a crash that has just happened inside a handler.
         """
-        gap, spell = draws
-        lasting = None if spell is None else spell()
+        gap, duration = draws
+        lasting = None if duration is None else duration()
         if self._stopped:
             return
         rest = lasting or 0 if plan.in_turn else 0
-        go_on = partial(self._plan, gap() + rest, plan, draws, random, rest)
+        schedule_next = partial(self._plan, gap() + rest, plan, draws, random, rest)
         if early is not None:
             self._hold(early, lasting)
         elif plan.at_work:
             # With `in_turn`, the next interval starts only once this fault has hit a node.
-            self._waiting.append((plan.fault, random, lasting, go_on if plan.in_turn else None))
+            self._waiting.append(
+                (plan.fault, random, lasting, schedule_next if plan.in_turn else None)
+            )
         else:
             self._begin(plan.fault, random, lasting)
         if early is not None or not (plan.at_work and plan.in_turn):
-            go_on()
+            schedule_next()
 
     def after_step(self, name: str) -> None:
         """Inject the waiting `at_work` faults into node `name`, which has just taken a step."""
@@ -239,10 +241,10 @@ class Nemesis:
                 self._event_queue.at(self._event_queue.now, self._begin_at, each, name)
 
     def _begin_at(self, waiting: _Waiting, name: str, _: None) -> None:
-        fault, random, lasting, go_on = waiting
+        fault, random, lasting, schedule_next = waiting
         self._begin(fault, random, lasting, name)
-        if go_on is not None:
-            go_on()
+        if schedule_next is not None:
+            schedule_next()
 
     def _begin(self, fault: Fault, random: Random, lasting: int | None, at: str = "") -> None:
         if self._stopped:

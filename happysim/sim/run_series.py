@@ -37,9 +37,9 @@ from happysim.spec.witness import in_runs
 from happysim.worlds.program_forms import in_form
 
 # The kinds of property that get a warning if they were never evaluated.
-_WARNED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
+_WARN_IF_UNEVALUATED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
 # The seconds that a worker process gets to stop by itself and report why.
-_PATIENCE = 2.0
+_GRACE_SECONDS = 2.0
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class RunResult:
     handled: int
     faults: int
     reached: tuple[int, ...]
-    judged: tuple[int, ...]
+    evaluations: tuple[int, ...]
     # The nondeterministic facilities that handlers were allowed to use (`allows=`).
     allows: tuple[str, ...] = ()
     # The budget that ended the run early, and what was running then; see `Watchdog`.
@@ -113,7 +113,7 @@ class RunSeries:
         self.allows: set[str] = set()
         self.hidden_state: HiddenState | None = None
         self.reached: dict[int, int] = {}
-        self.judged = [0] * len(self.properties)
+        self.evaluations = [0] * len(self.properties)
         # By property index: the first run that violated it, and the message.
         self.broken: dict[int, tuple[int, str]] = {}
         # By run number: the handler calls of each violating run.
@@ -167,7 +167,7 @@ class RunSeries:
             tuple(simulation.judged.get(each, 0) for each in self.properties),
             world.tables.allows,
             covered=covered,
-            aliasing=() if number else tuple(p.name for p in simulation.keeping_live_state()),
+            aliasing=() if number else tuple(p.name for p in simulation.monitors_aliasing_state()),
             actions=tuple(actions_taken(simulation.nodes).items()),
             has_crashed=any(live.life for live in simulation.nodes),
         )
@@ -191,7 +191,7 @@ class RunSeries:
     def report(self) -> Report:
         try:
             with (
-                interruptible(_PATIENCE),
+                interruptible(_GRACE_SECONDS),
                 self._results() as found,
             ):
                 for number, result in enumerate(found):
@@ -219,7 +219,7 @@ class RunSeries:
             complete=False,
             stopped=self.stopped or "runs",
             handler_calls=self.handled,
-            evaluations=sum(self.judged),
+            evaluations=sum(self.evaluations),
             handlers=self.actions,
             warnings=self.warnings(),
             allows=tuple(sorted(self.allows)),
@@ -238,7 +238,9 @@ class RunSeries:
             self.covered.add(result.covered)
         for at in result.reached:
             self.reached.setdefault(at, number)
-        self.judged = [one + other for one, other in zip(self.judged, result.judged, strict=True)]
+        self.evaluations = [
+            one + other for one, other in zip(self.evaluations, result.evaluations, strict=True)
+        ]
         on_found = getattr(self.progress, "found", None) if self.policy.keep_going else None
         for at, said in result.broken:
             self._lengths[number] = result.handled
@@ -296,8 +298,8 @@ class RunSeries:
         start, world = start_of(self._scenario(knobs), knobs.seed)
         # A run stops at a violation, so replace `prop` by the invariant that it is not reached.
         not_yet = Property(Sort.ALWAYS, prop.scenario, lambda now: prop.judge(now) is None)
-        judged = [not_yet if each is prop else each for each in self.properties]
-        simulation, _ = run_once(world, judged, knobs, trace=True)
+        checked = [not_yet if each is prop else each for each in self.properties]
+        simulation, _ = run_once(world, checked, knobs, trace=True)
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
         return Holds(of, schedule=simulation.schedule, start=start)
 
@@ -308,7 +310,7 @@ class RunSeries:
         found: list[str] = [
             vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
             for at, prop in enumerate(self.properties)
-            if prop.sort in _WARNED and not self.judged[at] and self.made
+            if prop.sort in _WARN_IF_UNEVALUATED and not self.evaluations[at] and self.made
         ]
         found += [
             f"{name} keeps a node or a field that changes with the run; to remember an earlier "

@@ -158,7 +158,7 @@ class ScriptedSimulation(Simulation):
                 self._do(wanted)
         except Impossible as error:
             raise ScheduleError(f"{where}, cannot happen: {error}{self._possible()}") from None
-        self._note_end()
+        self._update_broken()
         made = self.recorder.last() if self.recorder is not None else None
         if made is not None and made.reading and not wanted.reading:
             made = replace(made, reading="")
@@ -249,7 +249,7 @@ class ScriptedSimulation(Simulation):
     ) -> None:
         if pending.lost or pending.held:
             raise Impossible("it is lost" if pending.lost else "a clog holds it back")
-        if self.cluster.are_apart(wanted.source, wanted.node):
+        if self.cluster.are_partitioned(wanted.source, wanted.node):
             raise Impossible("a partition holds it back")
         if isinstance(live, ScriptedNode):
             check_free(live)

@@ -50,7 +50,7 @@ from happysim.worlds.texts import message_text
 from happysim.worlds.world import World
 
 # The garbage collector's threshold. Messages are short-lived and form no cycles.
-_OBJECTS_A_COLLECTION = 20_000
+_GC_THRESHOLD = 20_000
 # The most messages in flight that are kept at the end of a run.
 _COMING_MAX = 50
 
@@ -123,10 +123,10 @@ class Simulation(Controls):
         check_timeouts(world)
         event_queue, delivery = EventQueue(), world.tables.network.kind
         # Entered once for many steps, because entering it for each handler would be slow.
-        self._refusal = RejectingSandbox("", world.tables.allows)
+        self._sandbox = RejectingSandbox("", world.tables.allows)
         recorder = Recorder(event_queue, delivery, world, self._keeps_losses) if trace else None
         super().__init__(self._new_cluster(world, event_queue, seed, link, recorder), recorder)
-        self.first_world, self.seed = world, seed
+        self.initial_world, self.seed = world, seed
         self.world = LiveWorld(self.cluster)
         self.broken: tuple[Property, str] | None = None
         self._deadlock = next((each for each in properties if each.is_of_deadlock), None)
@@ -143,7 +143,7 @@ class Simulation(Controls):
         self._observe()
         if self._checker is not None:
             self._checker.check_initial()
-        self._note_end()
+        self._update_broken()
 
     # -- construction ----------------------------------------------------------------------------
 
@@ -167,7 +167,7 @@ class Simulation(Controls):
             check_disk(each)
         general = Disk() if disks is None or isinstance(disks, Mapping) else check_disk(disks)
         faulty = any(getattr(plan.fault, "needs_disk", False) for plan in faults)
-        faulty = faulty or any(self.cluster.first_state(live).full for live in self.nodes)
+        faulty = faulty or any(self.cluster.initial_state(live).full for live in self.nodes)
         for live in self.nodes:
             live.fail = self.crash
             policy = by_name.get(live.name, general)
@@ -185,14 +185,14 @@ class Simulation(Controls):
         if self.recorder is not None:
             self.recorder.end_step()
         for live in self.nodes:
-            state = self.cluster.first_state(live)
+            state = self.cluster.initial_state(live)
             if live.host.disk is not None and state.status != NEW:
                 live.host.disk.adopt(state)
                 live.host.disk.full = int(state.full)
 
     def check_declared(self, budget: str, what: str) -> None:
         """Raise `ScenarioError` if a recorded run needs a fault budget that its world lacks."""
-        faults = self.first_world.tables.faults
+        faults = self.initial_world.tables.faults
         if self.recorder is not None and not getattr(faults, budget):
             wanted = "unsynced_loss=True" if budget == "unsynced_loss" else f"{budget}=1"
             raise ScenarioError(
@@ -218,7 +218,7 @@ class Simulation(Controls):
         if is_watched and not (kind.is_fault or process.crashing):
             self.nemesis.after_step(process.name)
 
-    def _note_end(self) -> None:
+    def _update_broken(self) -> None:
         """Record the violation or exception that stopped the run, if any."""
         if self._checker is not None and self._checker.violation is not None:
             self.broken = self._checker.violation
@@ -283,7 +283,7 @@ class Simulation(Controls):
             self._run_to(until)
             return self.broken is None
         limit = self.now + _duration(within, "run_until(within=...)")
-        with rare_collection(_OBJECTS_A_COLLECTION):
+        with rare_collection(_GC_THRESHOLD):
             while not wanted(self.world):
                 due = self.event_queue.next_at
                 if self.broken is not None or due is None or due > limit:
@@ -293,16 +293,16 @@ class Simulation(Controls):
 
     def step(self) -> bool:
         """Process the next event. Return False if there is none, or a property is violated."""
-        if self.broken is not None or not self._refusal.run(self.event_queue.step):
+        if self.broken is not None or not self._sandbox.run(self.event_queue.step):
             return False
-        self._note_end()
+        self._update_broken()
         return True
 
     def _run_to(self, limit: int) -> Simulation:
         if self.broken is None:
-            with rare_collection(_OBJECTS_A_COLLECTION):
-                self._refusal.run(self.event_queue.run_until, limit)
-            self._note_end()
+            with rare_collection(_GC_THRESHOLD):
+                self._sandbox.run(self.event_queue.run_until, limit)
+            self._update_broken()
         return self
 
     def finish(self) -> Simulation:
@@ -312,17 +312,17 @@ class Simulation(Controls):
         deadlock detection. Invariants are checked once more too.
         """
         if (
-            self.first_world.tables.has_programs
+            self.initial_world.tables.has_programs
             and self.broken is None
             and self.cluster.is_terminal
         ):
             for live in self.nodes:
                 node = live.node
                 live.raised = node.happysim_deadlock() if isinstance(node, ProgramNode) else None
-            self._note_end()
+            self._update_broken()
         if self._checker is not None and self.broken is None:
             self._checker.check_final()
-            self._note_end()
+            self._update_broken()
         return self
 
     # -- inspection ------------------------------------------------------------------------------
@@ -355,7 +355,7 @@ class Simulation(Controls):
     @property
     def judged(self) -> dict[Property, int]:
         """How often each property was evaluated."""
-        return {} if self._checker is None else self._checker.judged
+        return {} if self._checker is None else self._checker.evaluation_counts
 
     @property
     def reached(self) -> frozenset[Property]:
@@ -373,14 +373,14 @@ class Simulation(Controls):
         return Summary.of(self.cluster)
 
 
-class FullyRecorded(Simulation):
+class LossRecordingSimulation(Simulation):
     """A simulation whose recorded schedule also includes lost messages."""
 
     _keeps_losses = True
 
-    def keeping_live_state(self) -> list[Property]:
+    def monitors_aliasing_state(self) -> list[Property]:
         """Return the monitors that keep a reference to live node state instead of a copy."""
-        return [] if self._checker is None else self._checker.keeping_live_state()
+        return [] if self._checker is None else self._checker.monitors_aliasing_state()
 
     def coming(self) -> tuple[Choice, ...]:
         """Return the next pending deliveries, each with its time."""

@@ -19,7 +19,7 @@ from happysim.sim.nemesis import At, Randomly, is_built_in
 from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, ns_of, seconds_text
-from happysim.sim.simulation import FullyRecorded, Simulation
+from happysim.sim.simulation import LossRecordingSimulation, Simulation
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Course
@@ -58,7 +58,7 @@ def run_once(
     *,
     trace: bool = False,
     is_limited: bool = False,
-) -> tuple[FullyRecorded, list[tuple[Property, str]]]:
+) -> tuple[LossRecordingSimulation, list[tuple[Property, str]]]:
     """Make one run with `knobs`. Return it, and its violated properties with their messages.
 
     With `trace`, the run is recorded, including lost messages. If `is_limited`, it raises
@@ -66,17 +66,17 @@ def run_once(
     """
     simulation = _simulation(world, properties, knobs, trace)
     patience = 0.0 if is_limited else math.inf
-    with interruptible(patience, lambda: _place_of(simulation)):
+    with interruptible(patience, lambda: _progress_text(simulation)):
         try:
-            return simulation, _make(simulation, properties, knobs)
+            return simulation, _run_and_check(simulation, properties, knobs)
         except noted_errors(simulation) as error:
             return simulation, [broken_by(error, simulation, properties)]
 
 
 def _simulation(
     world: World, properties: Sequence[Property], knobs: Knobs, trace: bool
-) -> FullyRecorded:
-    return FullyRecorded(
+) -> LossRecordingSimulation:
+    return LossRecordingSimulation(
         world,
         seed=knobs.seed,
         properties=properties,
@@ -88,7 +88,7 @@ def _simulation(
 
 
 def course_of(
-    simulation: FullyRecorded, prop: Property, world: World, knobs: Knobs, declared: Plans
+    simulation: LossRecordingSimulation, prop: Property, world: World, knobs: Knobs, declared: Plans
 ) -> Course:
     """Return how the run that violated `prop` would have continued, for shrinking and replay.
 
@@ -117,13 +117,13 @@ def course_of(
     return Course(max(until, broken_at), ends, is_free=is_free, plans=plans)
 
 
-def _place_of(simulation: Simulation) -> str:
+def _progress_text(simulation: Simulation) -> str:
     """Describe the run's progress, or the node that keeps its time from advancing."""
     livelock = next((each.livelock_text for each in simulation.nodes if each.livelock_text), "")
     return livelock or f"a run was at {seconds_text(simulation.now)} s"
 
 
-def _make(
+def _run_and_check(
     simulation: Simulation, properties: Sequence[Property], knobs: Knobs
 ) -> list[tuple[Property, str]]:
     simulation.run(knobs.until)

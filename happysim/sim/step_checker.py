@@ -72,7 +72,7 @@ class StepChecker:
         for each in monitors:
             each.prepare()
         self._monitors = [(each.function(), each) for each in monitors]
-        self._refusal = property_sandbox()
+        self._sandbox = property_sandbox()
         # Whether some property has read something that any step may change.
         self._has_wide_reads = True
         self._steps_watched = 0
@@ -110,16 +110,16 @@ class StepChecker:
     @installs_sandbox
     def _run_monitors(self, name: str) -> None:
         self._steps_watched += 1
-        world, refusal, outer = self.world, self._refusal, here.sandbox
-        here.sandbox = refusal
+        world, sandbox, outer = self.world, self._sandbox, here.sandbox
+        here.sandbox = sandbox
         try:
             for monitor, prop in self._monitors:
                 try:
                     said = monitor(world, name)
-                    if refusal.refused is not None:
-                        raise refusal.refused
+                    if sandbox.refused is not None:
+                        raise sandbox.refused
                 except BaseException as error:
-                    refused, refusal.refused = refusal.refused, None
+                    refused, sandbox.refused = sandbox.refused, None
                     violation = prop.meaning_of_error(refused or error, monitor)
                 else:
                     violation = None if said is True else prop.meaning(said, world)
@@ -129,13 +129,13 @@ class StepChecker:
             here.sandbox = outer
 
     @property
-    def judged(self) -> dict[Property, int]:
+    def evaluation_counts(self) -> dict[Property, int]:
         """How often each property was evaluated."""
         return {**self._evaluations, **{prop: self._steps_watched for _, prop in self._monitors}}
 
-    def keeping_live_state(self) -> list[Property]:
+    def monitors_aliasing_state(self) -> list[Property]:
         """Return the monitors that keep a reference to live node state instead of a copy."""
-        return [prop for each, prop in self._monitors if _keeps_live_state(each, self._cluster)]
+        return [prop for each, prop in self._monitors if _aliases_node_state(each, self._cluster)]
 
     def after(self, kind: Kind, process: Any) -> None:
         """Evaluate the properties that a step of `process` may have affected."""
@@ -149,23 +149,25 @@ class StepChecker:
         if not has_work:
             return
         version = self._history.version
-        news = version != self._history_version
+        history_changed = version != self._history_version
         self._history_version = version
         # Most steps change nothing that is read.
-        if changed or news or self._has_wide_reads:
+        if changed or history_changed or self._has_wide_reads:
             for checked in self._every_step:
-                if self._is_stale(checked, process.slot, changed, news):
+                if self._is_stale(checked, process.slot, changed, history_changed):
                     self._evaluate(checked)
-        if self._step_properties and (changed or news or kind in self._always_steps):
-            self._check_step_properties(process.slot, changed, news)
+        if self._step_properties and (changed or history_changed or kind in self._always_steps):
+            self._check_step_properties(process.slot, changed, history_changed)
 
-    def _is_stale(self, checked: CheckedProperty, slot: int, changed: set[str], news: bool) -> bool:
-        if checked.wide or (checked.history and news):
+    def _is_stale(
+        self, checked: CheckedProperty, slot: int, changed: set[str], history_changed: bool
+    ) -> bool:
+        if checked.wide or (checked.history and history_changed):
             return True
         read = checked.by_slot.get(slot)
         return read is not None and not changed.isdisjoint(read)
 
-    def _check_step_properties(self, slot: int, changed: set[str], news: bool) -> None:
+    def _check_step_properties(self, slot: int, changed: set[str], history_changed: bool) -> None:
         """Evaluate the step properties on the states before and after a step of `slot`.
 
         Once a property's inputs stop changing, its two worlds agree on them. So it is evaluated for
@@ -177,7 +179,7 @@ class StepChecker:
         if self._pasts is not None:
             before.pasts, before.past_values = self.world.pasts, self._pasts.before_step
         for checked in self._step_properties:
-            moves = self._is_stale(checked, slot, changed, news)
+            moves = self._is_stale(checked, slot, changed, history_changed)
             if moves or checked.has_moved:
                 self._evaluate_step(checked, before)
             checked.has_moved = moves
@@ -267,7 +269,7 @@ _EVERY_STEP = frozenset({Sort.ALWAYS, Sort.REACHABLE})
 _AT_END = frozenset({Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED, Sort.QUIESCENT})
 
 
-def _keeps_live_state(monitor: object, cluster: Cluster) -> bool:
+def _aliases_node_state(monitor: object, cluster: Cluster) -> bool:
     """Return whether `monitor` holds a node or a mutable field that later steps will change."""
     fields = [value for live in cluster.nodes for value in live.values.values()]
     inner = (each for value in fields if isinstance(value, dict) for each in value.values())

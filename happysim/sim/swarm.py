@@ -174,7 +174,7 @@ class Swarm(Simulated):
         if rates["reorder"]:
             words.append(f"held back up to {held_back:g} s")
         latency = lognormal(median, spread) if is_free else None
-        return _remake(latency, uniform_latency(0, held_back), rates), words
+        return _link_transform(latency, uniform_latency(0, held_back), rates), words
 
 
 # The fault profiles, one of which constrains the other draws of a run. Most bugs need one fault at
@@ -221,7 +221,7 @@ def _rate(random: Random, most: float) -> float:
     return 0.0 if random.below(2) else _round(most * (1 + random.below(8)) / 8)
 
 
-def _remake(
+def _link_transform(
     latency: Latency | None, held_back: Latency, rates: dict[str, float]
 ) -> Callable[[Link], Link]:
     """Return a function that raises a link's rates to at least `rates`, and sets its delays."""

@@ -115,12 +115,12 @@ class MemoizedProperty:
         self.again = StatelessnessCheck(name, judge)
 
     @classmethod
-    def of(cls, judged: Property) -> MemoizedProperty:
-        parts = getattr(judged.function, "happysim_parts", ())
+    def of(cls, prop: Property) -> MemoizedProperty:
+        parts = getattr(prop.function, "happysim_parts", ())
         # `functools.wraps` copies the parts to a wrapper, which may return something else.
-        if parts and cls is MemoizedProperty and not hasattr(judged.function, "__wrapped__"):
-            return _Together(judged, parts)
-        return cls(judged.name, judged.judge)
+        if parts and cls is MemoizedProperty and not hasattr(prop.function, "__wrapped__"):
+            return _Together(prop, parts)
+        return cls(prop.name, prop.judge)
 
     def check_stateless(self) -> None:
         """Repeat some earlier calls. Raises `PropertyError` if a result differs."""

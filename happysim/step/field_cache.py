@@ -26,10 +26,10 @@ _T = TypeVar("_T")
 # cache is dropped.
 _CREDIT, _HIT = 200, 2
 # A handler's first misses are compared with a direct call, and so is every hit numbered 2**n.
-_COMPARED_FIRST = 2
+_VERIFIED_FIRST = 2
 _CACHED_KINDS = frozenset({"deliver", "fire", "act"})
 # Marks a field that a tracked run has not touched.
-_KEPT: Any = object()
+_UNTOUCHED: Any = object()
 _new = tuple.__new__
 
 # The index and the value of each field that is written, the timers, and the rest of an `Outcome`.
@@ -68,9 +68,9 @@ class _Trees:
             self.credit, self.hits = self.credit + _HIT, self.hits + 1
         return node
 
-    def is_compared(self, is_new: bool) -> bool:
+    def should_verify(self, is_new: bool) -> bool:
         """Return whether to verify the last lookup, a miss if `is_new`, by an uncached call."""
-        return self.misses <= _COMPARED_FIRST if is_new else self.hits & (self.hits - 1) == 0
+        return self.misses <= _VERIFIED_FIRST if is_new else self.hits & (self.hits - 1) == 0
 
     def add(self, key: Hashable, fields: tuple[Frozen, ...], reads: list[int], leaf: Any) -> None:
         """Cache the result `leaf` for `key`. It depends on the `fields` at the indexes `reads`."""
@@ -118,8 +118,8 @@ class FieldCache:
                 return self._process.run(state, event)
             trees.add(key, state.fields, [*self.reads], effects)
         outcomes = [_applied(state, each) for each in effects]
-        if trees.is_compared(is_new):
-            return self._compared(trees, is_new, outcomes, self._process.run(state, event))
+        if trees.should_verify(is_new):
+            return self._verified(trees, is_new, outcomes, self._process.run(state, event))
         return outcomes
 
     def events(self, state: NodeState) -> list[Event]:
@@ -142,8 +142,8 @@ class FieldCache:
                 return self._process.steps_of(state, action)
             trees.add(None, state.fields, [*self.reads], steps)
         assert steps is not None
-        if trees.is_compared(is_new):
-            return self._compared(trees, is_new, steps, self._process.steps_of(state, action))
+        if trees.should_verify(is_new):
+            return self._verified(trees, is_new, steps, self._process.steps_of(state, action))
         return steps
 
     def _tracked(self, call: Callable[..., list[_T]], state: NodeState, of: Any) -> list[_T] | None:
@@ -157,8 +157,8 @@ class FieldCache:
         return None if self.is_void else result
 
     def _freeze(self, node: Any, *_: object) -> tuple[Frozen, ...]:
-        """Freeze the fields of the tracked `node`, with `_KEPT` for each untouched one."""
-        values, indexes, fields = fields_of(node), self._indexes, [_KEPT] * len(self._indexes)
+        """Freeze the fields of the tracked `node`, with `_UNTOUCHED` for each untouched one."""
+        values, indexes, fields = fields_of(node), self._indexes, [_UNTOUCHED] * len(self._indexes)
         names = tuple(filter(indexes.__contains__, values))
         if len(names) < len(values):
             is_whole = len(names) == len(indexes) == len(values) - 1
@@ -179,11 +179,13 @@ class FieldCache:
         reads, effects = self.reads, []
         for after, *rest in outcomes:
             fields = enumerate(after.fields)
-            writes = [(at, new) for at, new in fields if new != reads.get(at, _KEPT)]
-            effects.append(([each for each in writes if each[1] is not _KEPT], after.timers, rest))
+            writes = [(at, new) for at, new in fields if new != reads.get(at, _UNTOUCHED)]
+            effects.append(
+                ([each for each in writes if each[1] is not _UNTOUCHED], after.timers, rest)
+            )
         return effects
 
-    def _compared(
+    def _verified(
         self, trees: _Trees, is_new: bool, cached: list[_T], direct: list[_T]
     ) -> list[_T]:
         """Compare the `cached` result with the uncached result `direct`, and return `direct`.

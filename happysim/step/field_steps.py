@@ -29,7 +29,7 @@ Reads = dict[int, int]
 Result = tuple[Reads, list[list[int]]]
 
 
-class _Unusual(BaseException):
+class _Unsupported(BaseException):
     """Aborts an action that the fast path cannot run. `except Exception` does not catch it."""
 
 
@@ -47,7 +47,7 @@ class _ChoosingHost(Host):
     def _use(self, what: str) -> str:
         if what != "random":
             self._runner.is_void = True
-            raise _Unusual
+            raise _Unsupported
         return what
 
 
@@ -63,7 +63,7 @@ class FieldSteps:
         self._columns = {name: at for at, name in enumerate(kind.happysim_fields)}
         self._runner = action_runner(values, self._columns)
         # For the current state: the reads and the result of each helper method.
-        self._helped: dict[Helper, tuple[Reads, Any]] = {}
+        self._helper_results: dict[Helper, tuple[Reads, Any]] = {}
         self._class = tracked_class(kind, process.name, self._runner.field, self._memoized)
         self._host = _ChoosingHost(process, self._runner)
         self._sandboxed = process._refusal("").run
@@ -76,11 +76,11 @@ class FieldSteps:
         runner = self._runner
         if state is not runner.state:
             runner.state = state
-            self._helped.clear()
+            self._helper_results.clear()
         reads = runner.reads = {}
         try:
             outcomes = self._sandboxed(self._outcomes, action)
-        except (Exception, SystemExit, _Unusual):
+        except (Exception, SystemExit, _Unsupported):
             runner.is_void = True
         if runner.is_void:
             runner.is_void = False
@@ -89,7 +89,7 @@ class FieldSteps:
 
     def run_again(self, action: Action, state: tuple[int, ...]) -> Result | None:
         """Repeat `run` with perturbed `id` and `hash` results, to check for determinism."""
-        self._helped.clear()
+        self._helper_results.clear()
         return run_shifted(lambda: self.run(action, state))
 
     def _outcomes(self, action: Action) -> list[list[int]]:
@@ -103,9 +103,9 @@ class FieldSteps:
         if isinstance(result, Coroutine):
             result.close()
         if result is not None or fields.pop("name") != self._process.name:
-            raise _Unusual
+            raise _Unsupported
         if len(fields) != len(self._columns):
-            raise _Unusual
+            raise _Unsupported
 
     def _memoized(self, method: Helper) -> Helper:
         """Memoize the helper `method` for as long as the node's fields are unchanged.
@@ -113,15 +113,15 @@ class FieldSteps:
         An action runs from its start for each option, so `host.choose(self.options())` would
         otherwise compute the options once for each of them, and once more in the guard.
         """
-        runner, helped = self._runner, self._helped
+        runner, results = self._runner, self._helper_results
 
         def call(node: Any) -> Any:
             fields = fields_of(node)
             if fields and not self._is_unchanged(fields, runner.reads):
                 return method(node)
-            if method not in helped:
+            if method not in results:
                 return self._call_helper(method, node, fields)
-            reads, result = helped[method]
+            reads, result = results[method]
             runner.reads |= reads
             return result[:] if type(result) is list else result
 
@@ -145,7 +145,7 @@ class FieldSteps:
         with suppress(*_NO_VALUE):
             is_flat = self._values.are_constants(result if is_list else (result,))
             if is_flat and self._is_unchanged(fields, reads, result if is_list else None):
-                self._helped[method] = reads, result[:] if is_list else result
+                self._helper_results[method] = reads, result[:] if is_list else result
         return result
 
     def _is_unchanged(self, fields: dict[str, Any], reads: Reads, beside: Any = None) -> bool:

@@ -133,7 +133,7 @@ _RUNNERS = {
     "happysim.sandbox.rejecting_sandbox",
 }
 # Once there are programs, calls such as `open` pass through this module.
-_STAND_IN = "happysim.programs.shims.install"
+_SHIM_MODULE = "happysim.programs.shims.install"
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
@@ -143,7 +143,7 @@ def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
         (frame, line)
         for frame, line in reversed(list(traceback.walk_tb(error.__traceback__)))
         if not frame.f_code.co_filename.startswith("<")
-        and frame.f_globals.get("__name__") != _STAND_IN
+        and frame.f_globals.get("__name__") != _SHIM_MODULE
     )
     file, name = frame.f_code.co_filename, frame.f_code.co_name
     code, advice = getattr(handler, "__code__", None), ""

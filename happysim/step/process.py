@@ -87,7 +87,7 @@ class NodeProcess:
         self._taken: set[str] = set()
         # Whether every run is checked for determinism, because a difference has been seen.
         self.is_suspect = False
-        self._refusals: dict[str, RejectingSandbox] = {}
+        self._sandboxes: dict[str, RejectingSandbox] = {}
         handlers = self.kind.happysim_handlers
         self.site.timers = handlers.timers
         self._messages = handlers.receives
@@ -99,11 +99,11 @@ class NodeProcess:
         kinds = [kind for name, kind in self.faults.upgrades if name == self.name]
         plain = replace(self.faults, upgrades=()) if kinds else self.faults
         self.upgrades = tuple(
-            NodeProcess(self.name, kind, self._made_as(kind), self.site.copy(), plain)
+            NodeProcess(self.name, kind, self._initial_fields_of(kind), self.site.copy(), plain)
             for kind in kinds
         )
 
-    def _made_as(self, kind: type[Node]) -> tuple[Frozen, ...]:
+    def _initial_fields_of(self, kind: type[Node]) -> tuple[Frozen, ...]:
         """Return the initial fields for an upgrade to `kind`; volatile ones carry over by name."""
         try:
             made = kind(self.name)
@@ -151,7 +151,7 @@ class NodeProcess:
         try:
             ask = self._refusal(name).run
             steps = again = ask(action.enabled, self._thaw(state.fields))
-            if self._is_checked(action.when or action.over):
+            if self._should_rerun(action.when or action.over):
                 again = run_shifted(lambda: ask(action.enabled, self._thaw(state.fields)))
         except DeterminismError:
             raise
@@ -175,7 +175,7 @@ class NodeProcess:
             step = steps[steps.index(step)]
         return arguments_of(step)
 
-    def _is_checked(self, call: Hashable) -> bool:
+    def _should_rerun(self, call: Hashable) -> bool:
         """Count a run of the handler or guard `call`. Return whether to rerun and compare it."""
         count = self._calls.get(call, 0)
         self._calls[call] = count + 1
@@ -192,10 +192,10 @@ class NodeProcess:
 
     def _refusal(self, name: str) -> RejectingSandbox:
         """Return the sandbox in which the handler `name` runs."""
-        known = self._refusals.get(name)
+        known = self._sandboxes.get(name)
         if known is None:
             where = self.kind.happysim_where(name, self.name)
-            known = self._refusals[name] = RejectingSandbox(where, self.site.allows)
+            known = self._sandboxes[name] = RejectingSandbox(where, self.site.allows)
         return known
 
     def crashes(self, state: NodeState) -> Iterable[Event]:
@@ -287,14 +287,14 @@ class NodeProcess:
             name = self._handler_of(event, state)
             if name is None:
                 return [Outcome(state._replace(status=UP))]
-        outcome, options, used = self._attempt(state, event, name, ())
+        outcome, options, used = self._run_checked(state, event, name, ())
         if not options:
             return [] if outcome is _DISABLED else [outcome]
         outcomes = [(used, outcome)]
         pending = _other_picks(0, options, used)
         while pending:
             picks = pending.pop()
-            outcome, options, used = self._attempt(state, event, name, picks)
+            outcome, options, used = self._run_checked(state, event, name, picks)
             outcomes.append((used, outcome))
             pending += _other_picks(len(picks), options, used)
         outcomes.sort(key=lambda entry: entry[0])
@@ -324,7 +324,7 @@ class NodeProcess:
         timers = self.kind.happysim_handlers.timers
         return timers[name] if name in timers else timers[_with_data(name, state.timers).name]
 
-    def _attempt(
+    def _run_checked(
         self,
         state: NodeState,
         event: Event,
@@ -333,7 +333,7 @@ class NodeProcess:
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
         made = self._run_once(state, event, name, picks)
         # A program's steps are cached, and have their own audit.
-        if self._is_checked(name) and not is_program(self.kind):
+        if self._should_rerun(name) and not is_program(self.kind):
             again = run_shifted(partial(self._run_once, state, event, name, picks))
             if again[0] != made[0]:
                 raise DeterminismError(self._difference(name, made[0], again[0]))
@@ -351,10 +351,10 @@ class NodeProcess:
         # Unpacking is faster than reading the fields of a named tuple one by one.
         kind, what, source, operation, readings, _ = event
         was, before, timers, _, bad_records, _, version, is_full, past, clock = state
-        refusal = self._refusals.get(name) or self._refusal(name)
-        where = refusal.where
+        sandbox = self._sandboxes.get(name) or self._refusal(name)
+        where = sandbox.where
         host = Host(self.site, where, timers, picks, source or None, operation)
-        carried = self._carried(host, kind, what, state) if kind != "deliver" else ()
+        carried = self._handler_arguments(host, kind, what, state) if kind != "deliver" else ()
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
         node = self._thaw(before)
         syncs: list[Sync] = []
@@ -363,9 +363,9 @@ class NodeProcess:
         try:
             if kind == "deliver":
                 # Each run gets its own copy, because a value with freeze hooks may be mutable.
-                result = refusal.run(getattr(node, name), host, source, thaw(what))
+                result = sandbox.run(getattr(node, name), host, source, thaw(what))
             else:
-                result = refusal.run(getattr(node, name), host, *carried)
+                result = sandbox.run(getattr(node, name), host, *carried)
         except DiskFull:
             fails, result = True, None
         except HappysimError as error:
@@ -403,7 +403,9 @@ class NodeProcess:
         content = after, sends, host._events, chosen, None, delays, host._forged, progress
         return _new(Outcome, content), host._options, used
 
-    def _carried(self, host: Host, kind: str, what: Any, state: NodeState) -> Iterable[Any]:
+    def _handler_arguments(
+        self, host: Host, kind: str, what: Any, state: NodeState
+    ) -> Iterable[Any]:
         """Return a handler's arguments after `host`, and unset the timer that fires."""
         if kind != "fire":
             return self._arguments(what, state) if kind == "act" else ()

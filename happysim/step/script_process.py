@@ -145,18 +145,18 @@ class ScriptProcess:
             assert isinstance(step.asked, Request | Post)
             sent = self._sent(step.asked, step.number)
             if isinstance(step.asked, Post):
-                return [self._answered(state, None, sends=(sent,))]
+                return [self._resume(state, None, sends=(sent,))]
             waiting = ScriptState(state.answers, True)
             return [Outcome(waiting, (sent,), (("invoke", self.name, sent[1]),))]
         if event.kind == "fire":
             if event.what == "sleep":
-                return [self._answered(state, None)]
+                return [self._resume(state, None)]
             # The call may still take effect, but this client will not hear of it.
-            return [self._answered(state, _TIMED_OUT, records=(("abandon", self.name, None),))]
+            return [self._resume(state, _TIMED_OUT, records=(("abandon", self.name, None),))]
         number, value = response_parts(event.what)
         if not state.waiting or number != self._step(state.answers).number:
             return [Outcome(state)]
-        return [self._answered(state, value, records=(("complete", self.name, value),))]
+        return [self._resume(state, value, records=(("complete", self.name, value),))]
 
     def answer_in(self, event: Event) -> Frozen:
         """Return the value that is sent into the generator if `event` resumes it."""
@@ -164,7 +164,7 @@ class ScriptProcess:
             return response_parts(event.what)[1]
         return _TIMED_OUT if event.what == "timeout" else None
 
-    def _answered(
+    def _resume(
         self,
         state: ScriptState,
         value: Frozen,

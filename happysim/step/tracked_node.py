@@ -23,7 +23,14 @@ from happysim.sandbox.type_calls import View, redirect_type_calls
 # With one of these, a class could reach its fields without the descriptors.
 _HOOKS = ("__getattribute__", "__setattr__", "__delattr__", "__del__")
 # These methods access the whole node.
-_OF_WHOLE = ("__reduce_ex__", "__reduce__", "__getstate__", "__dir__", "__sizeof__", "__delattr__")
+_WHOLE_NODE_METHODS = (
+    "__reduce_ex__",
+    "__reduce__",
+    "__getstate__",
+    "__dir__",
+    "__sizeof__",
+    "__delattr__",
+)
 
 # Returns the real `__dict__` of a node, without reading anything.
 fields_of: Callable[[Any], dict[str, Any]] = vars(Node)["__dict__"].__get__
@@ -32,13 +39,13 @@ fields_of: Callable[[Any], dict[str, Any]] = vars(Node)["__dict__"].__get__
 Helper = Callable[[Any], Any]
 
 
-def _no_content(*_: object) -> NoReturn:
+def _reject_freeze(*_: object) -> NoReturn:
     raise FreezeError("a node cannot hold another node")
 
 
 # These make `freeze` reject the instances of a class. `reject_class` would too, but it keeps
 # the class alive forever, and with it all values of a search.
-NO_CONTENT = {"__freeze__": _no_content, "__thaw__": _no_content}
+NO_CONTENT = {"__freeze__": _reject_freeze, "__thaw__": _reject_freeze}
 
 
 def can_track(kind: type[Node]) -> bool:
@@ -130,7 +137,7 @@ def tracked_class(
         return lambda node, *arguments: getattr(kind, method)(whole(node), *arguments)
 
     namespace = {
-        **{each: of_whole(each) for each in _OF_WHOLE},
+        **{each: of_whole(each) for each in _WHOLE_NODE_METHODS},
         **{each: field(each, index) for index, each in enumerate(kind.happysim_fields)},
         **{
             each: wraps(member)(wrap(member))

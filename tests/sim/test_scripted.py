@@ -119,7 +119,7 @@ def test_a_recorded_run_of_a_random_protocol_replays_exactly(case: Case, seed: i
 
 
 def happens_again(run: Simulation, **options: Any) -> Simulation:
-    again = replay_in_time(run.first_world, run.schedule, **options)
+    again = replay_in_time(run.initial_world, run.schedule, **options)
     assert timed_steps(again) == timed_steps(run)
     assert again.world.lines() == run.world.lines()
     assert again.world.history == run.world.history

@@ -190,7 +190,7 @@ def test_an_echo_duplicates_every_message_and_replays_untimed() -> None:
     total = simulation.world["m2"].total
     assert total // 1000 == 123
     assert sorted(str(total % 1000)) == ["1", "2", "3"]
-    run = follow(simulation.first_world, simulation.schedule)
+    run = follow(simulation.initial_world, simulation.schedule)
     assert run.worlds[-1]["m2"].total == total
 
 

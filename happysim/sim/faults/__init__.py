@@ -24,7 +24,7 @@ from happysim.model.link import Link
 from happysim.model.node import Node
 from happysim.sim.runtime.disk import LiveDisk
 from happysim.sim.runtime.event_queue import EventQueue
-from happysim.sim.runtime.node import CutShort, Interrupt, LiveNode
+from happysim.sim.runtime.node import Interrupt, LiveNode, StepDetails
 
 End = Callable[[], None]
 Amount = float | Fraction | tuple[float, float]
@@ -61,7 +61,7 @@ class FaultTarget(Protocol):
 
     def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None: ...
     def crash_inside(
-        self, live: LiveNode, step: CutShort, run: HandlerRun, point: CrashPoint
+        self, live: LiveNode, step: StepDetails, run: HandlerRun, point: CrashPoint
     ) -> None: ...
     def cut(self, pairs: Sequence[tuple[str, str]], text: str, /) -> None: ...
     def mend(self, pairs: Sequence[tuple[str, str]], text: str, /) -> None: ...

@@ -17,7 +17,7 @@ from happysim.sim.faults import Amount, End, FaultTarget, OfNode, hold_node
 from happysim.sim.runtime.node import LiveNode
 
 
-class _OfDisk(OfNode):
+class _DiskBehaviourFault(OfNode):
     """The base class of faults that change a disk's behaviour. Overlapping faults are counted."""
 
     needs_disk: ClassVar[bool] = True
@@ -41,7 +41,7 @@ class _OfDisk(OfNode):
 
 
 @dataclass(frozen=True)
-class LoseUnsynced(_OfDisk):
+class LoseUnsynced(_DiskBehaviourFault):
     """While active, a crash of the node loses a random suffix of the writes since its last sync.
 
     This fault does not crash the node itself. In a search this fault is `Faults(crashes=1,
@@ -59,7 +59,7 @@ class LoseUnsynced(_OfDisk):
 
 
 @dataclass(frozen=True)
-class TearWrites(_OfDisk):
+class TearWrites(_DiskBehaviourFault):
     """Torn writes: while active, a crash may leave an unsynced write partial and lose later ones.
 
     After the restart, `host.torn` names the torn records. This fault does not crash the node
@@ -77,7 +77,7 @@ class TearWrites(_OfDisk):
 
 
 @dataclass(frozen=True)
-class LyingSync(_OfDisk):
+class LyingSync(_DiskBehaviourFault):
     """Lost fsyncs: while active, `host.sync()` returns without making the writes durable.
 
     A later crash loses at most the last few syncs. The first sync after the fault ends writes
@@ -95,7 +95,7 @@ class LyingSync(_OfDisk):
 
 
 @dataclass(frozen=True)
-class FillDisk(_OfDisk):
+class FillDisk(_DiskBehaviourFault):
     """Fill a node's disk, so that `host.sync()` raises `DiskFull` until the fault ends.
 
     If a handler does not catch that, its work since its last sync is undone and the node crashes.
@@ -143,7 +143,7 @@ class SlowDisk(OfNode):
         delay = disk.slow((float(ends[0]), float(ends[1])))
 
         def end() -> None:
-            disk.quicken(delay)
+            disk.remove_delay(delay)
             simulation.note(Kind.DISK, "is slow" if disk.delays else "is quick", self.node)
 
         simulation.note(Kind.DISK, "is slow", self.node)
@@ -153,7 +153,7 @@ class SlowDisk(OfNode):
 # -- faults that take effect at a restart --------------------------------------------------------
 
 
-class _AtRestart(OfNode):
+class _DiskFaultAtRestart(OfNode):
     """Crashes a node, and restarts it at the end with a disk fault, if one is possible."""
 
     address: str = ""
@@ -191,7 +191,7 @@ def _durable_fields(live: LiveNode) -> Iterator[str]:
 
 
 @dataclass(frozen=True)
-class Wipe(_AtRestart):
+class Wipe(_DiskFaultAtRestart):
     """Crash a node, and restart it with an empty disk when the fault ends.
 
     Its durable fields return to their initial values. In a search this fault is `Faults(crashes=1,
@@ -209,7 +209,7 @@ class Wipe(_AtRestart):
 
 
 @dataclass(frozen=True)
-class RollBack(_AtRestart):
+class RollBack(_DiskFaultAtRestart):
     """Disk rollback: crash a node, and restart it with the disk as it was before its last sync.
 
     The restart comes when the fault ends. In a search this fault is `Faults(crashes=1, stales=1)`.
@@ -226,7 +226,7 @@ class RollBack(_AtRestart):
 
 
 @dataclass(frozen=True)
-class Rot(_AtRestart):
+class Rot(_DiskFaultAtRestart):
     """Bit rot: crash a node, and restart it with one corrupted record when the fault ends.
 
     Each element of a durable list is a record, and so is each other durable field. After the
@@ -247,7 +247,7 @@ class Rot(_AtRestart):
 
 
 @dataclass(frozen=True)
-class Misdirect(_AtRestart):
+class Misdirect(_DiskFaultAtRestart):
     """Misdirected write: crash a node, and restart it with one record written over another.
 
     The misplaced record is one from its last sync, and the restart comes when the fault ends. In a

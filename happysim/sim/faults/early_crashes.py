@@ -15,7 +15,7 @@ from itertools import chain
 
 from happysim.content.prng import Random
 from happysim.sim.faults import Fault, FaultTarget, aimed
-from happysim.sim.runtime.node import CutShort, LiveNode
+from happysim.sim.runtime.node import LiveNode, StepDetails
 
 # Tracking durable fields makes a handler several times slower. If no disk of the run does that
 # anyway, a crash is offered to only this many handler calls.
@@ -80,7 +80,7 @@ class EarlyCrashes:
         self._offers.remove(offer)
         self.watch()
 
-    def _interrupt(self, live: LiveNode, step: CutShort) -> bool:
+    def _interrupt(self, live: LiveNode, step: StepDetails) -> bool:
         offer = self._offer_to(live)
         assert offer is not None
         fault = self._crash(offer.fault, live, step)
@@ -93,7 +93,7 @@ class EarlyCrashes:
             self.watch()
         return False
 
-    def _crash(self, fault: Fault, live: LiveNode, step: CutShort) -> Fault | None:
+    def _crash(self, fault: Fault, live: LiveNode, step: StepDetails) -> Fault | None:
         """Randomly crash `live` inside the handler it has just run. Return the fault, or None."""
         target, random, held, disk = self._target, self._random, live.host.held, live.host.disk
         assert held is not None

@@ -315,15 +315,15 @@ class Swizzle:
         return Swizzle(tuple(names), self.every)
 
     def begin(self, simulation: FaultTarget) -> End:
-        state = _Swizzled(simulation, self.nodes)
-        state.go_on(ns_of(self.every))
+        state = _ActiveSwizzle(simulation, self.nodes)
+        state.schedule_next(ns_of(self.every))
         return state.end
 
     def spares(self, simulation: FaultTarget, names: Container[str]) -> bool:
         return not any(name in names for name in self.nodes)
 
 
-class _Swizzled:
+class _ActiveSwizzle:
     """The state of an active `Swizzle`."""
 
     def __init__(self, simulation: FaultTarget, nodes: Sequence[str]) -> None:
@@ -333,7 +333,7 @@ class _Swizzled:
         self.to_open = [*nodes[1::2], *nodes[::2]]
         self.clogged: set[str] = set()
 
-    def go_on(self, every: int, *_: Any) -> None:
+    def schedule_next(self, every: int, *_: Any) -> None:
         """Clog or unclog the next node, and schedule the following step."""
         if self.to_clog:
             name = self.to_clog.pop(0)
@@ -344,7 +344,7 @@ class _Swizzled:
             self._open(self.to_open.pop(0))
         if self.to_clog or self.to_open:
             event_queue = self.simulation.event_queue
-            event_queue.at(event_queue.now + every, self.go_on, every)
+            event_queue.at(event_queue.now + every, self.schedule_next, every)
 
     def _links(self, name: str) -> Pairs:
         others = [each for each in self.simulation.processes if each != name]

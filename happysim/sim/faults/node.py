@@ -88,7 +88,7 @@ class Pause(OfNode):
 # -- clocks --------------------------------------------------------------------------------------
 
 
-def _turn(simulation: FaultTarget, node: str, jump_ns: int, wall: bool) -> None:
+def _shift_clock(simulation: FaultTarget, node: str, jump_ns: int, wall: bool) -> None:
     """Move the clock of `node` by `jump_ns`; with `wall`, only its wall clock."""
     if wall:
         simulation.set_wall_clock(node, jump_ns)
@@ -115,8 +115,8 @@ class Skew(OfNode):
 
     def begin(self, simulation: FaultTarget) -> End:
         jump = round(exactly(self.offset) * NS)
-        _turn(simulation, self.node, jump, self.wall)
-        return lambda: _turn(simulation, self.node, -jump, self.wall)
+        _shift_clock(simulation, self.node, jump, self.wall)
+        return lambda: _shift_clock(simulation, self.node, -jump, self.wall)
 
 
 @dataclass(frozen=True)
@@ -166,7 +166,7 @@ class Jump(OfNode):
     amount: ClassVar[str] = "seconds"
 
     def begin(self, simulation: FaultTarget) -> End:
-        _turn(simulation, self.node, round(exactly(self.seconds) * NS), self.wall)
+        _shift_clock(simulation, self.node, round(exactly(self.seconds) * NS), self.wall)
         return lambda: None
 
 

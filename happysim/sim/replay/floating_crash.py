@@ -39,7 +39,7 @@ class FloatingCrash:
         restarts = (
             e for e in choices[crashes[0] :] if (e.kind, e.node) == (Kind.RESTART, step.node)
         )
-        count = sum(_sort_of(each) == _sort_of(step) for each in before)
+        count = sum(_step_key(each) == _step_key(step) for each in before)
         return cls(step, count, crash, next(restarts, None))
 
     def without(self, choices: Sequence[Choice]) -> list[Choice]:
@@ -48,11 +48,11 @@ class FloatingCrash:
 
     def is_due_in(self, step: Choice) -> bool:
         """Count a step of the new run, and return whether the crash falls inside it."""
-        if _sort_of(step) != _sort_of(self.step):
+        if _step_key(step) != _step_key(self.step):
             return False
         self.steps_before -= 1
         return self.steps_before == -1
 
 
-def _sort_of(step: Choice) -> tuple[str, ...]:
+def _step_key(step: Choice) -> tuple[str, ...]:
     return step.kind, step.node, step.source, step.what.split("(", 1)[0].split(" ", 1)[0]

@@ -30,11 +30,11 @@ from happysim.sim.runtime.cluster import Cluster, Process
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS, EventQueue
 from happysim.sim.runtime.host import LiveHost
-from happysim.sim.runtime.node import CutShort, LiveNode
+from happysim.sim.runtime.node import LiveNode, StepDetails
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
-from happysim.sim.simulation import FullyRecorded
+from happysim.sim.simulation import LossRecordingSimulation
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
@@ -43,45 +43,45 @@ from happysim.worlds.world import World
 
 _T = TypeVar("_T")
 # The most steps of the same nanosecond that a fault waits for, to keep its recorded order.
-_BEHIND_MAX = 8
+_STEPS_AHEAD_MAX = 8
 
 
 class GuidedTimers(Timers):
     """Timers that fire at their recorded times, if those are within their range of delays."""
 
-    __slots__ = ("_aims", "guide")
+    __slots__ = ("_recorded_firings", "guide")
 
     guide: Guide
 
-    def __init__(self, *sandbox: Any) -> None:
-        super().__init__(*sandbox)
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
         # For each timer with a range of delays: its recorded firing time, and the earliest and
         # latest allowed deadline on the node's clock.
-        self._aims: dict[str, tuple[int, int, int]] = {}
+        self._recorded_firings: dict[str, tuple[int, int, int]] = {}
 
     def set(self, name: str, low: int, span: int, now: int) -> None:
         """Set timer `name` to fire as recorded, or near its latest time if it was reset first."""
-        self._aims.pop(name, None)
+        self._recorded_firings.pop(name, None)
         if span:
             # If a timer's own handler sets it, skip the firing that is happening now.
             fired_at = self.guide.next_firing(self.name, name, now + min(low, 1))
-            first = self._shows(now) + low
+            first = self._local_time(now) + low
             if fired_at is not None:
-                self._aims[name] = fired_at, first, first + span - 1
-            delay = span if fired_at is None else self._shows(fired_at) - first
+                self._recorded_firings[name] = fired_at, first, first + span - 1
+            delay = span if fired_at is None else self._local_time(fired_at) - first
             # Spread unrecorded timers over the last eighth of the range, so they do not tie.
             last = span - 1 - int(self.draw() * span / 8)
             low, span = low + (delay if 0 <= delay < span else last), 0
         super().set(name, low, span, now)
 
-    def _shows(self, true: int) -> int:
+    def _local_time(self, true: int) -> int:
         return true if self.clock is None else self.clock.read(true)
 
     def reschedule(self) -> None:
         """Adjust the deadlines after a clock change, so timers still fire as recorded."""
-        for name, (fired_at, first, last) in self._aims.items():
-            if name in self.deadlines and first <= self._shows(fired_at) <= last:
-                self.deadlines[name] = self._shows(fired_at)
+        for name, (fired_at, first, last) in self._recorded_firings.items():
+            if name in self.deadlines and first <= self._local_time(fired_at) <= last:
+                self.deadlines[name] = self._local_time(fired_at)
         super().reschedule()
 
 
@@ -123,14 +123,14 @@ class GuidedClient(LiveClient):
 
     guide: Guide
 
-    def _follow(self) -> None:
+    def _schedule_request(self) -> None:
         request, now = self.script.request, self.event_queue.now
         if isinstance(request, Sleep):
             then = self.guide.next_firing(self.name, "sleep", now + min(request.low_ns, 1))
             if then is not None and request.low_ns <= then - now <= request.high_ns:
                 self.event_queue.at(then, self.wake)
                 return
-        super()._follow()
+        super()._schedule_request()
 
 
 class GuidedRoute(Route):
@@ -224,7 +224,7 @@ class TooLong(HappysimError):
     """A guided run has taken far more steps than the recorded one."""
 
 
-class GuidedSimulation(FullyRecorded):
+class GuidedSimulation(LossRecordingSimulation):
     """A run that follows `guide`, and uses `seed` for the draws that the guide lacks.
 
     Raises `TooLong` after `steps_max` steps, because messages may multiply without bound once a
@@ -257,13 +257,13 @@ class GuidedSimulation(FullyRecorded):
             live.fail = self.crash
             live.mount(Disk(), Random(self.seed, f"disk of {live.name}"))
         for choice, before in self._guide.faults:
-            self.event_queue.at(choice.at or 0, self._inject, choice, min(before, _BEHIND_MAX))
+            self.event_queue.at(choice.at or 0, self._inject, choice, min(before, _STEPS_AHEAD_MAX))
             if choice.crashing:
                 self.watch(self.node(choice.node, "crash"), self._interrupt)
         if self._guide.floating is not None:
             self.watch(self.node(self._guide.floating.step.node, "crash"), self._interrupt)
 
-    def _interrupt(self, live: LiveNode, step: CutShort) -> bool:
+    def _interrupt(self, live: LiveNode, step: StepDetails) -> bool:
         """Crash `live` inside the handler that it has just run, if the guide has a crash there."""
         kind, source, what, operation = step
         text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
@@ -299,7 +299,7 @@ class GuidedSimulation(FullyRecorded):
             self._inject_node_fault(choice)
         else:
             self._inject_network_fault(choice)
-        self._note_end()
+        self._update_broken()
 
     def _inject_node_fault(self, choice: Choice) -> None:
         live = self.processes[choice.node]

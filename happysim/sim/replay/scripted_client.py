@@ -23,7 +23,7 @@ class ScriptedClient(LiveClient):
         super().resume_as(state)
         self.since = None
 
-    def _follow(self) -> None:
+    def _schedule_request(self) -> None:
         self.since = self.event_queue.now
 
     def _set_timeout(self) -> None:

@@ -39,7 +39,7 @@ class ScriptedCluster(Cluster):
     def _plan_start(self, live: Process) -> None:
         """Do nothing: a start that is a choice is in the schedule."""
 
-    def are_apart(self, source: str, target: str) -> bool:
+    def are_partitioned(self, source: str, target: str) -> bool:
         """Return whether a partition separates `source` and `target`. Clients reach all sides."""
         here, there = (
             {at for at, side in enumerate(self.sides) if name in side} for name in (source, target)
@@ -55,7 +55,7 @@ class ScriptedCluster(Cluster):
             name, is_free = live.name, live.gate is None or (held_up and live.is_up)
             for source in self.processes:
                 route = self._routes[source].get(name)
-                is_open = is_free and not self.are_apart(source, name)
+                is_open = is_free and not self.are_partitioned(source, name)
                 if isinstance(route, ScriptedRoute) and is_open:
                     texts = dict.fromkeys(pending.text for pending in route.coming(held_up))
                     yield from (Choice(Kind.DELIVER, name, source, text) for text in texts)

@@ -120,8 +120,8 @@ class ScriptedHost(LiveHost):
 
     __slots__ = ("_picks_left", "_readings_left")
 
-    def __init__(self, *sandbox: Any) -> None:
-        super().__init__(*sandbox)
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
         # Nodes that the initial world has already started have no recorded choice.
         self.expect("", "")
 

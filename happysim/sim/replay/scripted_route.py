@@ -34,13 +34,13 @@ class ScriptedRoute(Route):
 
     __slots__ = ("arrived", "copies", "in_flight")
 
-    def __init__(self, *sandbox: Any, **kind: Any) -> None:
+    def __init__(self, *args: Any, **kind: Any) -> None:
         self.in_flight: list[PendingMessage] = []
         # The last delivered message with each text.
         self.arrived: dict[str, PendingMessage] = {}
         # Whether the network is duplicating, so that any sent message can arrive again.
         self.copies = False
-        super().__init__(*sandbox, **kind)
+        super().__init__(*args, **kind)
 
     def _choose_path(self) -> None:
         super()._choose_path()

@@ -15,12 +15,12 @@ from happysim.sim.simulation import Simulation
 from happysim.step.local_step import DOWN, NEW, UP
 
 
-def _fires(simulation: Simulation, live: ScriptedNode, what: str) -> None:
+def _apply_fire(simulation: Simulation, live: ScriptedNode, what: str) -> None:
     check_free(live)
     live.fire(what)
 
 
-def _acts(simulation: Simulation, live: ScriptedNode, what: str) -> None:
+def _apply_action(simulation: Simulation, live: ScriptedNode, what: str) -> None:
     check_free(live)
     step = next((each for each in live.enabled() if each == what), None)
     if step is None:
@@ -29,20 +29,20 @@ def _acts(simulation: Simulation, live: ScriptedNode, what: str) -> None:
         raise Impossible(f"its action {what!r} has nothing to choose from")
 
 
-def _starts(simulation: Simulation, live: ScriptedNode, what: str) -> None:
+def _apply_start(simulation: Simulation, live: ScriptedNode, what: str) -> None:
     if live.status != NEW:
         raise Impossible(f"{live.name} has started already")
     live.start()
 
 
-def _crashes(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_crash(simulation: Simulation, live: LiveNode, what: str) -> None:
     if live.status == DOWN:
         raise Impossible(f"{live.name} is down")
     _check_disk(what, [each.text for each in simulation.disk(live.name).crashes()])
     simulation.crash(live.name, what)
 
 
-def _restarts(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_restart(simulation: Simulation, live: LiveNode, what: str) -> None:
     if live.status != DOWN:
         raise Impossible(f"{live.name} is not down")
     later = {f"as {each.kind.__name__}": each.kind for each in live.upgrades_left}
@@ -54,19 +54,19 @@ def _restarts(simulation: Simulation, live: LiveNode, what: str) -> None:
     simulation.restart(live.name, what)
 
 
-def _pauses(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_pause(simulation: Simulation, live: LiveNode, what: str) -> None:
     if not live.is_up or live.is_paused:
         check_free(live)
     simulation.pause(live.name)
 
 
-def _resumes(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_resume(simulation: Simulation, live: LiveNode, what: str) -> None:
     if not live.is_paused:
         raise Impossible(f"{live.name} is not paused")
     simulation.resume(live.name)
 
 
-def _slows(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_slow(simulation: Simulation, live: LiveNode, what: str) -> None:
     try:
         lag = ns_of(float(Fraction(what.removesuffix(" s"))))
     except (ValueError, ZeroDivisionError):
@@ -74,7 +74,7 @@ def _slows(simulation: Simulation, live: LiveNode, what: str) -> None:
     simulation.slow(live.name, lag - live.host.lag)
 
 
-def _turns_clock(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_clock(simulation: Simulation, live: LiveNode, what: str) -> None:
     change, wall_ahead = read_clock(what), read_wall(what)
     if wall_ahead is not None:
         live.timers.wall_ahead = wall_ahead
@@ -88,7 +88,7 @@ def _turns_clock(simulation: Simulation, live: LiveNode, what: str) -> None:
     simulation.note(Kind.CLOCK, what, live.name)
 
 
-def _fails_disk(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_disk_fault(simulation: Simulation, live: LiveNode, what: str) -> None:
     disk = simulation.disk(live.name)
     if what in ("full", "has room"):
         disk.full = int(what == "full")
@@ -98,14 +98,14 @@ def _fails_disk(simulation: Simulation, live: LiveNode, what: str) -> None:
     simulation.note(Kind.DISK, what, live.name)
 
 
-def _fills(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_fill(simulation: Simulation, live: LiveNode, what: str) -> None:
     if live.status != UP or simulation.disk(live.name).full:
         raise Impossible(f"{live.name} is not up, or its disk is full already")
     simulation.disk(live.name).full = 1
     simulation.note(Kind.FILL, what, live.name)
 
 
-def _frees(simulation: Simulation, live: LiveNode, what: str) -> None:
+def _apply_free(simulation: Simulation, live: LiveNode, what: str) -> None:
     if not simulation.disk(live.name).full:
         raise Impossible(f"the disk of {live.name} is not full")
     simulation.disk(live.name).full = 0
@@ -129,19 +129,19 @@ def _check_disk(what: str, possible: Sequence[str]) -> None:
 
 # How to apply each node fault. Guided replay uses these too.
 NODE_FAULTS: dict[Kind, Callable[[Simulation, LiveNode, str], None]] = {
-    Kind.CRASH: _crashes,
-    Kind.RESTART: _restarts,
-    Kind.FILL: _fills,
-    Kind.FREE: _frees,
-    Kind.PAUSE: _pauses,
-    Kind.RESUME: _resumes,
-    Kind.SLOW: _slows,
-    Kind.CLOCK: _turns_clock,
-    Kind.DISK: _fails_disk,
+    Kind.CRASH: _apply_crash,
+    Kind.RESTART: _apply_restart,
+    Kind.FILL: _apply_fill,
+    Kind.FREE: _apply_free,
+    Kind.PAUSE: _apply_pause,
+    Kind.RESUME: _apply_resume,
+    Kind.SLOW: _apply_slow,
+    Kind.CLOCK: _apply_clock,
+    Kind.DISK: _apply_disk_fault,
 }
 NODE_STEPS: dict[Kind, Callable[[Simulation, ScriptedNode, str], None]] = {
-    Kind.FIRE: _fires,
-    Kind.ACT: _acts,
-    Kind.START: _starts,
+    Kind.FIRE: _apply_fire,
+    Kind.ACT: _apply_action,
+    Kind.START: _apply_start,
     **NODE_FAULTS,
 }

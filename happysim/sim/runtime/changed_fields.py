@@ -98,19 +98,19 @@ def copier_of(hint: Any) -> Copier:
     """Return the `Copier` for values with the annotation `hint`."""
     promised = promise_of(hint)
     if promised == SHARED:
-        return _AS_IT_IS
+        return _BY_REFERENCE
     origin, inner = get_origin(hint), get_args(hint)
     flat = origin in _FLAT and all(promise_of(each) == SHARED for each in inner)
     if flat or promised == STABLE or is_log(hint):
-        return _FLATLY
-    return _of_record(hint) if is_record(hint) else _AS_FITS
+        return _SHALLOW
+    return _dataclass_copier(hint) if is_record(hint) else _BY_RUNTIME_TYPE
 
 
 def _equal(old: Any, new: Any) -> bool:
     return type(old) is type(new) and bool(old == new)
 
 
-def _itself(value: Any) -> Any:
+def _identity(value: Any) -> Any:
     return value
 
 
@@ -143,9 +143,9 @@ def _restore(copy: Any) -> Any:
     return thaw(copy.frozen) if type(copy) is Content else _copy_flat(copy)
 
 
-_AS_IT_IS = Copier(_itself, _equal, _itself)
-_FLATLY = Copier(_copy_flat, _is_same, _restore)
-_AS_FITS = Copier(_copy_any, _is_same, _restore)
+_BY_REFERENCE = Copier(_identity, _equal, _identity)
+_SHALLOW = Copier(_copy_flat, _is_same, _restore)
+_BY_RUNTIME_TYPE = Copier(_copy_any, _is_same, _restore)
 
 
 class Parts(NamedTuple):
@@ -154,7 +154,7 @@ class Parts(NamedTuple):
     copies: tuple[Any, ...]
 
 
-def _of_record(kind: type) -> Copier:
+def _dataclass_copier(kind: type) -> Copier:
     """Return the `Copier` for the mutable dataclass `kind`."""
     hints = hints_of(kind)
     names = field_names(kind)

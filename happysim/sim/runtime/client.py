@@ -11,7 +11,7 @@ from happysim.model.choice import Kind
 from happysim.model.message import freeze_message
 from happysim.model.script import LiveScript, Operation, Post, Request, Response, Sleep, TimedOut
 from happysim.sim.runtime.event_queue import EventQueue, LivelockDetector
-from happysim.sim.runtime.node import CutShort, Observer
+from happysim.sim.runtime.node import Observer, StepDetails
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.values import stable
 from happysim.step.local_step import ScriptState, raised_by
@@ -38,7 +38,7 @@ class LiveClient:
         self.observe: Observer | None = None
         self.raised: Any = None
         # The current step. It stays set if an error interrupts the step.
-        self.cut_short: CutShort | None = None
+        self.aborted_step: StepDetails | None = None
         self.waiting = False
         self._steps, self._look_at, self._livelock_detector = 0, 1, LivelockDetector()
         self.script = LiveScript(process.script)
@@ -46,7 +46,7 @@ class LiveClient:
     def start(self) -> None:
         """Run the script up to its first request."""
         self.script.start()
-        self._follow()
+        self._schedule_request()
 
     def resume_as(self, state: ScriptState) -> None:
         """Restore `state`, from an initial world that is in mid-run."""
@@ -57,9 +57,9 @@ class LiveClient:
         if self.waiting:
             self._set_timeout()
         else:
-            self._follow()
+            self._schedule_request()
 
-    def _follow(self) -> None:
+    def _schedule_request(self) -> None:
         """Schedule the script's next request, or the end of its sleep."""
         request, now = self.script.request, self.event_queue.now
         if isinstance(request, Sleep):
@@ -69,7 +69,7 @@ class LiveClient:
         elif request is not None:
             self.event_queue.at(now, self.ask)
 
-    def _go_on(self, value: Any) -> bool:
+    def _resume_script(self, value: Any) -> bool:
         """Resume the script with `value`. Return False if it raises."""
         self._steps += 1
         if self._steps == self._look_at:
@@ -85,7 +85,7 @@ class LiveClient:
             return False
         for each in self.script.posted:
             self._send(each, None)
-        self._follow()
+        self._schedule_request()
         return True
 
     def _send(self, request: Request | Post, operation: Operation | None) -> Any:
@@ -108,13 +108,13 @@ class LiveClient:
             operation = Operation(self.name, self.script.number)
         message = self._send(request, operation)
         if operation is None:
-            self.cut_short = Kind.INVOKE, request.to, message, None
-            self._go_on(None)
+            self.aborted_step = Kind.INVOKE, request.to, message, None
+            self._resume_script(None)
         else:
             self.waiting = True
             self.record("invoke", self.name, message)
             self._set_timeout()
-        self.cut_short = None
+        self.aborted_step = None
         if self.observe is not None:
             self.observe(Kind.INVOKE, self, request.to, message, operation)
 
@@ -134,18 +134,18 @@ class LiveClient:
         if not self.awaits(number):
             return
         self.waiting = False
-        self.cut_short = Kind.FIRE, "", "timeout", None
-        if self._go_on(TimedOut()):
+        self.aborted_step = Kind.FIRE, "", "timeout", None
+        if self._resume_script(TimedOut()):
             self.record("abandon", self.name, None)
-        self.cut_short = None
+        self.aborted_step = None
         if self.observe is not None:
             self.observe(Kind.FIRE, self, "", "timeout", None)
 
     def wake(self, *_: Any) -> None:
         """Resume the script after a sleep."""
-        self.cut_short = Kind.FIRE, "", "sleep", None
-        self._go_on(None)
-        self.cut_short = None
+        self.aborted_step = Kind.FIRE, "", "sleep", None
+        self._resume_script(None)
+        self.aborted_step = None
         if self.observe is not None:
             self.observe(Kind.FIRE, self, "", "sleep", None)
 
@@ -159,9 +159,9 @@ class LiveClient:
         client: LiveClient = route.target
         if client.awaits(message.number):
             client.waiting = False
-            client.cut_short = Kind.DELIVER, route.source, message, operation
-            if client._go_on(message.value):
+            client.aborted_step = Kind.DELIVER, route.source, message, operation
+            if client._resume_script(message.value):
                 client.record("complete", client.name, message.value)
-            client.cut_short = None
+            client.aborted_step = None
         if client.observe is not None:
             client.observe(Kind.DELIVER, client, route.source, message, operation)

@@ -13,12 +13,12 @@ class ClientHistory:
 
     def __init__(self, history: History) -> None:
         self._history = self._before = history
-        self._news: deque[tuple[str, str, Any]] = deque()
+        self._unapplied: deque[tuple[str, str, Any]] = deque()
         self.version = self._version_before = 0
 
     def add(self, what: str, client: str, value: Any) -> None:
         """Record that `client` invokes, completes or abandons a call."""
-        self._news.append((what, client, value))
+        self._unapplied.append((what, client, value))
         self.version += 1
 
     def end_step(self) -> None:
@@ -27,7 +27,7 @@ class ClientHistory:
 
     def before_step(self) -> History:
         """Return the history before the latest step."""
-        if self.version - len(self._news) <= self._version_before:
+        if self.version - len(self._unapplied) <= self._version_before:
             self._before = self._up_to(self._version_before)
         return self._before
 
@@ -38,8 +38,8 @@ class ClientHistory:
 
     def _up_to(self, version: int) -> History:
         history = self._history
-        for _ in range(version - self.version + len(self._news)):
-            what, client, value = self._news.popleft()
+        for _ in range(version - self.version + len(self._unapplied)):
+            what, client, value = self._unapplied.popleft()
             if what == "invoke":
                 history = history.invoke(client, value)
             elif what == "complete":

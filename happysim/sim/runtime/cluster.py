@@ -51,8 +51,8 @@ class Cluster:
         log: Log | None = None,
     ) -> None:
         tables = world.tables
-        self.first_world, self.event_queue = world, event_queue
-        self._seed, self._remade, self._log = seed, link, log
+        self.initial_world, self.event_queue = world, event_queue
+        self._seed, self._transform_link, self._log = seed, link, log
         self.network, self.delivery = tables.topology, tables.network.kind
         self._is_fresh = tables.first == world.numbers
         # A fresh world's nodes are started again here, which records their history again.
@@ -82,8 +82,8 @@ class Cluster:
 
     def _route(self, source: str, to: str) -> Route:
         link = self.network.link(source, to)
-        if link is not None and self._remade is not None and source != to:
-            link = self._remade(link)
+        if link is not None and self._transform_link is not None and source != to:
+            link = self._transform_link(link)
         handlers = self._sites[to].receivers[to]
         route = self.route_class(
             self.event_queue,
@@ -111,23 +111,23 @@ class Cluster:
                 if not self._is_new(live):
                     live.start()
             return
-        for source, target, frozen, operation in self.first_world.waiting():
+        for source, target, frozen, operation in self.initial_world.waiting():
             self._routes[source][target].send(thaw(frozen), operation, 0)
 
-    def first_state(self, live: Process) -> Any:
+    def initial_state(self, live: Process) -> Any:
         """Return the local state of `live` in the initial world."""
-        world = self.first_world
+        world = self.initial_world
         return world.tables.states[live.slot].values[world.state_number(live.slot)]
 
     def _is_new(self, live: Process) -> bool:
         """Return whether `live` is unstarted in the initial world, so that its start is a step."""
-        return getattr(self.first_state(live), "status", "") == NEW
+        return getattr(self.initial_state(live), "status", "") == NEW
 
     def _plan_start(self, live: Process) -> None:
         self.event_queue.at(0, _start, live)
 
     def _resume(self, live: Process) -> None:
-        state = self.first_state(live)
+        state = self.initial_state(live)
         live.resume_as(state)
         if isinstance(live, LiveNode):
             if state.status == NEW:

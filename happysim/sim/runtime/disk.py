@@ -121,13 +121,13 @@ class LiveDisk:
     # -- handler operations ----------------------------------------------------------------------
 
     def slow(self, seconds: float | tuple[float, float]) -> tuple[int, int]:
-        """Add `seconds` to each sync. Return the delay, which `quicken` removes again."""
+        """Add `seconds` to each sync. Return the delay, which `remove_delay` removes again."""
         low, high = seconds if isinstance(seconds, tuple) else (seconds, seconds)
         delay = ns_of(low), ns_of(high)
         self.delays.append(delay)
         return delay
 
-    def quicken(self, delay: tuple[int, int]) -> None:
+    def remove_delay(self, delay: tuple[int, int]) -> None:
         """Remove a `delay` that `slow` has added."""
         self.delays.remove(delay)
 

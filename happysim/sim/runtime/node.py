@@ -37,11 +37,11 @@ from happysim.step.process import NodeProcess, unknown_message
 
 # Called after each step with its kind, process, sender, message or name, and operation.
 Observer = Callable[[Kind, Any, str, Any, Operation | None], None]
-# The same details, without the process, for a step that was interrupted.
-CutShort = tuple[Kind, str, Any, Operation | None]
+# The same details of a step, without the process.
+StepDetails = tuple[Kind, str, Any, Operation | None]
 # Called after a handler, before its effects are applied. Returns True if it has crashed the node
 # inside that handler.
-Interrupt = Callable[["LiveNode", CutShort], bool]
+Interrupt = Callable[["LiveNode", StepDetails], bool]
 # Called before a delivery. Returns False if the node does not handle the message now.
 Gate = Callable[[Route, Any, Operation | None, int], bool]
 # Cached, because looking up an enum member takes longer than a typical send.
@@ -57,14 +57,13 @@ class LiveNode:
         "_fields_with_sets",
         "_livelock_detector",
         "_stable_fields",
+        "aborted_step",
         "actions",
         "borrows_disk",
         "calls",
         "crashing",
-        "cut_short",
         "event_queue",
         "fail",
-        "first_process",
         "gate",
         "guards",
         "handlers",
@@ -78,6 +77,7 @@ class LiveNode:
         "name",
         "node",
         "observe",
+        "original_process",
         "process",
         "raised",
         "slot",
@@ -103,12 +103,12 @@ class LiveNode:
         self.timers.on_timer_event = self.on_timer_event
         self._fields_with_sets = fields_with_sets
         # The process of its original class, which lists the possible upgrades.
-        self.first_process = process
+        self.original_process = process
         self.status, self.version = NEW, 0
-        self.gate: Gate | None = self._is_down
+        self.gate: Gate | None = self._drop_while_down
         self.observe: Observer | None = None
         self.raised: Any = None
-        self.cut_short: CutShort | None = None
+        self.aborted_step: StepDetails | None = None
         # Called to crash this node after an uncaught `DiskFull`.
         self.fail: Callable[[str], None] | None = None
         self.interrupt: Interrupt | None = None
@@ -131,9 +131,9 @@ class LiveNode:
         self.life = 0
         # The holds of the faults that keep it down or paused. A restart or resume clears them.
         self.holds: list[Any] = []
-        self._become(process, process.made_with)
+        self._instantiate(process, process.made_with)
 
-    def _become(self, process: NodeProcess, fields: tuple[Frozen, ...]) -> None:
+    def _instantiate(self, process: NodeProcess, fields: tuple[Frozen, ...]) -> None:
         """Replace the node object by an instance of the class of `process`, with `fields`."""
         self.process = process
         self.kind = kind = process.kind
@@ -165,7 +165,9 @@ class LiveNode:
 
     # -- steps -----------------------------------------------------------------------------------
 
-    def _is_down(self, route: Route, message: Any, operation: Operation | None, epoch: int) -> bool:
+    def _drop_while_down(
+        self, route: Route, message: Any, operation: Operation | None, epoch: int
+    ) -> bool:
         """Drop a message. This is the `gate` while the node is down."""
         route.traffic.missed += 1
         if route.ordered and route.log is not None:
@@ -196,23 +198,23 @@ class LiveNode:
             if host.was_used:
                 host.forget()
             try:
-                said = handler(host, source, message)
+                result = handler(host, source, message)
             except (Exception, SystemExit) as error:
-                live._raise(error, live.kind.happysim_handlers.receives.get(kind, ""))
-                said = None
+                live._handle_exception(error, live.kind.happysim_handlers.receives.get(kind, ""))
+                result = None
             host.is_open = False
             live.calls = calls = live.calls + 1
-            if said is not None or calls == live._audit_at:
-                live._audit(said)
+            if result is not None or calls == live._audit_at:
+                live._audit(result)
             fields = live._stable_fields
             if fields is not None:
                 stabilise = fields.stabilise
                 stabilise()
         except ProtocolError:
-            live.cut_short = _DELIVER, route.source, message, operation
+            live.aborted_step = _DELIVER, route.source, message, operation
             raise
         if live.guards or host.is_slow or live.observe is not None:
-            live._follow(_DELIVER, source, message, operation)
+            live._finish_step(_DELIVER, source, message, operation)
 
     def _handler_of_unknown(self, message: type) -> Callable[[Any, str, Any], Any]:
         """Find the handler for a `message` class that is not in `handlers`.
@@ -234,24 +236,24 @@ class LiveNode:
             host.forget()
         try:
             try:
-                said = call(host)
+                result = call(host)
             except (Exception, SystemExit) as error:
-                self._raise(error, call.__name__)
-                said = None
+                self._handle_exception(error, call.__name__)
+                result = None
             # As in `receive`.
             host.is_open = False
             self.calls = calls = self.calls + 1
-            if said is not None or calls == self._audit_at:
-                self._audit(said)
+            if result is not None or calls == self._audit_at:
+                self._audit(result)
             fields = self._stable_fields
             if fields is not None:
                 stabilise = fields.stabilise
                 stabilise()
         except ProtocolError:
-            self.cut_short = kind, "", what, None
+            self.aborted_step = kind, "", what, None
             raise
         if self.guards or host.is_slow or self.observe is not None:
-            self._follow(kind, "", what, None)
+            self._finish_step(kind, "", what, None)
 
     def on_timer_event(self, name: str, entry: int, _: None) -> None:
         """Process the event queue's `entry` for timer `name`, and fire it if it is due."""
@@ -282,7 +284,7 @@ class LiveNode:
 
         return call
 
-    def _follow(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
+    def _finish_step(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
         """Finish a step: release its effects, plan actions, charge its time and report it."""
         held = self.host.held
         if held is not None:
@@ -299,7 +301,7 @@ class LiveNode:
                 self.host.forget()
                 raise
         if self.host.is_slow:
-            self._take_time()
+            self._stay_busy()
         if self.observe is not None:
             self.observe(kind, self, source, what, operation)
 
@@ -315,7 +317,7 @@ class LiveNode:
         except DeterminismError:
             raise
         except (Exception, SystemExit) as error:
-            self.cut_short = Kind.ACT, "", action.name, None
+            self.aborted_step = Kind.ACT, "", action.name, None
             where = self.kind.happysim_where(action.name, self.name)
             raise GuardError.of(where, action, error) from error
 
@@ -355,7 +357,7 @@ class LiveNode:
             self.host.is_open = False
             if fields is None or effects != self.host.effects_so_far():
                 raise chose_too_late(self.kind.happysim_where(call.__name__, self.name)) from None
-            self.cut_short = None
+            self.aborted_step = None
             if fields != freeze_attributes(self.values, self.kind.happysim_fields):
                 self.set_fields(fields)
             if not (self.host.picks and self.has_outcome(step)):
@@ -373,7 +375,7 @@ class LiveNode:
         except HappysimError:
             return True  # It needs a clock, say. Taking the step reports any real error.
 
-    def _raise(self, error: BaseException, name: str) -> None:
+    def _handle_exception(self, error: BaseException, name: str) -> None:
         if isinstance(error, DiskFull) and self.host.disk is not None and not self.borrows_disk:
             # A crash follows at once; until then nothing else happens here.
             self.host.disk.undo()
@@ -390,15 +392,15 @@ class LiveNode:
         """A description of the node's livelock, or "" if time is advancing."""
         return self._livelock_detector.text(self.name, self.calls, self.event_queue.now)
 
-    def _audit(self, said: Any) -> None:
-        """Validate the node's fields, and `said`, its handler's return value.
+    def _audit(self, result: Any) -> None:
+        """Validate the node's fields, and `result`, its handler's return value.
 
         A search does this at every step. It is slow, so here it follows calls 1, 2, 4, 8 and so on.
         """
         where = f"{self.kind.__name__} {self.name}, after {self.calls} handler calls"
-        if said is not None:
+        if result is not None:
             raise ProtocolError(
-                f"{where}: a handler returned a {type(said).__name__}; it returns nothing "
+                f"{where}: a handler returned a {type(result).__name__}; it returns nothing "
                 "(it must not be a generator or a coroutine either)"
             )
         self._audit_at *= 2
@@ -425,7 +427,7 @@ class LiveNode:
             self.upgrade(state.version)
         self.set_fields(state.fields)
         self.status = state.status
-        self.gate = None if state.status == UP else self._is_down
+        self.gate = None if state.status == UP else self._drop_while_down
         if state.status == FAILING:
             self._await_crash()
 
@@ -437,7 +439,7 @@ class LiveNode:
     def crash(self) -> None:
         """Crash the node, which loses its timers and all fields except durable and ghost ones."""
         self.status = DOWN
-        self.gate = self._is_down
+        self.gate = self._drop_while_down
         self.timers.clear()
         self.actions.clear()
         self.waiting.clear()
@@ -456,14 +458,14 @@ class LiveNode:
     @property
     def upgrades_left(self) -> tuple[NodeProcess, ...]:
         """The processes of the classes that the node can still be upgraded to."""
-        return self.first_process.upgrades[self.version :]
+        return self.original_process.upgrades[self.version :]
 
     def upgrade(self, number: int) -> None:
         """Change the class of the crashed node to its upgrade `number`."""
         state = NodeState(DOWN, self.fields(), version=self.version)
-        after = self.first_process.upgraded(state, number)
+        after = self.original_process.upgraded(state, number)
         self.version = number
-        self._become(self.first_process.upgrades[number - 1], after.fields)
+        self._instantiate(self.original_process.upgrades[number - 1], after.fields)
         self.host.serve(self.process)
         if self.host.disk is not None:
             self.host.disk.serve(self.process, self.values, after)
@@ -491,7 +493,7 @@ class LiveNode:
     def pause(self) -> None:
         """Pause the node: messages and timers wait."""
         self.is_paused = True
-        self.gate = self._wait
+        self.gate = self._queue_while_blocked
 
     def resume(self) -> None:
         """Resume the node, and handle the waiting messages and timers in order."""
@@ -502,29 +504,31 @@ class LiveNode:
     def _await_crash(self) -> None:
         """Schedule a crash now. Volatile fields are half updated, and must not be checked."""
         self.status = FAILING
-        self.gate = self._wait
+        self.gate = self._queue_while_blocked
         self.event_queue.at(self.event_queue.now, self._fail, self.life)
 
     def _fail(self, life: int, *_: Any) -> None:
         if life == self.life and self.fail is not None:
             self.fail(self.name)
 
-    def _take_time(self) -> None:
+    def _stay_busy(self) -> None:
         """Keep the node busy for as long as the handler that has just run takes."""
         if self.host.disk is not None and self.raised is None:
             self.host.disk.written()
         busy = self.host.spent + self.host.lag
         if busy and self.status == UP:
             self.is_busy = True
-            self.gate = self._wait
-            self.event_queue.at(self.event_queue.now + busy, self._is_done, self.life)
+            self.gate = self._queue_while_blocked
+            self.event_queue.at(self.event_queue.now + busy, self._finish_handler, self.life)
 
-    def _is_done(self, life: int, *_: Any) -> None:
+    def _finish_handler(self, life: int, *_: Any) -> None:
         if life == self.life:
             self.is_busy = False
             self._drain_waiting()
 
-    def _wait(self, route: Route, message: Any, operation: Operation | None, epoch: int) -> bool:
+    def _queue_while_blocked(
+        self, route: Route, message: Any, operation: Operation | None, epoch: int
+    ) -> bool:
         """Queue a message. This is the `gate` while the node is paused or busy."""
         self.waiting.append((route.arrive, message, operation, epoch))
         return False

@@ -73,7 +73,9 @@ class FieldsWithSets:
             hints = hints_of(kind)
             fields = kind.happysim_fields  # type: ignore[attr-defined]
             risky = [name for name in fields if promise_of(hints.get(name, Any)) >= STABLE]
-            found = self._fields[kind] = {name: _make_of(hints.get(name, Any)) for name in risky}
+            found = self._fields[kind] = {
+                name: _stabiliser_factory(hints.get(name, Any)) for name in risky
+            }
         return StableFields(found, values, self._native) if found else None
 
 
@@ -102,7 +104,7 @@ class StableFields:
     def sort(self) -> None:
         """Generate `stabilise` for the current values of the fields, and run it."""
         fields = self._fields
-        write = _written(tuple((each.name, each.sort, each.log_name) for each in fields))
+        write = _compile_factory(tuple((each.name, each.sort, each.log_name) for each in fields))
         self.stabilise = write(fields, self._values)
         self.stabilise()
 
@@ -124,7 +126,7 @@ Write = Callable[[Sequence[Any], dict[str, Any]], Callable[[], None]]
 
 
 @cache
-def _written(fields: tuple[tuple[str, int, str], ...]) -> Write:
+def _compile_factory(fields: tuple[tuple[str, int, str], ...]) -> Write:
     """Compile the factory of `stabilise` for `fields`, given as `(name, case, log name)`."""
     made: dict[str, Any] = {}
     exec(compile(_source(fields), "<stable fields>", "exec"), made)
@@ -133,7 +135,7 @@ def _written(fields: tuple[tuple[str, int, str], ...]) -> Write:
 
 
 def _source(fields: Sequence[tuple[str, int, str]]) -> str:
-    """Return the code for `_written`. For a set `few`, and a `journal` with a log `items`:
+    """Return the code for `_compile_factory`. For a set `few`, and a `journal` with a log `items`:
 
     def write(fields, values):
         held_0, shown_0, held_1, shown_1, size_1, last_1 = ...
@@ -252,18 +254,18 @@ class _Field:
         return value
 
 
-def _make_of(hint: Any) -> Make:
+def _stabiliser_factory(hint: Any) -> Make:
     """Return a factory of per-node functions that replace the sets in a value of type `hint`."""
     if is_log(hint):
         return lambda: _Tail().stabilise
     if is_record(hint):
-        return _make_of_record(hint)
+        return _dataclass_stabiliser_factory(hint)
     if get_origin(hint) is dict:
         return lambda: _Dict().stabilise
     return lambda: stable
 
 
-def _make_of_record(kind: type) -> Make:
+def _dataclass_stabiliser_factory(kind: type) -> Make:
     """Return a factory of functions that replace the sets in the mutable dataclass `kind`."""
     hints = hints_of(kind)
     found = {name: hints.get(name, Any) for name in field_names(kind)}
@@ -272,7 +274,7 @@ def _make_of_record(kind: type) -> Make:
         ((name, hint),) = risky.items()
         if is_log(hint):
             return lambda: _LogRecord(kind, name).stabilise
-    makes = {name: _make_of(hint) for name, hint in risky.items()}
+    makes = {name: _stabiliser_factory(hint) for name, hint in risky.items()}
 
     def made() -> Stabilise:
         passes = [(name, make()) for name, make in makes.items()]

@@ -241,7 +241,7 @@ def is_set_free(value: Any) -> bool:
         return True
     known = _SET_FREE.get(kind)
     if known is None:
-        known = _SET_FREE[kind] = _make_look(kind)
+        known = _SET_FREE[kind] = _make_set_free_test(kind)
     return known(value)
 
 
@@ -264,7 +264,7 @@ def looked_at(kind: type) -> list[str] | None:
     return [name for name in field_names(kind) if not _promises_atoms(hints.get(name, Any))]
 
 
-def _make_look(kind: type) -> Callable[[Any], bool]:
+def _make_set_free_test(kind: type) -> Callable[[Any], bool]:
     """Return the implementation of `is_set_free` for instances of `kind`."""
     names = looked_at(kind)
     if names is None:

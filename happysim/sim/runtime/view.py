@@ -177,7 +177,7 @@ class LiveWorld(NodesByName):
                     return member
             raise ScenarioError(self._unknown(name))
         values = self._instead.get(live.slot, live.values)
-        if not live.first_process.upgrades:
+        if not live.original_process.upgrades:
             view = self._views[name] = _view(self, live, values)
             return view
         # An upgrade replaces the node's dict of values.
@@ -191,7 +191,7 @@ class LiveWorld(NodesByName):
     @property
     def node_classes(self) -> dict[str, tuple[type[Node], ...]]:
         """For the engine: the classes that each node can run, including upgrades, by its name."""
-        return self._cluster.first_world.node_classes
+        return self._cluster.initial_world.node_classes
 
     def frozen_past(self, past: Past[Any], name: str) -> Frozen:
         """For the engine: return the frozen value of the history variable `past` at node `name`."""
@@ -218,7 +218,7 @@ class LiveWorld(NodesByName):
             [
                 view
                 for live in self._cluster.nodes
-                if (live.first_process.upgrades or issubclass(live.kind, kind))
+                if (live.original_process.upgrades or issubclass(live.kind, kind))
                 and isinstance(view := self[live.name], kind)
             ]
         )

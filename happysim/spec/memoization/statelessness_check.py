@@ -28,22 +28,22 @@ class StatelessnessCheck:
     def __init__(self, name: str, judge: Callable[..., str | None]) -> None:
         self.name, self.judge, self.ended = name, judge, EndedLog(name)
         self._count = 0
-        self._kept: list[tuple[Sequence[World], bool]] = []
+        self._recorded: list[tuple[Sequence[World], bool]] = []
 
     def note(self, worlds: Sequence[World], passed: bool) -> None:
         """Record calls 1, 2, 4, 8 and so on, and each time repeat the ones recorded before."""
         self._count += 1
         if self._count & (self._count - 1) == 0:
             self.ask()
-            self._kept.append((worlds, passed))
+            self._recorded.append((worlds, passed))
 
     def ask_at_end(self) -> None:
         """Repeat all recorded calls, the first several times, to catch a call counter."""
-        self.ask(*self._kept[:1] * _TIMES)
+        self.ask(*self._recorded[:1] * _TIMES)
 
     def ask(self, *more: tuple[Sequence[World], bool]) -> None:
         """Repeat the recorded calls and `more`. Raises `PropertyError` if a result differs."""
-        for worlds, had_passed in (*self._kept, *more):
+        for worlds, had_passed in (*self._recorded, *more):
             watched = [world.watched([]) for world in worlds]
             passed = self.judge(*watched) is None
             for world in watched:
