@@ -24,7 +24,7 @@ from benchmarks.naive.state import (
     copied,
 )
 from happysim.errors import DiskFull
-from happysim.model.host import Chance
+from happysim.model.host_random import HostRandom
 from happysim.model.node import Node
 from happysim.model.script import Operation, Post, Request, Response, Script, Sleep, TimedOut
 from happysim.worlds.client_history.history import History
@@ -108,8 +108,8 @@ class NaiveHost:
         return kept[self._picks[len(self.widths) - 1]]
 
     @property
-    def random(self) -> Chance:
-        return Chance(self)  # type: ignore[arg-type]
+    def random(self) -> HostRandom:
+        return HostRandom(self)  # type: ignore[arg-type]
 
 
 def clone(node: Node) -> Node:

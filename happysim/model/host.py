@@ -7,7 +7,7 @@ supplies nondeterministic choices. The engine turns them into a step after the h
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterable, MutableSequence, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar, overload
 
 from happysim.content.describe import describe
@@ -15,6 +15,7 @@ from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.stable_set import in_order
 from happysim.errors import DiskFull, NoClock, NothingToChoose, ProtocolError
 from happysim.model.disk import DAMAGED, TORN, BadRecord
+from happysim.model.host_random import HostRandom
 from happysim.model.latency import NS_PER_S
 from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Response
@@ -384,14 +385,14 @@ class Host:
         return list(distinct.values()), list(distinct)
 
     @property
-    def random(self) -> Chance:
+    def random(self) -> HostRandom:
         """A source of randomness that is built on `choose`, so a search explores each outcome.
 
         It has `choice`, `randrange`, `randint` and `shuffle`, like the standard `random` module.
         `random()` raises, because a search cannot try every float.
         """
         self._use("random")
-        return Chance(self)
+        return HostRandom(self)
 
     # -- disk ------------------------------------------------------------------------------------
 
@@ -480,40 +481,6 @@ def listed(options: Iterable[_T]) -> list[_T]:
     if isinstance(options, set | frozenset):
         return in_order(options, lambda option: describe(freeze(option)))
     return list(options)
-
-
-class Chance:
-    """Random draws with finitely many outcomes, made through `Host.choose`."""
-
-    __slots__ = ("_host",)
-
-    def __init__(self, host: Host) -> None:
-        self._host = host
-
-    def choice(self, options: Sequence[_T]) -> _T:
-        """Return one of `options`."""
-        return self._host.choose(options)
-
-    def randrange(self, start: int, stop: int | None = None) -> int:
-        """Return an integer in `range(start, stop)`, or in `range(start)` without `stop`."""
-        return self._host.choose(range(start) if stop is None else range(start, stop))
-
-    def randint(self, low: int, high: int) -> int:
-        """Return an integer from `low` to `high`, inclusive."""
-        return self._host.choose(range(low, high + 1))
-
-    def shuffle(self, items: MutableSequence[Any]) -> None:
-        """Shuffle `items` in place."""
-        for last in range(len(items) - 1, 0, -1):
-            other = self.randint(0, last)
-            items[last], items[other] = items[other], items[last]
-
-    def random(self) -> float:
-        """Raise `ProtocolError`, because a search cannot try every float."""
-        raise ProtocolError(
-            f"{self._host._where}, host.random.random(): a search cannot try every float; "
-            "use host.choose([...]) or host.random.randrange(n)"
-        )
 
 
 # An option that is omitted from the text of a choice. If a step gains new outcomes, its original

@@ -125,6 +125,9 @@ class Outcome(NamedTuple):
     progress: Progress | None = None
 
 
+# A run of an action that had nothing to choose from. It is not a step.
+DISABLED = Outcome(None)
+
 # The modules that call handlers. If the call itself fails, the innermost frame is in one of them.
 _RUNNERS = {
     "happysim.step.script_process",

@@ -14,11 +14,9 @@ from typing import Any, NoReturn
 
 from happysim.content.freeze import (
     Frozen,
-    freeze,
     thaw,
     thaw_attributes,
 )
-from happysim.content.snapshots.snapshot import differences
 from happysim.errors import (
     DeterminismError,
     DiskFull,
@@ -42,6 +40,7 @@ from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,
+    DISABLED,
     DOWN,
     FAILING,
     NEW,
@@ -56,15 +55,15 @@ from happysim.step.local_step import (
 )
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
+from happysim.step.nondeterminism import describe_difference
 from happysim.step.program_steps import outcomes_of_programs
 from happysim.step.script_process import ScriptProcess
+from happysim.step.upgrade import migrated_fields, upgrade_defaults
 
 # A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
 _CHECKED_FIRST, CHECKED_EVERY = 8, 61
 # Builds a named tuple from all its items in half the time of its constructor.
 _new = tuple.__new__
-# A run of an action that had nothing to choose from. It is not a step.
-_DISABLED = Outcome(None)
 
 
 @dataclass
@@ -99,23 +98,15 @@ class NodeProcess:
         kinds = [kind for name, kind in self.faults.upgrades if name == self.name]
         plain = replace(self.faults, upgrades=()) if kinds else self.faults
         self.upgrades = tuple(
-            NodeProcess(self.name, kind, self._initial_fields_of(kind), self.site.copy(), plain)
+            NodeProcess(
+                self.name,
+                kind,
+                upgrade_defaults(self.name, self.kind, self.made_with, kind),
+                self.site.copy(),
+                plain,
+            )
             for kind in kinds
         )
-
-    def _initial_fields_of(self, kind: type[Node]) -> tuple[Frozen, ...]:
-        """Return the initial fields for an upgrade to `kind`; volatile ones carry over by name."""
-        try:
-            made = kind(self.name)
-            fresh = freeze_fields(made, self.name, f"{kind.__name__}({self.name!r})")
-        except TypeError as error:
-            raise ProtocolError(
-                f"upgrade of {self.name}: {kind.__name__}({self.name!r}) cannot be created: "
-                f"{error}; give its fields defaults"
-            ) from None
-        mine = dict(zip(self.kind.happysim_fields, self.made_with, strict=True))
-        pairs = zip(kind.happysim_fields, fresh, kind.happysim_durable, strict=True)
-        return tuple(default if keep else mine.get(name, default) for name, default, keep in pairs)
 
     def at(self, state: NodeState) -> NodeProcess:
         """Return the process for the class that the node runs in `state`."""
@@ -239,27 +230,8 @@ class NodeProcess:
         durable fields.
         """
         old, new = self.at(state), self.upgrades[number - 1]
-        pairs = zip(old.kind.happysim_fields, state.fields, strict=True)
-        carried = {name: thaw(value) for name, value in pairs if name in old.disk.names}
-        migrate = getattr(new.kind, "migrate", None)
-        if migrate is None:
-            carried = {name: each for name, each in carried.items() if name in new.disk.names}
-        else:
-            carried = new._refusal("migrate").run(migrate, carried)
-        where = new._where("migrate")
-        unknown = sorted(set(carried) - set(new.disk.names))
-        if unknown:
-            raise ProtocolError(
-                f"{where}: it returned {', '.join(unknown)}; the durable fields of "
-                f"{new.kind.__name__} are {', '.join(new.disk.names) or 'none'}"
-            )
-        ghosts = old.kind.happysim_ghosts & new.kind.happysim_ghosts
-        for name, value in zip(old.kind.happysim_fields, state.fields, strict=True):
-            if name in ghosts:
-                carried[name] = thaw(value)
-        fields = tuple(
-            freeze(carried[name], f"{where}: {name}") if name in carried else made
-            for name, made in zip(new.kind.happysim_fields, new.made_with, strict=True)
+        fields = migrated_fields(
+            old.kind, state.fields, new.kind, new.made_with, new._refusal("migrate")
         )
         return new.disk.tracked(NodeState(DOWN, fields, version=number, full=state.full))
 
@@ -289,7 +261,7 @@ class NodeProcess:
                 return [Outcome(state._replace(status=UP))]
         outcome, options, used = self._run_checked(state, event, name, ())
         if not options:
-            return [] if outcome is _DISABLED else [outcome]
+            return [] if outcome is DISABLED else [outcome]
         outcomes = [(used, outcome)]
         pending = _other_picks(0, options, used)
         while pending:
@@ -298,7 +270,7 @@ class NodeProcess:
             outcomes.append((used, outcome))
             pending += _other_picks(len(picks), options, used)
         outcomes.sort(key=lambda entry: entry[0])
-        return [outcome for _, outcome in outcomes if outcome is not _DISABLED]
+        return [outcome for _, outcome in outcomes if outcome is not DISABLED]
 
     def _after_fault(self, state: NodeState, event: Event) -> Outcome:
         """Return the outcome of `event`, which crashes the node, or fills or frees its disk."""
@@ -336,8 +308,10 @@ class NodeProcess:
         if self._should_rerun(name) and not is_program(self.kind):
             again = run_shifted(partial(self._run_once, state, event, name, picks))
             if again[0] != made[0]:
-                raise DeterminismError(self._difference(name, made[0], again[0]))
-        if event.kind == "act" and made[0] is not _DISABLED:
+                raise DeterminismError(
+                    describe_difference(self._where(name), self.kind, made[0], again[0])
+                )
+        if event.kind == "act" and made[0] is not DISABLED:
             self._taken.add(name)
         return made
 
@@ -425,26 +399,6 @@ class NodeProcess:
         fields = self._freeze(node, self.name, host._where, before)
         return _new(Sync, (fields, len(host._sends), len(host._events), len(host._forged)))
 
-    def _difference(self, name: str, first: Outcome, second: Outcome) -> str:
-        where = f"{self._where(name)} is not deterministic"
-        if first is _DISABLED or second is _DISABLED:
-            return f"{where}: it was enabled in only one of two identical runs; {ADVICE}"
-        if first.raised or second.raised:
-            raised = first.raised or second.raised
-            return f"{where}: {raised} in only one of two identical runs; {ADVICE}"
-        for field, one, two in zip(
-            self.kind.happysim_fields, first.state.fields, second.state.fields, strict=True
-        ):
-            if one != two:
-                path, was, now = differences(field, one, two)[0]
-                shown = f"{was:.60} and {now:.60}"
-                return f"{where}: field `{path}` became {shown} in two identical runs; {ADVICE}"
-        timers = (first.state, first.delays) != (second.state, second.delays)
-        part = "its timers" if timers else "the messages it sent"
-        if first._replace(progress=None) == second._replace(progress=None):
-            part = "the data it synced"
-        return f"{where}: {part} differed in two identical runs; {ADVICE}"
-
 
 def _disabled(
     host: Host, kind: str, error: HappysimError
@@ -452,7 +406,7 @@ def _disabled(
     """Return a disabled run if `error` is an action's `NothingToChoose`; else raise `error`."""
     if kind != "act" or not isinstance(error, NothingToChoose):
         raise error
-    return _DISABLED, host._options, tuple(host._picks)
+    return DISABLED, host._options, tuple(host._picks)
 
 
 def _in_order(delays: dict[str, tuple[float, float]]) -> tuple[tuple[str, float, float], ...]:

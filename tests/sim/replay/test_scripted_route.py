@@ -49,9 +49,9 @@ def coming(found: ScriptedRoute) -> list[int]:
 
 
 def test_a_scripted_route_has_no_fast_path() -> None:
-    sandbox: Any = (EventQueue(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
-    assert Route(*sandbox, ordered=False).fast_path is not None
-    assert ScriptedRoute(*sandbox, ordered=False).fast_path is None
+    args: Any = (EventQueue(), "a", Receiver(), None, Link(constant(1.0)), lambda: 0.0)
+    assert Route(*args, ordered=False).fast_path is not None
+    assert ScriptedRoute(*args, ordered=False).fast_path is None
 
 
 @pytest.mark.parametrize(("ordered", "first"), [(False, [1, 2, 1]), (True, [1])])

@@ -1,0 +1,129 @@
+"""Field declarations of a node: `durable`, `ghost` and `optional` fields, and mutable defaults."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+from collections.abc import Callable
+from dataclasses import field
+from typing import Any, ClassVar, TypeVar, get_origin, overload
+
+from happysim.content.freeze import freeze, thaw
+from happysim.errors import ProtocolError
+
+_T = TypeVar("_T")
+
+
+@overload
+def durable() -> Any: ...
+
+
+@overload
+def durable(default: _T) -> _T: ...
+
+
+@overload
+def durable(*, factory: Callable[[], _T]) -> _T: ...
+
+
+def durable(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
+    """Declare a field of a node that survives a crash: `term: int = durable(0)`.
+
+    A write reaches the disk when the handler returns. If the scenario has
+    `Faults(unsynced_loss=True)`, only `Host.sync` makes it safe.
+
+    With neither argument, the field is a required argument of the node's constructor. Type checkers
+    treat it as optional all the same, so declare it after the other required fields.
+
+    Args:
+        default: The initial value. Each node gets its own copy of a list, dict, set or dataclass.
+        factory: A function without arguments that returns the initial value, called once per node.
+
+    Raises:
+        ProtocolError: If both `default` and `factory` are given.
+    """
+    return _marked_field("durable", default, factory)
+
+
+@overload
+def ghost(default: _T) -> _T: ...
+
+
+@overload
+def ghost(*, factory: Callable[[], _T]) -> _T: ...
+
+
+def ghost(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
+    """Declare a ghost (history) variable, which only properties read: `votes: int = ghost(0)`.
+
+    It survives crashes and upgrades, and is not part of the disk: it needs no sync, and no disk
+    fault touches it. Handlers write it like any field, but must not act on it, because a real node
+    would have lost it. `spawn` does not store it.
+
+    If a node crashes inside a handler, the field keeps the value that it had at the `Host.sync`
+    that the node was about to make, or else at the end of the handler.
+
+    Args:
+        default: The initial value. Each node gets its own copy of a list, dict, set or dataclass.
+        factory: A function without arguments that returns the initial value, called once per node.
+
+    Raises:
+        ProtocolError: Unless exactly one of `default` and `factory` is given.
+    """
+    if default is dataclasses.MISSING and factory is dataclasses.MISSING:
+        raise ProtocolError("ghost() needs an initial value, as in `votes: int = ghost(0)`")
+    return _marked_field("ghost", default, factory)
+
+
+def _marked_field(mark: str, default: Any, factory: Any) -> Any:
+    if default is not dataclasses.MISSING and factory is not dataclasses.MISSING:
+        raise ProtocolError(f"{mark}() takes a default or a factory, not both")
+    if factory is not dataclasses.MISSING:
+        return field(default_factory=factory, metadata={mark: True})
+    if _is_mutable(default):
+        return field(default_factory=_copier(default), metadata={mark: True})
+    return field(default=default, metadata={mark: True})
+
+
+def optional() -> Any:
+    """Declare a keyword-only field that defaults to None, and is not printed while it is None.
+
+    A class can gain such a field without changing the digests in saved traces and checkpoints.
+    """
+    return field(default=None, kw_only=True, metadata={"optional": True})
+
+
+def _is_mutable(default: Any) -> bool:
+    """Return whether a dataclass would reject `default`, as it does a list, a dict or a set."""
+    return type(default).__hash__ is None
+
+
+def _copier(default: Any) -> Callable[[], Any]:
+    frozen = freeze(default, "a field's default")
+    return lambda: thaw(frozen)
+
+
+def copy_mutable_defaults(cls: type) -> None:
+    """Replace each mutable default of `cls` by a factory, so that each node gets its own copy."""
+    inherited = {name for base in cls.__mro__[1:] for name in _declared(base)}
+    for name in sorted(inherited & cls.__dict__.keys() - _declared(cls)):
+        raise ProtocolError(
+            f"{cls.__name__}.{name} is a field of its base class; to override its default, repeat "
+            f"the annotation: `{name}: ... = ...`"
+        )
+    for name in _declared(cls):
+        default = cls.__dict__.get(name)
+        if _is_mutable(default):
+            setattr(cls, name, field(default_factory=_copier(default)))
+
+
+def _declared(cls: type) -> set[str]:
+    """Return the names that `cls` itself annotates, except ClassVars."""
+    annotations = inspect.get_annotations(cls)
+    return {name for name, kind in annotations.items() if not _is_class_var(kind)}
+
+
+def _is_class_var(kind: Any) -> bool:
+    if isinstance(kind, str):
+        return kind.removeprefix("typing.").startswith("ClassVar")
+    return kind is ClassVar or get_origin(kind) is ClassVar

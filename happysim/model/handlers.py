@@ -1,0 +1,180 @@
+"""Handler declarations of a node: the `on` and `action` decorators, and the table they fill."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
+
+from happysim.errors import ProtocolError
+from happysim.model.actions import Action, declare
+from happysim.model.foreign import Foreign
+from happysim.model.host_ping import HostPing
+
+if TYPE_CHECKING:
+    from happysim.model.host import Host
+
+_F = TypeVar("_F", bound=Callable[..., Any])
+_OnMessage = TypeVar("_OnMessage", bound="Callable[[Any, Host, str, Any], object]")
+_OnTimer = TypeVar(
+    "_OnTimer", bound="Callable[[Any, Host], object] | Callable[[Any, Host, Any], object]"
+)
+_Action = TypeVar("_Action", bound="Callable[[Any, Host], object]")
+Guard = Callable[[Any], object]
+
+
+class _On:
+    """Register a method of a node as the handler of a message or a timer.
+
+    - `@on(Message, ...)` handles instances of these `@message` classes. The method is called as
+      `handler(self, host, sender, message)`, where `sender` is the name of the sender.
+    - `@on.timer(name, ...)` runs when one of these timers fires. The method is called as
+      `handler(self, host)`, or as `handler(self, host, data)` if the timer was set with data.
+    - `@on.foreign` handles anything that a node sends and that no other handler accepts, such as a
+      dict or bytes. The method is called as `handler(self, host, sender, copy)`.
+
+    Example::
+
+        class Server(Node):
+            @on(Ping)
+            def ping(self, host: Host, sender: str, ping: Ping) -> None:
+                host.reply(Pong())
+
+    A class has one handler per message class and per timer. A subclass overrides a handler by
+    defining a method of the same name, without a decorator. An exception that escapes from a
+    handler is reported as a violation.
+    """
+
+    def __call__(self, *messages: type) -> Callable[[_OnMessage], _OnMessage]:
+        """Handle these message classes: `handler(self, host, sender, message)`."""
+        for kind in messages:
+            if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
+                shown = getattr(kind, "__name__", repr(kind))
+                raise ProtocolError(
+                    f"@on({shown}): not a message class; decorate the class with @message first"
+                )
+        if not messages:
+            raise ProtocolError("@on() needs a message class; write @on(SomeMessage)")
+        return _marker("message", messages)
+
+    def timer(self, *names: str) -> Callable[[_OnTimer], _OnTimer]:
+        """Handle the timers called `names`: `handler(self, host)`.
+
+        If the timer was set with data, the method is called as `handler(self, host, data)`.
+        """
+        if not names or not all(isinstance(n, str) and n.isprintable() and n for n in names):
+            raise ProtocolError('@on.timer takes names of timers, as in @on.timer("election")')
+        return _marker("timer", names)
+
+    def foreign(self, method: _OnMessage) -> _OnMessage:
+        """Handle any object that no other handler accepts, such as a dict or bytes.
+
+        The method is called as `handler(self, host, sender, copy)`, with a copy of what was sent.
+        """
+        return _marker("message", (Foreign,))(method)
+
+
+on = _On()
+
+
+@overload
+def action(method: _Action, *, when: Guard | None = None) -> _Action: ...
+
+
+@overload
+def action(method: None = None, *, when: Guard | None = None) -> Callable[[_Action], _Action]: ...
+
+
+@overload
+def action(
+    *,
+    over: Iterable[Any] | Callable[[Any], Iterable[Any]],
+    when: Callable[..., object] | None = None,
+) -> Callable[[_F], _F]: ...
+
+
+def action(method: Any = None, *, when: Any = None, over: Any = None) -> Any:
+    """Mark a method of a node as a guarded action, which can run whenever it is enabled.
+
+    An action is a step that a node takes on its own, such as a client's next request. A single node
+    with only actions is a plain transition system, like a TLA+ specification::
+
+        class Pool(Node):
+            jobs: set[int] = {1, 2}
+            busy: dict[str, int | None] = {"a": None, "b": None}
+
+            @action(over=["a", "b"], when=lambda self, worker: self.busy[worker] is None)
+            def take(self, host: Host, worker: str) -> None:
+                self.busy[worker] = job = host.choose(self.jobs)
+                self.jobs.remove(job)
+
+    An action is disabled if it has nothing to choose from, in `over` or in `Host.choose`. Fairness
+    applies to each value of `over` by itself, and never to the options of `Host.choose`.
+
+    Args:
+        method: The method, called as `method(self, host)`, followed by the values of `over`.
+        when: The guard. It receives the node, and the action is enabled if it returns a true value.
+            It may only read the node's fields. With `over`, it may also take the values.
+        over: The values of the action's parameter: a collection, or a function that takes the node
+            and returns one. Each is a step of its own, such as `act pool take('a')`, and the method
+            gets a copy of it. If the method has several parameters, each value is a tuple of them.
+    """
+
+    def mark(function: _F) -> _F:
+        declared = declare(getattr(function, "__name__", ""), function, when, over)
+        return _marker("action", (declared,))(function)
+
+    return mark if method is None else mark(method)
+
+
+def _marker(kind: str, what: tuple[Any, ...]) -> Callable[[_F], _F]:
+    def mark(method: _F) -> _F:
+        handles = [*getattr(method, "_happysim_handles", ()), (kind, what)]
+        method._happysim_handles = handles  # type: ignore[attr-defined]
+        return method
+
+    return mark
+
+
+@dataclass(frozen=True)
+class Handlers:
+    """A class's handlers, stored as method names so that a subclass can override them."""
+
+    messages: dict[type, str]
+    timers: dict[str, str]
+    actions: dict[str, Action]
+    # A program takes messages as a node does, and calls as a script does.
+    is_program: ClassVar[bool] = False
+    # An external node accepts messages and sets timers that are not declared here.
+    is_open: ClassVar[bool] = False
+
+    @property
+    def receives(self) -> dict[type, str]:
+        """The handler of each message class that the node accepts, including `HostPing`."""
+        return {**self.messages, HostPing: "_answer_host_ping"}
+
+
+def handlers_of(cls: type) -> Handlers:
+    """Collect the decorated methods of the node class `cls` and of its bases."""
+    found = Handlers({}, {}, {})
+    for base in reversed(cls.__mro__):
+        for name, method in base.__dict__.items():
+            for kind, what in getattr(method, "_happysim_handles", ()):
+                _register(found, cls, name, kind, what)
+    return found
+
+
+def _register(found: Handlers, cls: type, name: str, kind: str, what: tuple[Any, ...]) -> None:
+    if kind == "action":
+        found.actions[name] = what[0].named(name)
+        return
+    table: dict[Any, str] = found.messages if kind == "message" else found.timers
+    for key in what:
+        other = table.get(key, name)
+        if other != name and other in cls.__dict__ and name in cls.__dict__:
+            shown = key if isinstance(key, str) else key.__name__
+            raise ProtocolError(
+                f"{cls.__name__}: both {other} and {name} handle {shown}; keep one of them"
+            )
+        table[key] = name

@@ -1,0 +1,33 @@
+"""Explains how the outcomes of two identical runs of a nondeterministic handler differ."""
+
+from __future__ import annotations
+
+from happysim.content.snapshots.snapshot import differences
+from happysim.model.node import Node
+from happysim.step.local_step import (
+    ADVICE,
+    DISABLED,
+    Outcome,
+)
+
+
+def describe_difference(handler: str, kind: type[Node], first: Outcome, second: Outcome) -> str:
+    """Return the error message for two identical runs of `handler` with different outcomes."""
+    where = f"{handler} is not deterministic"
+    if first is DISABLED or second is DISABLED:
+        return f"{where}: it was enabled in only one of two identical runs; {ADVICE}"
+    if first.raised or second.raised:
+        raised = first.raised or second.raised
+        return f"{where}: {raised} in only one of two identical runs; {ADVICE}"
+    for field, one, two in zip(
+        kind.happysim_fields, first.state.fields, second.state.fields, strict=True
+    ):
+        if one != two:
+            path, was, now = differences(field, one, two)[0]
+            shown = f"{was:.60} and {now:.60}"
+            return f"{where}: field `{path}` became {shown} in two identical runs; {ADVICE}"
+    timers = (first.state, first.delays) != (second.state, second.delays)
+    part = "its timers" if timers else "the messages it sent"
+    if first._replace(progress=None) == second._replace(progress=None):
+        part = "the data it synced"
+    return f"{where}: {part} differed in two identical runs; {ADVICE}"
