@@ -45,8 +45,8 @@ from tests.support.crash_points import (
     Announcer,
     AtomicBank,
     bank,
-    history_changed,
     money_stays,
+    news,
     news_is_on_disk,
 )
 
@@ -74,13 +74,13 @@ def test_a_swarm_finds_a_crash_inside_a_handler_and_its_trace_replays(
 def test_only_crashes_with_a_new_outcome_fall_inside_a_handler() -> None:
     assert crashes_inside(bank()) == {"at sync 1"}
     assert crashes_inside(bank(AtomicBank)) == set()
-    assert crashes_inside(history_changed(Announcer)) == set()
+    assert crashes_inside(news(Announcer)) == set()
 
 
 def test_a_broadcast_is_partial_if_the_world_allows_it() -> None:
     left_out = {f"at return without send {each}" for each in ("1", "2", "1, 2")}
     fault = randomly(Crash("s"), every=2.0, lasting=0.2)
-    assert crashes_inside(history_changed(Announcer, partial_sends=1), fault) == left_out
+    assert crashes_inside(news(Announcer, partial_sends=1), fault) == left_out
 
 
 def test_a_crash_at_a_given_time_does_not_come_early() -> None:
@@ -96,7 +96,7 @@ def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: 
     for seed in range(20):
         one, other = (
             Simulation(
-                history_changed(Announcer, network),
+                news(Announcer, network),
                 seed=seed,
                 faults=[randomly(crash(), every=0.5, lasting=0.1)],
                 trace=True,
