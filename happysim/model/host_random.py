@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import MutableSequence, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from collections.abc import Iterable, MutableSequence, Sequence
+from typing import Any, Protocol, TypeVar
 
 from happysim.errors import ProtocolError
 
-if TYPE_CHECKING:
-    from happysim.model.host import Host
-
 _T = TypeVar("_T")
+
+
+class _Chooser(Protocol):
+    """The part of `Host` that `HostRandom` uses."""
+
+    _where: str
+
+    def choose(self, options: Iterable[_T]) -> _T: ...
 
 
 class HostRandom:
@@ -18,7 +23,7 @@ class HostRandom:
 
     __slots__ = ("_host",)
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: _Chooser) -> None:
         self._host = host
 
     def choice(self, options: Sequence[_T]) -> _T:
