@@ -14,7 +14,7 @@ from benchmarks.harness.listed_bugs import ListedBug, listed_bugs
 from benchmarks.harness.mutant_runner import Candidate, MutantRunner, alone
 from benchmarks.harness.state import State, Trial, digest, marks_of
 from benchmarks.harness.trial import functions_of, load, swap
-from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
+from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, run_forked
 from happysim.front.commands.mutate.mutants import Mutant, mutants, sample
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -259,7 +259,7 @@ def spin() -> None:
 
 @pytest.mark.slow
 def test_a_trial_that_takes_too_long_ends() -> None:
-    (ended,) = apart(iter([Job("spin", spin, (), 0.1)]), 1)
+    (ended,) = run_forked(iter([Job("spin", spin, (), 0.1)]), 1)
     assert ended.fault == TIME_RAN_OUT
 
 

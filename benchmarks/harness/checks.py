@@ -19,7 +19,7 @@ from typing import Any
 import hypothesis
 import pytest
 
-from happysim.front.commands.mutate.trial import judged
+from happysim.front.commands.mutate.trial import status_of
 from happysim.front.plugin.property_items import PropertyItem
 from happysim.search.check import explore, group_by_scenario
 from happysim.sim.policy import Simulated
@@ -140,7 +140,7 @@ def _search(scenario: Any, properties: Sequence[Property]) -> str:
         )
     except _Broken as broken:
         return str(broken)
-    return judged(properties, report)[1]
+    return status_of(properties, report)[1]
 
 
 def with_checks(root: Path, work: Callable[[Checks], None]) -> None:

@@ -19,7 +19,7 @@ from typing import Any
 from benchmarks.harness.checks import Checks, Outcome, path_of, with_checks
 from benchmarks.harness.state import Measure, State, Trial, digest, marks_of
 from benchmarks.harness.trial import codes_of, functions_of, load, swap
-from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
+from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, run_forked
 from happysim.front.commands.mutate.mutants import Mutant
 from happysim.spec.coverage.branches import tracing
 
@@ -97,7 +97,7 @@ class MutantRunner:
             marks_of(file)  # once, for all children
         gc.freeze()  # a garbage collection in a child would copy every page
         jobs = (Job(name, self._measured, (name,), _CHECK_SECONDS_MAX) for name in names)
-        for ended in apart(jobs, self.processes):
+        for ended in run_forked(jobs, self.processes):
             if ended.fault is not None:
                 raise RuntimeError(f"{ended.job.key} cannot be measured: {ended.fault}")
             self.state.add_measure(ended.result)
@@ -116,7 +116,7 @@ class MutantRunner:
         """Return the CPU seconds of `check` without a mutant. Raise if it fails even then."""
         if check not in self.passed:
             job = Job(check, self.checks.run, (check, _CHECK_SECONDS_MAX), 2 * _CHECK_SECONDS_MAX)
-            (ended,) = apart(iter([job]), 1)
+            (ended,) = run_forked(iter([job]), 1)
             outcome: Outcome = ended.result
             if why := ended.fault or outcome.wrong or outcome.is_cut * TIME_RAN_OUT:
                 raise RuntimeError(f"with nothing changed, {check}: {why}")
@@ -195,7 +195,7 @@ class MutantRunner:
             Job(each, self._attempt, (each, change), each.seconds + _CHECK_SECONDS_MAX)
             for each in candidates
         )
-        for ended in apart(jobs, self.processes):
+        for ended in run_forked(jobs, self.processes):
             candidate = ended.job.key
             if ended.fault is not None:
                 self._tell(candidate, "", f"the trial has no result: {ended.fault}")
@@ -228,7 +228,7 @@ def _import_engine() -> None:
 
 def alone(work: Callable[..., Any], *arguments: Any) -> Any:
     """Return `work(*arguments)` from a child process, so that this one imports nothing for it."""
-    (ended,) = apart(iter([Job(None, work, arguments, _RUN_SECONDS_MAX, quiet=False)]), 1)
+    (ended,) = run_forked(iter([Job(None, work, arguments, _RUN_SECONDS_MAX, quiet=False)]), 1)
     if ended.fault is not None:
         raise RuntimeError(ended.fault)
     return ended.result

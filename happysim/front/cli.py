@@ -109,7 +109,7 @@ def _run(options: argparse.Namespace, document: Document) -> int:
     if not console.is_terminal:
         console = _Console(highlight=False, width=_WIDTH_OF_FILES)
     try:
-        with _ended_as_by_ctrl_c(signal.SIGTERM):
+        with _treated_as_ctrl_c(signal.SIGTERM):
             code: int = options.run(options, console)
     except KeyboardInterrupt:
         print("happysim: interrupted", file=sys.stderr)
@@ -139,7 +139,7 @@ class _Console(PlainConsole):
 
 
 @contextmanager
-def _ended_as_by_ctrl_c(number: signal.Signals) -> Iterator[None]:
+def _treated_as_ctrl_c(number: signal.Signals) -> Iterator[None]:
     """Treat the signal `number` like Ctrl-C, so that the command reports its partial results."""
     is_main = threading.current_thread() is threading.main_thread()
     if not is_main or signal.getsignal(number) != signal.SIG_DFL:
@@ -203,9 +203,9 @@ def parser() -> argparse.ArgumentParser:
 
 
 def _doctor(options: argparse.Namespace, console: Console) -> int:
-    text, well = examination()
+    text, is_complete = examination()
     console.out(text, highlight=False)
-    return ResultStatus.PASSED.value if well else BAD_INPUT
+    return ResultStatus.PASSED.value if is_complete else BAD_INPUT
 
 
 def _list(options: argparse.Namespace, console: Console) -> int:
@@ -233,8 +233,8 @@ def _list_hazards(options: argparse.Namespace, console: Console) -> int:
 
 def _property_line(prop: Property) -> str:
     kind = f"must break: {prop.sort.value}" if prop.must_break else prop.sort.value
-    promise = (prop.__doc__ or "").strip().partition("\n")[0]
-    return f"{prop.name} ({kind})" + (f": {promise}" if promise else "")
+    description = (prop.__doc__ or "").strip().partition("\n")[0]
+    return f"{prop.name} ({kind})" + (f": {description}" if description else "")
 
 
 if __name__ == "__main__":

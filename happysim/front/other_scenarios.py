@@ -29,14 +29,16 @@ from happysim.spec.suite import is_of_suite
 _STATES_MAX = 2000
 
 
-class OtherScenarios:
+class UnusedCodeWarnings:
     """Filters the warnings of each report by what the other scenarios of `properties` cover."""
 
     def __init__(self, properties: Iterable[Property]) -> None:
-        self._scenarios: dict[str, _Other] = {}
+        self._scenarios: dict[str, _ScenarioUsage] = {}
         for prop in properties:
             if not is_of_suite(prop.scenario):
-                other = self._scenarios.setdefault(_key(prop.scenario), _Other(prop.scenario))
+                other = self._scenarios.setdefault(
+                    _key(prop.scenario), _ScenarioUsage(prop.scenario)
+                )
                 other.properties.append(prop)
 
     def applied(self, report: Report) -> Report:
@@ -46,7 +48,7 @@ class OtherScenarios:
             own.note(report)
         others = [each for each in self._scenarios.values() if each is not own]
         warnings = as_notes(report.warnings, NoteKind.WARNING)
-        kept = [n for n in warnings if not any(each.lifts(n, report.scenario) for each in others)]
+        kept = [n for n in warnings if not any(each.refutes(n, report.scenario) for each in others)]
         return report if len(kept) == len(warnings) else replace(report, warnings=tuple(kept))
 
 
@@ -54,7 +56,7 @@ def _key(scenario: Scenario) -> str:
     return f"{id(scenario.function)}: {scenario}"
 
 
-class _Other:
+class _ScenarioUsage:
     """One scenario of the check, and what is known about the handlers that run in it."""
 
     def __init__(self, scenario: Scenario) -> None:
@@ -69,7 +71,7 @@ class _Other:
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         self._runs = dict.fromkeys(idle, False) | self._runs | ran
 
-    def lifts(self, note: Note, of: Scenario) -> bool:
+    def refutes(self, note: Note, of: Scenario) -> bool:
         """Return whether this scenario may use what the warning `note` finds unused in `of`."""
         detail = note.detail
         if isinstance(detail, Absent):

@@ -33,9 +33,9 @@ from happysim.front.discovery.source_files import (
     files_of,
     has_name_for_properties,
     may_be_trace,
-    mentions_us,
+    mentions_happysim,
     python_files,
-    seems_to_state_properties,
+    seems_to_define_properties,
 )
 
 MARK = "every_order"
@@ -141,7 +141,7 @@ def _is_among_properties(path: Path, config: pytest.Config) -> bool:
     known = config.stash.setdefault(_folders, {})
     if folder not in known:
         # An unrelated package may have this name, and must not be imported.
-        known[folder] = any(map(mentions_us, python_files(folder)))
+        known[folder] = any(map(mentions_happysim, python_files(folder)))
     return known[folder]
 
 
@@ -176,12 +176,12 @@ def pytest_pycollect_makemodule(
     """
     is_test = _is_test(module_path, parent.config)
     if _is_among_properties(module_path, parent.config):
-        ours = not is_test or seems_to_state_properties(module_path)
+        ours = not is_test or seems_to_define_properties(module_path)
     else:
         ours = (
             not is_test
             and has_name_for_properties(module_path)
-            and seems_to_state_properties(module_path)
+            and seems_to_define_properties(module_path)
         )
     return _property_file(module_path, parent, has_tests=True) if ours else None
 
@@ -399,7 +399,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     """Let tests import the project's properties."""
     root = session.config.rootpath
     # Collecting a property does this too, but a test that imports one may be run alone.
-    if any(map(mentions_us, python_files(root / FOLDER))) and str(root) not in sys.path:
+    if any(map(mentions_happysim, python_files(root / FOLDER))) and str(root) not in sys.path:
         sys.path.insert(0, str(root))
 
 
@@ -408,7 +408,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
     """Keep the properties of a scenario on one worker if xdist uses `--dist load`."""
     if config.getvalue("dist") != "load" or not _has_properties(config):
         return None
-    return _loaded("plugin.xdist_scheduler").ScenarioScheduling(config, log)
+    return _loaded("plugin.xdist_scheduler").XdistScheduler(config, log)
 
 
 def _has_properties(config: pytest.Config) -> bool:
@@ -416,7 +416,7 @@ def _has_properties(config: pytest.Config) -> bool:
     given = (Path(config.invocation_params.dir, each.partition("::")[0]) for each in config.args)
     for path in {config.rootpath, *given}:
         within = path if path.is_file() or FOLDER in path.parts else path / FOLDER
-        if any(map(mentions_us, files_of(within))):
+        if any(map(mentions_happysim, files_of(within))):
             return True
     return False
 
@@ -432,7 +432,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         terminalreporter.line("\n\n".join(witnesses))
     checked = [report for report, each in zip(calls, said, strict=True) if MARK in each]
     notes = sorted({each["policy"] for each in said if "policy" in each})
-    notes += [*_left_to_tests(config), *_orders(checked, config)]
+    notes += [*_left_to_tests(config), *_every_order_summary(checked, config)]
     with_rows = [report for report in calls if hasattr(report, "happysim_row")]
     if sum(report.duration for report in with_rows) >= _LONG:
         notes += filter(None, [_loaded("commands.doctor").slower_kernel()])
@@ -442,7 +442,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
         _loaded("plugin.terminal").summarize(terminalreporter, with_rows)
 
 
-def _orders(reports: list[Any], config: pytest.Config) -> list[str]:
+def _every_order_summary(reports: list[Any], config: pytest.Config) -> list[str]:
     """Return the summary lines for the `reports` of `every_order` tests."""
     has_flag = config.getoption("every_order") and not config.getoption("collectonly")
     if not reports and not has_flag:

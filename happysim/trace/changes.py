@@ -24,9 +24,9 @@ from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 # A message in flight to a process: its sender and its text.
-_Letter = tuple[str, str]
+_MessageKey = tuple[str, str]
 # By receiver and message in flight: the steps that sent its copies, in order.
-_Sent = dict[str, dict[_Letter, deque[int]]]
+_Sent = dict[str, dict[_MessageKey, deque[int]]]
 
 
 class Change(NamedTuple):
@@ -204,7 +204,7 @@ def _match(sent: _Sent, world: World, number: int, before: World | None = None) 
             and before.cells[slot] == world.cells[slot]
         ):
             continue
-        counts: dict[_Letter, int] = {}
+        counts: dict[_MessageKey, int] = {}
         for envelope, copies in tables.network.waiting(world.read(("inbox", slot))):
             source, _, _, _, text, _ = tables.envelopes.values[envelope]
             letter = (tables.names[source], text)

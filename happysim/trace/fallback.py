@@ -27,7 +27,7 @@ _NO_TIME_LIMIT = 1e7
 
 
 @dataclass(frozen=True)
-class ScenarioSearch:
+class ScenarioSearchResult:
     """The result of searching a whole scenario: the run that was `found`, or how much was tried.
 
     `is_complete` says that every state was visited, inside the bounds that `bounds` names.
@@ -40,7 +40,7 @@ class ScenarioSearch:
     bounds: str = ""
 
 
-def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
+def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearchResult:
     """Search the states of the scenario of `prop`, without virtual time.
 
     A depth-first policy of the scenario is used as it is. Otherwise the portfolio is used, after
@@ -63,14 +63,16 @@ def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearch:
         report, found = _explore(prop, policy, worlds_max)
         runs += report.runs
         if found is not None:
-            return ScenarioSearch(found)
+            return ScenarioSearchResult(found)
     verdict = report[prop]
     bounds = verdict.bounds if isinstance(verdict, Holds) else ""
     # A `reachable` property is broken, without a schedule, once every state was visited.
-    return ScenarioSearch(None, report.worlds, runs, not verdict.unknown, bounds)
+    return ScenarioSearchResult(None, report.worlds, runs, not verdict.unknown, bounds)
 
 
-def search_simulated(prop: Property, course: Course | None, steps_per_run: int) -> ScenarioSearch:
+def search_simulated(
+    prop: Property, course: Course | None, steps_per_run: int
+) -> ScenarioSearchResult:
     """Check `prop` in the simulated runs that its scenario declares.
 
     If it declares none, make some without faults, as long as the saved run's `course`. Longer runs
@@ -83,17 +85,17 @@ def search_simulated(prop: Property, course: Course | None, steps_per_run: int) 
         runs_max = None if declared.seconds is None else runs
         policy: Policy = can.for_replay(runs_max) if can.for_replay else declared.by
     elif course is None or not prop.liveness.in_time:
-        return ScenarioSearch()
+        return ScenarioSearchResult()
     else:
         until = course.until if course.calm is None else course.calm
         calm = (course.until - until) / NS or None
         policy = Simulated(runs=runs, until=until / NS, calm=calm, core="all", workers=1)
     report, found = _explore(prop, policy, None)
     # A report of simulated runs counts them as its depth.
-    return ScenarioSearch(found, runs=report.depth)
+    return ScenarioSearchResult(found, runs=report.depth)
 
 
-def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSearch:
+def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSearchResult:
     """Search without virtual time for a violation of `prop` that a simulation had found.
 
     The scenario's fault budgets apply. The result is empty if the scenario cannot be searched.
@@ -103,7 +105,7 @@ def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSea
         result = search_worlds(raising, has_programs)
     except HappysimError:
         # The scenario runs only in simulations, for example because it reads a clock.
-        return ScenarioSearch()
+        return ScenarioSearchResult()
     bounds = filter(None, (result.bounds, "the scenario's fault budgets"))
     return replace(result, bounds=" and ".join(bounds))
 

@@ -16,14 +16,14 @@ from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.changes import changes, raised
 from happysim.trace.divergence.changed_programs import as_saved
-from happysim.trace.divergence.impossible_steps import impossible, is_recorded, misspelt
+from happysim.trace.divergence.impossible_steps import impossible, is_recorded, misspelling
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.set_order import ADVICE, advice_on, advice_on_first
 from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
 from happysim.trace.file.resolve import resolve, start_of
-from happysim.trace.searches import Effort, Searched, Searches, SharedResults
+from happysim.trace.searches import BugSearch, BugSearchResult, Effort, SharedResults
 from happysim.worlds.world import World
 
 _REMEDY = "Record the trace again, or correct the line."
@@ -49,7 +49,7 @@ class Replayed:
     drift: str = ""
     missing: tuple[str, ...] = ()
     stale: str = ""
-    searched: Searched = field(default_factory=Searched)
+    searched: BugSearchResult = field(default_factory=BugSearchResult)
     stuttering: Choice | None = None
 
     @property
@@ -95,13 +95,13 @@ def replay(
     except (ProtocolError, PropertyError):
         if prop.sort is Sort.REACHABLE:
             raise
-        noting = replace(prop, scenario=replace(prop.scenario, errors={}), case_of=prop)
-        return _searched(_replay(trace, noting), effort, shared)
+        recording_errors = replace(prop, scenario=replace(prop.scenario, errors={}), case_of=prop)
+        return _searched(_replay(trace, recording_errors), effort, shared)
 
 
 def _searched(replayed: Replayed, effort: Effort, shared: SharedResults) -> Replayed:
     trace, prop, run = replayed.trace, replayed.prop, replayed.run
-    searched = Searches(trace, prop, run, replayed.exact, effort, shared).result()
+    searched = BugSearch(trace, prop, run, replayed.exact, effort, shared).result()
     if searched.found is not None:
         prop, run = searched.found
     elif searched.is_impossible:
@@ -131,7 +131,7 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
             break
         here = run.worlds[min(at, len(run.worlds) - 1)]
         if at == len(taken) or taken[at] != step.choice:
-            if not trace.is_as_saved and (why := misspelt(step.choice)):
+            if not trace.is_as_saved and (why := misspelling(step.choice)):
                 raise TraceError(f"{trace.source}, line {step.line}: {why}")
             # A later choice may be missing only because this one is.
             if not missing and is_recorded(last, here) and not trace.is_as_saved:

@@ -14,7 +14,7 @@ from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.divergence.nearby import NearbySearch
 from happysim.trace.divergence.stale_names import missing_process
 from happysim.trace.fallback import (
-    ScenarioSearch,
+    ScenarioSearchResult,
     search_simulated,
     search_worlds,
     search_worlds_if_possible,
@@ -27,7 +27,7 @@ from happysim.trace.timed.recheck import TimedSearch
 NEARBY_STATES, NEARBY_PROGRAM_STATES = 5_000, 3_000
 
 # Searches of whole scenarios that found nothing, for traces of one property to share.
-SharedResults = dict[tuple[object, ...], ScenarioSearch]
+SharedResults = dict[tuple[object, ...], ScenarioSearchResult]
 
 
 class Effort(enum.Enum):
@@ -42,7 +42,7 @@ class Effort(enum.Enum):
 
 
 @dataclass(frozen=True)
-class Searched:
+class BugSearchResult:
     """What a replay has searched beyond the saved schedule, and what it has found.
 
     `found` is a violated property with its run; `scenario.found` is set too if it comes from the
@@ -54,13 +54,13 @@ class Searched:
     nearby_worlds: int = 0
     nearby_runs: int = 0
     matched_steps: int = 0
-    scenario: ScenarioSearch = ScenarioSearch()  # noqa: RUF009 - it is frozen
+    scenario: ScenarioSearchResult = ScenarioSearchResult()  # noqa: RUF009 - it is frozen
     is_impossible: bool = False
     course: Course | None = None
 
 
 @dataclass(frozen=True)
-class Searches:
+class BugSearch:
     """Searches beyond the schedule of `trace` for a violation of `prop`, as far as `effort` says.
 
     `run` is the result of following the schedule now, and `exact` is true if that matches the
@@ -74,21 +74,21 @@ class Searches:
     effort: Effort
     shared: SharedResults
 
-    def result(self) -> Searched:
+    def result(self) -> BugSearchResult:
         """Run the searches that fit the trace, timed or untimed, and return their result."""
         trace, prop = self.trace, self.prop
         is_simulated = capabilities(prop.scenario.bounds.by).is_timed
         # A witness needs no clock, and an error in a handler is a bug whenever it happens.
         is_error = self.run.wrong in (prop.scenario.errors or {})
         if prop.sort is not Sort.REACHABLE and not is_error:
-            if trace.is_in_time:
+            if trace.is_timed:
                 return self._timed()
             if trace.loose and is_simulated:
                 return self._simulated_without_times()
-        return self._untimed() if self.run.wrong is None else Searched()
+        return self._untimed() if self.run.wrong is None else BugSearchResult()
 
     @property
-    def _is_left_as_it_is(self) -> bool:
+    def _needs_no_search(self) -> bool:
         return self.effort is Effort.MATCH and self.exact and self.run.wrong is None
 
     @property
@@ -106,11 +106,11 @@ class Searches:
         search = NearbySearch(self.trace, self.prop, world, any_failure)
         return search, along + budget // 10, along + budget
 
-    def _untimed(self) -> Searched:
-        if self._is_left_as_it_is:
-            return Searched()
+    def _untimed(self) -> BugSearchResult:
+        if self._needs_no_search:
+            return BugSearchResult()
         nearby, first_budget, budget = self._nearby()
-        found, scenario = nearby.run(first_budget), ScenarioSearch()
+        found, scenario = nearby.run(first_budget), ScenarioSearchResult()
         if found is None and self.effort is Effort.FULL and self.trace.loose:
             scenario = self._scenario_of_simulation(len(self.trace.steps))
         elif found is None and self.effort is Effort.FULL:
@@ -119,17 +119,19 @@ class Searches:
         found = found or _violation(scenario.found)
         if found is None and not (scenario.is_complete and not scenario.bounds):
             found = nearby.run(budget)
-        return Searched(found, nearby.worlds, matched_steps=nearby.matched, scenario=scenario)
+        return BugSearchResult(
+            found, nearby.worlds, matched_steps=nearby.matched, scenario=scenario
+        )
 
-    def _simulated_without_times(self) -> Searched:
+    def _simulated_without_times(self) -> BugSearchResult:
         """Search for the bug of an older trace of a simulation, which has no times."""
         if not self._has_fixed_runs:
-            return self._untimed() if self.run.wrong is None else Searched()
-        if self._is_left_as_it_is:
-            return Searched()
-        return self._by_scenario(Searched(), len(self.trace.steps))
+            return self._untimed() if self.run.wrong is None else BugSearchResult()
+        if self._needs_no_search:
+            return BugSearchResult()
+        return self._by_scenario(BugSearchResult(), len(self.trace.steps))
 
-    def _timed(self) -> Searched:
+    def _timed(self) -> BugSearchResult:
         trace, world = self.trace, self.run.worlds[0]
         any_failure = self.effort is not Effort.MATCH
         timed = TimedSearch(trace, self.prop, self.run, exact=self.exact, any_failure=any_failure)
@@ -137,14 +139,14 @@ class Searches:
         found = None
         if not any(missing_process(choice, world) for choice in (*trace.schedule, *later)):
             found = timed.as_recorded()
-            if self._is_as_saved and (
+            if self._fails_as_recorded and (
                 found or (not self._has_fixed_runs and timed.happens_as_saved())
             ):
-                return Searched()
-            if found is None and not self._is_left_as_it_is:
+                return BugSearchResult()
+            if found is None and not self._needs_no_search:
                 found = timed.varied()
-        searched = Searched(found, nearby_runs=timed.runs, course=timed.course)
-        if found is not None or self._is_left_as_it_is:
+        searched = BugSearchResult(found, nearby_runs=timed.runs, course=timed.course)
+        if found is not None or self._needs_no_search:
             return searched
         if self.effort is Effort.FULL or self._has_fixed_runs:
             steps = timed.steps // timed.runs if timed.runs else len(trace.steps)
@@ -152,19 +154,19 @@ class Searches:
         return replace(searched, is_impossible=self.run.wrong is not None)
 
     @property
-    def _is_as_saved(self) -> bool:
+    def _fails_as_recorded(self) -> bool:
         return self.exact and self.run.wrong is not None
 
-    def _by_scenario(self, searched: Searched, steps_per_run: int) -> Searched:
+    def _by_scenario(self, searched: BugSearchResult, steps_per_run: int) -> BugSearchResult:
         """Add the result of the scenario's own simulated runs to `searched`."""
         scenario = self._scenario_of_simulation(steps_per_run)
         if scenario.found is None:
             return replace(searched, scenario=scenario, is_impossible=self.run.wrong is not None)
-        if self._is_as_saved:
-            return Searched()
+        if self._fails_as_recorded:
+            return BugSearchResult()
         return replace(searched, found=_violation(scenario.found), scenario=scenario)
 
-    def _scenario_of_simulation(self, steps_per_run: int) -> ScenarioSearch:
+    def _scenario_of_simulation(self, steps_per_run: int) -> ScenarioSearchResult:
         prop = self.prop
         timed = self._shared(partial(search_simulated, prop, self.trace.course, steps_per_run))
         if timed.found is not None or capabilities(prop.scenario.bounds.by).is_timed:
@@ -176,7 +178,7 @@ class Searches:
         untimed = self._shared(partial(search_worlds_if_possible, prop, has_programs))
         return replace(untimed, runs=timed.runs + untimed.runs)
 
-    def _shared(self, search: partial[ScenarioSearch]) -> ScenarioSearch:
+    def _shared(self, search: partial[ScenarioSearchResult]) -> ScenarioSearchResult:
         trace, bounds = self.trace, self.prop.scenario.bounds
         key: tuple[object, ...] = (trace.prop, trace.scenario, repr(trace.arguments), search.func)
         if search.func is search_simulated and (

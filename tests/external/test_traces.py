@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from happysim.front.cli import main
-from happysim.front.web.explored import Explored, Subject
+from happysim.front.web.explored import ExplorerModel, Subject
 from tests.external.support import COMMAND
 
 MODULE = f"""
@@ -74,6 +74,6 @@ def test_pytest_and_the_explorer_check_an_external_node(trace: Path, tmp_path: P
     assert "fire ring" in done.stdout
 
     prop = sys.modules["bells"].is_quiet
-    explored = Explored(Subject(prop.scenario, [prop], "", ()), tmp_path, 60)
+    explored = ExplorerModel(Subject(prop.scenario, [prop], "", ()), tmp_path, 60)
     assert len(explored.look("", [], 0)["choices"]) == 1
     assert explored.find("", ["fire n ring"], "is_quiet")["path"] == ["fire n ring"] * 2

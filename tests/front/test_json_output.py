@@ -194,7 +194,7 @@ def test_an_interrupt_is_a_document_too(project: Project, source: str) -> None:
 
 def test_try_has_a_result_for_each_trial(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(budget, "_RUNS", (1,))
-    monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
+    monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
     project.write("shop.py", APP)
     requests = "--request", "POST /buy", "--request", "GET /none"
     document, results = run_json(project, "try", "shop:app", *requests, "--overlaps", "0")

@@ -50,7 +50,7 @@ def test_a_trace_fails_after_each_refactoring_and_passes_after_the_fix(
 ) -> None:
     source, refactorings, options = FAILURES[name]
     path = saved(project, source, *options)
-    assert read(Path(path)).is_in_time == ("," in name)
+    assert read(Path(path)).is_timed == ("," in name)
     codes = {}
     for refactoring, edits in refactorings.items():
         project.write("system.py", source)

@@ -14,7 +14,7 @@ from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER
 from happysim.front.options import EXIT_CODES
-from happysim.front.other_scenarios import OtherScenarios
+from happysim.front.other_scenarios import UnusedCodeWarnings
 from happysim.front.policies import (
     PolicyOptions,
     add_search,
@@ -109,9 +109,9 @@ def _check(options: argparse.Namespace, console: Console) -> int:
         for number, (scenario, group, policy) in enumerate(groups)
     ]
     reporter.write(dict.fromkeys(plain(each.policy_note) for each in searches if each.policy_note))
-    others = OtherScenarios(wanted)
+    others = UnusedCodeWarnings(wanted)
     for search, report in interleave(searches):
         search.report = others.applied(report)
         if any(each.report is None for each in searches):
-            results.note_end(search, search.report)
+            results.on_end(search, search.report)
     return results.conclude(searches, skipped)

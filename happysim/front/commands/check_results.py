@@ -74,26 +74,26 @@ class CheckResults:
         return self.reporter.screen.progress(str(search.scenario))
 
     def listener_of(
-        self, search: ScenarioSearch, noting: Scenario, progress: ProgressLog
+        self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
     ) -> SearchListener:
         """Return the listener that prints violations during one time slice of `search`."""
-        return SearchListener(progress, _Turn(self, search, noting), self.began)
+        return SearchListener(progress, _Turn(self, search, scenario_copy), self.began)
 
     @property
     def is_interrupted(self) -> bool:
         """True if the user has pressed Ctrl-C outside a search."""
         return self.reporter.is_interrupted
 
-    def note_interrupt(self) -> None:
+    def on_interrupt(self) -> None:
         """Record that the user has pressed Ctrl-C, so that no more searches start."""
         self.reporter.is_interrupted = True
 
-    def note_error(self, search: ScenarioSearch, error: Exception) -> None:
+    def on_error(self, search: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that ended `search`, to be printed after the verdicts."""
         self.errors.append(f"{search.where}: {error_as_text(error)}")
         self.failed.add(search.number)
 
-    def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
+    def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
         """Print the new counterexamples in `report`, the result of a time slice of `search`.
 
         If a budget stopped the search, also say which part of the state keeps growing.
@@ -109,10 +109,10 @@ class CheckResults:
             is_failure = prop.sort is Sort.NO_RAISE and Sort.NO_RAISE in failures
             self.show(search, prop, with_approximations(report[prop], report), is_failure)
         is_cut_short = report.stopped in _BUDGETS and not search.scenario.bounds.unknown_passes
-        if is_cut_short and (why := self.growth(search, noting)):
+        if is_cut_short and (why := self.growth(search, scenario_copy)):
             _log(why)
 
-    def note_end(self, search: ScenarioSearch, report: Report) -> None:
+    def on_end(self, search: ScenarioSearch, report: Report) -> None:
         """Log the verdicts of the finished `search` at once, if the whole check is slow."""
         report = self._as_shown(search, report)
         for prop in search.properties if time.perf_counter() - self.began >= _LONG else ():
@@ -121,12 +121,12 @@ class CheckResults:
             if not is_folded or self.result(prop, report).status is not ResultStatus.PASSED:
                 _log(f"{search.path}::{prop.name}: {row.headline}")
 
-    def growth(self, search: ScenarioSearch, noting: Scenario) -> str:
+    def growth(self, search: ScenarioSearch, scenario_copy: Scenario) -> str:
         """Describe the part of the state that keeps growing in `search`.
 
         Returns "" if nothing grows, or if this was already reported.
         """
-        why = "" if search.number in self.grown else growth_in(noting, search.properties)
+        why = "" if search.number in self.grown else growth_in(scenario_copy, search.properties)
         self.grown.update([search.number] if why else [])
         return why and f"{search.where}: {why}"
 
@@ -214,7 +214,7 @@ class CheckResults:
             if search.report is None:
                 self._add_unchecked(search)
                 continue
-            self.note_report(search, replace(search.report, stopped=None), search.scenario)
+            self.on_report(search, replace(search.report, stopped=None), search.scenario)
             reports.append(report := self._as_shown(search, search.report))
             results = [self.result(prop, report) for prop in search.properties]
             self._add_to_document(report, results)
@@ -274,11 +274,11 @@ class CheckResults:
 
 @dataclass
 class _Turn:
-    """Forwards the events of one time slice of `search` to `results`; an `Audience`."""
+    """Forwards the events of one time slice of `search` to `results`; an `SearchEvents`."""
 
     results: CheckResults
     search: ScenarioSearch
-    noting: Scenario
+    scenario_copy: Scenario
 
     def violated(self, prop: Property, verdict: Broken) -> None:
         self.results.show(self.search, prop, verdict)
@@ -286,7 +286,7 @@ class _Turn:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
-        return self.results.growth(self.search, self.noting)
+        return self.results.growth(self.search, self.scenario_copy)
 
 
 def _log(text: str) -> None:

@@ -13,7 +13,7 @@ from happysim.front.reporting.replays import summary_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import changes, raised
 from happysim.trace.file.storage import read
-from happysim.trace.render.diff import Difference, Parting, parting
+from happysim.trace.render.diff import Difference, Divergence, first_divergence
 from happysim.trace.replay import replay
 
 
@@ -38,12 +38,14 @@ def _diff(options: argparse.Namespace, console: Console) -> int:
         if replayed.drift:
             console.out(replayed.drift, highlight=False)
         runs.append(replayed.run)
-    found = parting(*runs)
-    console.out("", *_told(found, runs, options.traces), sep="\n", highlight=False)
+    found = first_divergence(*runs)
+    console.out("", *_divergence_lines(found, runs, options.traces), sep="\n", highlight=False)
     return 0 if found is None else 1
 
 
-def _told(found: Parting | None, runs: Sequence[Run], paths: Sequence[Path]) -> Iterator[str]:
+def _divergence_lines(
+    found: Divergence | None, runs: Sequence[Run], paths: Sequence[Path]
+) -> Iterator[str]:
     """Yield the lines that describe where `runs` diverge."""
     if found is None:
         yield "The runs are the same."

@@ -12,7 +12,7 @@ from rich.console import Console
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_files import cases_in, import_file, parse_target
 from happysim.front.options import UsageError, positive
-from happysim.front.web.explored import Explored, Subject, properties_over
+from happysim.front.web.explored import ExplorerModel, Subject, properties_over
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
@@ -74,7 +74,7 @@ def _explore(options: argparse.Namespace, console: Console) -> int:
             f"`happysim explore` needs starlette and uvicorn ({error.name} is missing): "
             "pip install starlette uvicorn"
         ) from None
-    explored = Explored(subject, options.save, options.seconds)
+    explored = ExplorerModel(subject, options.save, options.seconds)
     explored.look("", None, 0)  # Report errors here, not in the browser.
 
     def announce(address: str) -> None:
@@ -97,8 +97,8 @@ def subject_of(target: str, root: Path) -> Subject:
     if parsed.name is None and is_trace(parsed.path):
         replayed = replay(read(parsed.path), root)
         prop, schedule = replayed.prop, replayed.run.schedule
-        judged = properties_over(prop.scenario, [prop])
-        return Subject(prop.scenario, judged, replayed.start, [*map(str, schedule)])
+        checked = properties_over(prop.scenario, [prop])
+        return Subject(prop.scenario, checked, replayed.start, [*map(str, schedule)])
     if parsed.name is None:
         raise UsageError(f"{target}: name a property or a scenario in this file: {target}::NAME")
     module = import_file(parsed.path, root)

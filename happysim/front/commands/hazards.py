@@ -48,7 +48,7 @@ def show_hazards(
                 hazard.number if not at else "",
                 hazard.protocol if not at else "",
                 hazard.mistake if not at else "",
-                _held_by(prop, properties),
+                _correct_variant_of(prop, properties),
                 name_of(prop),
                 state,
             )
@@ -62,7 +62,7 @@ def name_of(prop: Property) -> str:
     return home_of(prop).partition(":")[2]
 
 
-def _held_by(prop: Property, properties: Sequence[Property]) -> str:
+def _correct_variant_of(prop: Property, properties: Sequence[Property]) -> str:
     """Return the name of the one of `properties` that checks `prop` on the correct code."""
     for other in properties:
         if other.function is prop.function and not other.must_break:

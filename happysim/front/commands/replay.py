@@ -189,9 +189,9 @@ def _replay_one(
         resolve(trace, Path.cwd())  # The user's module may configure logging.
         tap.show_all_levels()
         if options.in_time:
-            result = _in_time(trace, dict(options.timer), shared)
+            result = _replay_timed(trace, dict(options.timer), shared)
         else:
-            result = _untimed(trace, shared)
+            result = _replay_untimed(trace, shared)
         details = [result.summary, *result.lines]
         if result.status is not ResultStatus.PASSED and (place := _place(trace, result.prop)):
             details.append(f"property: {place}")
@@ -224,7 +224,7 @@ def _place(trace: Trace, prop: Property) -> str:
     return "" if prop.sort is Sort.NO_RAISE else place_of(prop, Path(file) if file else None)
 
 
-def _untimed(trace: Trace, shared: SharedResults) -> _Result:
+def _replay_untimed(trace: Trace, shared: SharedResults) -> _Result:
     replayed = replay(trace, Path.cwd(), Effort.FULL, shared)
     verdict = verdict_of(replayed) if replayed.broken else None
     prop, lines = replayed.prop, details_of(replayed)
@@ -234,29 +234,29 @@ def _untimed(trace: Trace, shared: SharedResults) -> _Result:
     return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)
 
 
-def _in_time(trace: Trace, timers: dict[str, Range], shared: SharedResults) -> _Result:
+def _replay_timed(trace: Trace, timers: dict[str, Range], shared: SharedResults) -> _Result:
     check_timers(timers, start_of(trace, resolve(trace, Path.cwd())))
     timed = None
     try:
         timed = replay_trace(trace, Path.cwd(), timers=timers)
     except TraceError:
-        if timers or not trace.is_in_time:
+        if timers or not trace.is_timed:
             raise
     if not timers:
         # The code may behave differently at these times. If so, simulate it with the same faults.
-        live = _untimed(trace, shared)
+        live = _replay_untimed(trace, shared)
         if timed is None or not timed.broken or live.verdict is None:
             return live
     assert timed is not None
-    prop, summary = timed.prop, _summary_in_time(timed)
+    prop, summary = timed.prop, _timed_summary(timed)
     if timed.broken:
-        verdict = _verdict_in_time(timed)
+        verdict = _timed_verdict(timed)
         return _Result(prop, run_of(verdict), trace.start, verdict, summary, [])
     run = follow(start_of(trace, prop), timed.run.schedule, skip_missing=True)
     return _Result(prop, run, trace.start, None, summary, [_ONLY_FOLLOWED])
 
 
-def _summary_in_time(replayed: StrictReplay) -> str:
+def _timed_summary(replayed: StrictReplay) -> str:
     name, run = replayed.prop.name, replayed.run
     did = "reached" if replayed.prop.sort is Sort.REACHABLE else "violated"
     if replayed.broken:
@@ -264,7 +264,7 @@ def _summary_in_time(replayed: StrictReplay) -> str:
     return f"{name} is not {did} in virtual time, up to {run.seconds} s"
 
 
-def _verdict_in_time(replayed: StrictReplay) -> Broken | Holds:
+def _timed_verdict(replayed: StrictReplay) -> Broken | Holds:
     prop, start, schedule = replayed.prop, replayed.trace.start, replayed.run.schedule
     if prop.sort is Sort.REACHABLE:
         return Holds(prop, schedule=schedule, start=start)

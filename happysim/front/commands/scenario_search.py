@@ -20,8 +20,7 @@ from happysim.spec.verdict import Verdict
 class Observer(Protocol):
     """Receives the events of a search, which runs in time slices ("turns").
 
-    `noting` is the copy of the scenario that a turn searches. It records the errors of handlers
-    instead of raising them.
+    A turn searches `scenario_copy`, which records the errors of handlers instead of raising them.
     """
 
     @property
@@ -32,17 +31,17 @@ class Observer(Protocol):
         """Return the progress display for one time slice of `search`."""
 
     def listener_of(
-        self, search: ScenarioSearch, noting: Scenario, progress: ProgressLog
+        self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
     ) -> SearchListener:
         """Return the listener for the violations that one time slice of `search` finds."""
 
-    def note_report(self, search: ScenarioSearch, report: Report, noting: Scenario) -> None:
+    def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
         """Handle the `report` with which one time slice of `search` has ended."""
 
-    def note_interrupt(self) -> None:
+    def on_interrupt(self) -> None:
         """Record that the user has pressed Ctrl-C, so that no more searches start."""
 
-    def note_error(self, search: ScenarioSearch, error: Exception) -> None:
+    def on_error(self, search: ScenarioSearch, error: Exception) -> None:
         """Record the `error` that has ended `search`."""
 
 
@@ -91,32 +90,34 @@ class ScenarioSearch:
         """Search for `seconds`, or to the end if None. Return None after an error or Ctrl-C."""
         if self.observer.is_interrupted:
             return None
-        noting = replace(self.scenario, errors={})
+        scenario_copy = replace(self.scenario, errors={})
         try:
             with self.observer.progress_of(self) as progress:
-                listener = self.observer.listener_of(self, noting, progress)
-                report = self._explore(seconds, listener, noting)
-            self.observer.note_report(self, report, noting)
+                listener = self.observer.listener_of(self, scenario_copy, progress)
+                report = self._explore(seconds, listener, scenario_copy)
+            self.observer.on_report(self, report, scenario_copy)
         except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
-            self.observer.note_interrupt()
+            self.observer.on_interrupt()
             return None
         except Exception as error:  # The other scenarios are still checked.
-            self.observer.note_error(self, error)
+            self.observer.on_error(self, error)
             return None
         return report
 
-    def _explore(self, turn: float | None, progress: SearchListener, noting: Scenario) -> Report:
+    def _explore(
+        self, turn: float | None, progress: SearchListener, scenario_copy: Scenario
+    ) -> Report:
         """Search with the chosen policy, then with the declared one if that injects more faults."""
         declared = self.scenario.bounds
         options = {**self.budgets, "progress": progress}
         options["seconds"] = self.budgets["seconds"] or declared.seconds
-        report = explore_for(turn, noting, self.properties, by=self.policy, **options)
+        report = explore_for(turn, scenario_copy, self.properties, by=self.policy, **options)
         if report.stopped in ("turn", "interrupt") or not loses_faults(declared.by, self.policy):
             return report
         rest = [p for p in self.properties if p.liveness.in_time and not _has_run(report[p])]
         if not rest:
             return report
-        more = explore_for(turn, noting, rest, by=declared.by, **options)
+        more = explore_for(turn, scenario_copy, rest, by=declared.by, **options)
         found = {prop: each for prop, each in more.verdicts.items() if _has_run(each)}
         stopped = more.stopped if more.stopped in ("turn", "interrupt") else report.stopped
         return replace(report, verdicts={**report.verdicts, **found}, stopped=stopped)

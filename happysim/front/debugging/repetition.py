@@ -66,9 +66,9 @@ class Repetition:
         self._start(worlds[0])
         # A liveness property is checked on the cycle as a whole, and not step by step.
         is_checked = self.run.cycle is None
-        judge = checker_of(self.prop if is_checked else None)
+        checker = checker_of(self.prop if is_checked else None)
         with suppress(PropertyError), during(0, Part.PROPERTY):  # The verdict reports the error.
-            judge.first(worlds[0])
+            checker.first(worlds[0])
         for step, choice in enumerate(self.run.schedule, 1):
             if choice.kind in _RUN_CODE:
                 self._take(step, choice)
@@ -76,10 +76,10 @@ class Repetition:
                 return
             if step < len(worlds) and not choice.kind.is_timed:
                 with suppress(PropertyError), during(step, Part.PROPERTY):
-                    judge.step(worlds[step - 1], choice, worlds[step])
+                    checker.step(worlds[step - 1], choice, worlds[step])
         if len(worlds) > len(self.run.schedule):
             with suppress(PropertyError), during(len(worlds) - 1, Part.PROPERTY):
-                judge.last(worlds[-1])
+                checker.last(worlds[-1])
 
     def close(self) -> None:
         """Discard the programs and client scripts."""

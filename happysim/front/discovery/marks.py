@@ -77,8 +77,8 @@ def _applies(mark: Any, prop: Property, module: ModuleType) -> bool:
     # A string condition is evaluated with the module's globals and these names, as in pytest.
     names = {"os": os, "sys": sys, "platform": platform, **vars(module)}
     try:
-        met = [eval(each, names) if isinstance(each, str) else each for each in conditions]
-        return not met or any(met)
+        results = [eval(each, names) if isinstance(each, str) else each for each in conditions]
+        return not results or any(results)
     except Exception as error:
         raise ScenarioError(
             f"{prop.name}: the condition of {mark.name} raised {type(error).__name__}: {error}; "

@@ -38,15 +38,15 @@ def has_name_for_properties(path: Path) -> bool:
     return path.suffix == ".py" and not private
 
 
-def mentions_us(path: Path) -> bool:
+def mentions_happysim(path: Path) -> bool:
     """Return whether `path` mentions happysim, or uses one of its decorators through a helper."""
     text = _text(path)
     return b"happysim" in text or _DECORATED.search(text) is not None
 
 
-def seems_to_state_properties(path: Path) -> bool:
+def seems_to_define_properties(path: Path) -> bool:
     """Return True if `path` mentions happysim and a function that defines properties."""
-    return mentions_us(path) and _STATES.search(_text(path)) is not None
+    return mentions_happysim(path) and _STATES.search(_text(path)) is not None
 
 
 def may_be_trace(path: Path) -> bool:
@@ -88,7 +88,7 @@ def files_of(path: Path) -> list[Path]:
         return [path]
     found = python_files(path)
     placed = [each for each in found if FOLDER in each.resolve().parts[:-1]]
-    return placed or [each for each in found if mentions_us(each)]
+    return placed or [each for each in found if mentions_happysim(each)]
 
 
 def unused_declarations(

@@ -20,9 +20,9 @@ from happysim.front.discovery.property_files import (
 from happysim.front.plugin.property_items import (
     PropertyFile,
     PropertyItem,
+    collect_mark_of,
     is_test_class,
     items_of,
-    wish_of,
 )
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.spec.declarations.discovery import unnamed_in
@@ -74,15 +74,15 @@ def items_in(
     items: list[PropertyItem] = []
     for prop in found:
         title = name if prop is value else prop.name
-        place, wish = f"{parent.nodeid}::{title}", wish_of(prop, parent)
-        if wish is None and (prop is value or prop.is_in_suite) and parent.funcnamefilter(name):
-            wish = True  # It is named like a test.
+        place, collect = f"{parent.nodeid}::{title}", collect_mark_of(prop, parent)
+        if collect is None and (prop is value or prop.is_in_suite) and parent.funcnamefilter(name):
+            collect = True  # It is named like a test.
         is_foreign = name in names.imported or is_imported(prop, module)
-        if wish is False or (wish is None and (is_foreign or name.startswith("_"))):
+        if collect is False or (collect is None and (is_foreign or name.startswith("_"))):
             continue
-        if wish is None and _is_used(name, names, parent.cls):
+        if collect is None and _is_used(name, names, parent.cls):
             seen.left.setdefault(prop, place)
-        elif (wish or prop not in seen.left) and seen.collected.setdefault(prop, place) == place:
+        elif (collect or prop not in seen.left) and seen.collected.setdefault(prop, place) == place:
             prop.name = title
             items += items_of(prop, parent)
     return items
@@ -97,12 +97,12 @@ def unnamed_items(parent: pytest.Module) -> list[PropertyItem]:
         if each.holder is not None and is_test_class(each.holder, parent):
             continue
         prop = named(each)
-        wish = wish_of(prop, parent)
+        collect = collect_mark_of(prop, parent)
         names = _names_in(parent.obj, seen)
         is_used = each.is_held and names.uses(each.variable)
-        if wish is None and is_used and not parent.funcnamefilter(each.variable):
+        if collect is None and is_used and not parent.funcnamefilter(each.variable):
             seen.left.setdefault(prop, f"{parent.nodeid}::{each.name}")
-        elif wish is not False:
+        elif collect is not False:
             items += items_of(prop, parent)
     return items
 
@@ -121,7 +121,7 @@ def _is_used(name: str, names: ModuleNames, kind: type | None) -> bool:
 def _check_test_case(kind: type, parent: pytest.Collector, names: ModuleNames) -> None:
     """Raise `CollectError` for a property that a `unittest.TestCase` has and does not use."""
     for name, value in vars(kind).items():
-        if isinstance(value, Property) and wish_of(value, parent) is not False:
+        if isinstance(value, Property) and collect_mark_of(value, parent) is not False:
             if name[0] == "_" or (not name.startswith("test") and _is_used(name, names, kind)):
                 continue
             raise parent.CollectError(

@@ -63,7 +63,7 @@ class PropertyFile(pytest.Module):
         # Also finds the fixtures of the module.
         tests = list(super().collect())
         for prop in properties:
-            if wish_of(prop, self) is not False:
+            if collect_mark_of(prop, self) is not False:
                 yield from items_of(prop, self)
         if self.has_tests:
             yield from tests
@@ -92,15 +92,15 @@ def is_test_class(kind: type, parent: pytest.Module | pytest.Class) -> bool:
 
 def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[PropertyItem]:
     """Yield the test items for `prop` in `parent`: one for each `parametrize` case."""
-    stand_in = _stand_in(prop, [*parent.iter_markers("parametrize")])
-    of_scenario = set(inspect.signature(stand_in).parameters)
+    stub = _stub_test(prop, [*parent.iter_markers("parametrize")])
+    of_scenario = set(inspect.signature(stub).parameters)
     if not isinstance(parent, PropertyFile):
         # The marks of a test module may be meant for its tests alone.
-        own = inspect.signature(_stand_in(prop, [])).parameters
+        own = inspect.signature(_stub_test(prop, [])).parameters
         of_scenario &= {*own, *inspect.signature(prop.scenario.function).parameters}
     # pytest looks a test up by its name, and leaves out the first argument of a method.
-    with _replaced(parent.obj, prop.name, stand_in):
-        made = [*parent._genfunctions(prop.name, stand_in)]
+    with _replaced(parent.obj, prop.name, stub):
+        made = [*parent._genfunctions(prop.name, stub)]
     for function in made:
         callspec = getattr(function, "callspec", None)
         yield PropertyItem.from_parent(
@@ -109,7 +109,7 @@ def items_of(prop: Property, parent: pytest.Module | pytest.Class) -> Iterator[P
             prop=prop,
             of_scenario=of_scenario,
             callspec=callspec,
-            callobj=stand_in,
+            callobj=stub,
             keywords={} if callspec is None else {callspec.id: True},
             fixtureinfo=function._fixtureinfo,
             originalname=prop.name,
@@ -130,35 +130,35 @@ def _replaced(holder: ModuleType | type, name: str, function: Any) -> Iterator[N
             setattr(holder, name, before)
 
 
-def wish_of(prop: Property, parent: pytest.Collector) -> bool | None:
+def collect_mark_of(prop: Property, parent: pytest.Collector) -> bool | None:
     """Return the argument `collect` of the closest `happysim` mark of `prop`, or None."""
     own = (getattr(each, "mark", each) for each in prop.pytestmark)
     for mark in (*(each for each in own if each.name == MARK), *parent.iter_markers(MARK)):
-        wish = mark.kwargs.get("collect")
-        if mark.args or len(mark.kwargs) != 1 or not isinstance(wish, bool):
+        collect = mark.kwargs.get("collect")
+        if mark.args or len(mark.kwargs) != 1 or not isinstance(collect, bool):
             raise parent.CollectError(
                 f"{prop.name}: write @pytest.mark.{MARK}(collect=True) or (collect=False)"
             )
-        return wish
+        return collect
     return None
 
 
-def _stand_in(prop: Property, of_module: list[pytest.Mark]) -> Any:
+def _stub_test(prop: Property, of_module: list[pytest.Mark]) -> Any:
     """Return a stub test function with the marks of `prop` and the parameters that they supply."""
 
-    def judged(**arguments: Any) -> None: ...
+    def test(**arguments: Any) -> None: ...
 
     marks = [getattr(mark, "mark", mark) for mark in prop.pytestmark]
     names = dict.fromkeys(
         name for mark in (*marks, *of_module) if mark.name == "parametrize" for name in _names(mark)
     )
     kind = inspect.Parameter.KEYWORD_ONLY
-    judged.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
+    test.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
         [inspect.Parameter(name, kind) for name in names]
     )
-    judged.__name__, judged.__doc__, judged.__module__ = prop.name, prop.__doc__, prop.module
-    judged.pytestmark = marks  # type: ignore[attr-defined]
-    return judged
+    test.__name__, test.__doc__, test.__module__ = prop.name, prop.__doc__, prop.module
+    test.pytestmark = marks  # type: ignore[attr-defined]
+    return test
 
 
 def _names(parametrize: pytest.Mark) -> list[str]:

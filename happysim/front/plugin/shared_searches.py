@@ -13,7 +13,7 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.other_scenarios import OtherScenarios
+from happysim.front.other_scenarios import UnusedCodeWarnings
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.policies import group_by_policy, policy_text
@@ -55,10 +55,10 @@ class PropertyTest(Protocol):
 
 @dataclass(frozen=True)
 class _Turn:
-    """Forwards the events of one time slice of a search to `shared`; an `Audience`."""
+    """Forwards the events of one time slice of a search to `shared`; an `SearchEvents`."""
 
     shared: SharedSearches
-    noting: Scenario
+    scenario_copy: Scenario
     properties: list[Property]
 
     def violated(self, prop: Property, verdict: Broken) -> None:
@@ -67,8 +67,8 @@ class _Turn:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
-        title, grown = str(self.noting), self.shared.grown
-        why = "" if title in grown else growth_in(self.noting, self.properties)
+        title, grown = str(self.scenario_copy), self.shared.grown
+        why = "" if title in grown else growth_in(self.scenario_copy, self.properties)
         grown.update([title] if why else [])
         return why and plain(f"{title}: {why}")
 
@@ -85,7 +85,7 @@ class _GroupSearch:
         """Search for `seconds`, or to the end if None. On an error, store it and return None."""
         shared, scenario, properties = self.shared, self.scenario, self.properties
         try:
-            known = shared.broken_as_before(scenario, properties)
+            known = shared.still_violated(scenario, properties)
             rest = [prop for prop in properties if prop not in known]
             if not rest:
                 return Report(scenario, known, 0, 0, 0, 0.0, complete=False)
@@ -113,19 +113,19 @@ class _GroupSearch:
         If the search takes long, the `known` violations are announced like those that it finds.
         """
         shared, declared = self.shared, self.scenario.bounds
-        noting = replace(self.scenario, errors={})
+        scenario_copy = replace(self.scenario, errors={})
         options = {"seconds": declared.seconds} | {
             name: value
             for name, value in shared.budgets.items()
             if value is not None and getattr(declared, name) is None
         }
         policy = shared.chosen.for_default(declared.by)
-        progress = reporter_of(shared.session.config).screen.progress(str(noting))
-        log = SearchListener(progress, _Turn(shared, noting, self.properties))
+        progress = reporter_of(shared.session.config).screen.progress(str(scenario_copy))
+        log = SearchListener(progress, _Turn(shared, scenario_copy, self.properties))
         for prop in known:
             log.found(prop, partial(known.__getitem__, prop))
-        report = explore_for(turn, noting, properties, by=policy, progress=log, **options)
-        noting.renew()  # The report is kept until pytest ends; the cached steps need not be.
+        report = explore_for(turn, scenario_copy, properties, by=policy, progress=log, **options)
+        scenario_copy.renew()  # The report is kept until pytest ends; the cached steps need not be.
         return report
 
 
@@ -149,7 +149,7 @@ class SharedSearches:
         # The scenarios whose unbounded growth has been reported.
         self.grown: set[str] = set()
         self._by_fixtures: dict[frozenset[str], list[_Group]] = {}
-        self._others = OtherScenarios(
+        self._others = UnusedCodeWarnings(
             each.prop for each in session.items if _is_property_test(each)
         )
 
@@ -157,7 +157,11 @@ class SharedSearches:
         """Return the report on the property of `item`. Re-raises an error of the search."""
         self._pending.pop(item.prop, None)
         if id(item.prop) not in self.reports and not self.fatal:
-            groups = [each for each in self._beside(item) if id(each[1][0]) not in self.reports]
+            groups = [
+                each
+                for each in self._groups_sharing_fixtures(item)
+                if id(each[1][0]) not in self.reports
+            ]
             # The search of `item` goes first. The others get a turn if it takes long.
             groups.sort(key=lambda group: item.prop not in group[1])
             if not has_terminal(self.session.config):
@@ -214,7 +218,7 @@ class SharedSearches:
         self.raised.append(raised)
         return is_new
 
-    def _beside(self, item: PropertyTest) -> list[_Group]:
+    def _groups_sharing_fixtures(self, item: PropertyTest) -> list[_Group]:
         """Return the searches for `item` and for all other items with the same fixtures."""
         fixtures = _fixtures(item)
         if fixtures not in self._by_fixtures:
@@ -278,23 +282,23 @@ class SharedSearches:
 
     # -- saved counterexamples --------------------------------------------------------------------
 
-    def broken_as_before(
+    def still_violated(
         self, scenario: Scenario, properties: Sequence[Property]
     ) -> dict[Property, Broken]:
         """Return the `properties` that a saved trace still violates. They need no search."""
         if not self.folder.is_dir():
             return {}
-        raised = self._kept(no_handler_raises(scenario))
+        raised = self._saved_violation(no_handler_raises(scenario))
         found = {}
         for prop in properties:
             if not prop.must_break and prop.sort is not Sort.REACHABLE:
-                verdict = self._kept(prop)
+                verdict = self._saved_violation(prop)
                 verdict = raised if verdict is None else verdict
                 if verdict is not None:
                     found[prop] = verdict
         return found
 
-    def _kept(self, prop: Property) -> Broken | None:
+    def _saved_violation(self, prop: Property) -> Broken | None:
         """Return the newest saved counterexample that still violates `prop`, or None."""
         paths = saved(home_of(prop), self.folder)
         for path in sorted(paths, key=lambda path: path.stat().st_mtime_ns, reverse=True):

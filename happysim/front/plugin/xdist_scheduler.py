@@ -15,7 +15,7 @@ from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.front.discovery.source_files import (
     FOLDER,
     has_name_for_properties,
-    seems_to_state_properties,
+    seems_to_define_properties,
 )
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
@@ -24,7 +24,7 @@ from happysim.spec.property import Property
 _TESTS_MIN = 2
 
 
-class ScenarioScheduling(LoadScheduling):  # type: ignore[misc]
+class XdistScheduler(LoadScheduling):  # type: ignore[misc]
     """Distributes tests, and keeps the properties of one scenario on one worker."""
 
     def _send_tests(self, node: Any, num: int) -> None:
@@ -71,7 +71,7 @@ class ScenarioScheduling(LoadScheduling):  # type: ignore[misc]
         is_test = any(place.match(each) for each in self.config.getini("python_files"))
         if (is_test and FOLDER not in place.parts) or not has_name_for_properties(place):
             return []
-        if not seems_to_state_properties(place):
+        if not seems_to_define_properties(place):
             return []
         try:
             return list(properties_in(import_file(place, self.config.rootpath)))

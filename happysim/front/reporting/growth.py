@@ -65,7 +65,7 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
             "@bounded(max_depth=20)"
         )
     if scenario.bounds.within is None and tables.network.kind != "duplicating":
-        for choice, text in _sent_for_ever(tables):
+        for choice, text in _unbounded_sends(tables):
             return (
                 f"`{choice}` can send {text} any number of times before it arrives, and each "
                 "copy in flight is a new state; write "
@@ -96,7 +96,7 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
         yield from ((process.name, timer) for timer, each in sizes.items() if _grows(each))
 
 
-def _sent_for_ever(tables: Tables) -> Iterator[tuple[Choice, str]]:
+def _unbounded_sends(tables: Tables) -> Iterator[tuple[Choice, str]]:
     """Yield the steps that send a message and that a node can repeat without receiving one."""
     for slot, numbering in enumerate(tables.states):
         own = [
@@ -118,10 +118,10 @@ def _sent_for_ever(tables: Tables) -> Iterator[tuple[Choice, str]]:
 def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
     """Yield the growing fields, largest first: class, name, whether a length, and maximum."""
     found = []
-    for process, met in _in_order(tables):
+    for process, visited in _in_order(tables):
         if not isinstance(process, NodeProcess):
             continue
-        states = [each for each in met[:_STATES_MAX] if isinstance(each, NodeState)]
+        states = [each for each in visited[:_STATES_MAX] if isinstance(each, NodeState)]
         for at, name in enumerate(process.kind.happysim_fields):
             measured = [_measure(each.fields[at]) for each in states if not each.version]
             sizes = [size for size, _ in measured]

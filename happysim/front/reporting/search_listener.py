@@ -18,7 +18,7 @@ PATIENCE = 1.5
 GROWTH_AFTER = 5.0
 
 
-class Audience(Protocol):
+class SearchEvents(Protocol):
     """Receives the violations that a `SearchListener` sees, and explains state growth to it."""
 
     def violated(self, prop: Property, verdict: Broken) -> None:
@@ -31,9 +31,9 @@ class Audience(Protocol):
 class SearchListener:
     """The `progress` callback of `explore`: shows progress, and reports violations early."""
 
-    def __init__(self, progress: ProgressLog, audience: Audience, began: float | None = None):
-        """Report to `audience`. `PATIENCE` counts from the time `began`, by default now."""
-        self.progress, self.audience = progress, audience
+    def __init__(self, progress: ProgressLog, events: SearchEvents, began: float | None = None):
+        """Report to `events`. `PATIENCE` counts from the time `began`, by default now."""
+        self.progress, self.events = progress, events
         self.began = progress.began if began is None else began
         self.next_look = GROWTH_AFTER
         self.waiting: list[tuple[Property, Callable[[], Verdict]]] = []
@@ -43,14 +43,14 @@ class SearchListener:
         now = time.perf_counter()
         if (seconds := now - self.progress.began) >= self.next_look:
             self.next_look = 2 * seconds
-            if why := self.audience.growth():
+            if why := self.events.growth():
                 with self.progress.paused():
                     self.progress.write(why)
         while self.waiting and now - self.began >= PATIENCE:
             prop, make = self.waiting.pop(0)
             if isinstance(verdict := make(), Broken):
                 with self.progress.paused():
-                    self.audience.violated(prop, verdict)
+                    self.events.violated(prop, verdict)
 
     def found(self, prop: Property, verdict: Callable[[], Verdict]) -> None:
         """Queue a violation of `prop` that the search has found; `verdict` builds its run."""

@@ -58,7 +58,7 @@ class _Finding(NamedTuple):
     lasso: Run | None = None
 
 
-class Explored:
+class ExplorerModel:
     """Answers the explorer's requests about a scenario: show a path, search on, or save it."""
 
     def __init__(self, subject: Subject, folder: Path, seconds: float) -> None:
@@ -79,11 +79,11 @@ class Explored:
             start, path, at = self.start, self.path, len(self.path)
         start = start or next(iter(self.scenario.worlds))
         run = self._follow(start, path)
-        judged = {name: _first_said(prop, run) for name, prop in self.properties.items()}
+        findings = {name: _first_finding(prop, run) for name, prop in self.properties.items()}
         data = page_data(run, str(self.scenario), "broken")
         wrong = [
             said.step
-            for name, said in judged.items()
+            for name, said in findings.items()
             if said is not None and self.properties[name].sort is not Sort.REACHABLE
             if said.lasso is None or not said.lasso.cycle
         ]
@@ -97,7 +97,7 @@ class Explored:
             "at": at,
             "choices": choices,
             "ended": plain(ended),
-            "properties": [_shown(prop, judged[name]) for name, prop in self.properties.items()],
+            "properties": [_shown(prop, findings[name]) for name, prop in self.properties.items()],
         }
 
     def find(self, start: str, path: Sequence[str], name: str) -> dict[str, Any]:
@@ -139,7 +139,7 @@ class Explored:
         """Save `path` as a trace of the property `name`. Return the command that replays it."""
         run = self._follow(start, path)
         prop = self._property(name)
-        said = _first_said(prop, run)
+        said = _first_finding(prop, run)
         trace = record(
             lasso_of(run, prop) or replace(run, wrong=None if said is None else said.reason),
             prop=home_of(prop),
@@ -229,17 +229,17 @@ def _shown(prop: Property, said: _Finding | None) -> dict[str, Any]:
     }
 
 
-def _first_said(prop: Property, run: Run) -> _Finding | None:
+def _first_finding(prop: Property, run: Run) -> _Finding | None:
     """Return the first step of `run` that violates or reaches `prop`, with the reason."""
     if prop.sort is Sort.NO_RAISE:
         error = raised(run)
         return None if error is None else _Finding(len(run.schedule), error)
-    judge = checker_of(prop)
-    said = judge.first(run.worlds[0])
+    checker = checker_of(prop)
+    said = checker.first(run.worlds[0])
     for number, after in enumerate(run.worlds[1:], 1):
         if said is not None:
             return _Finding(number - 1, said)
-        said = judge.step(run.worlds[number - 1], run.schedule[number - 1], after)
+        said = checker.step(run.worlds[number - 1], run.schedule[number - 1], after)
     if said is None and (lasso := lasso_of(run, prop)):
         return _Finding(len(run.schedule), lasso.wrong or "", lasso)
     return None if said is None else _Finding(len(run.worlds) - 1, said)

@@ -30,7 +30,7 @@ from starlette.routing import Route
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.web.explored import Explored
+from happysim.front.web.explored import ExplorerModel
 from happysim.front.web.html_page import WEB
 
 HOST = "127.0.0.1"
@@ -58,7 +58,7 @@ _HEADERS = {
 _BODY_MAX = 1 << 20
 
 
-def serve(explored: Explored, port: int, announce: Callable[[str], object]) -> None:
+def serve(explored: ExplorerModel, port: int, announce: Callable[[str], object]) -> None:
     """Serve until Ctrl-C, after passing the address to `announce`. Port 0 picks a free port.
 
     Raises `UsageError` if `port` is in use.
@@ -87,7 +87,7 @@ class Guard:
 
     token: str
 
-    def refusal_of_file(self, headers: Mapping[str, str]) -> str:
+    def file_rejection(self, headers: Mapping[str, str]) -> str:
         """Return why a request for a static file is rejected, or an empty string.
 
         The port is not checked, because a tunnel from a remote machine may use any port.
@@ -95,9 +95,9 @@ class Guard:
         named = headers.get("host", "").partition(":")[0] in (HOST, "localhost")
         return "" if named else "the host name must be 127.0.0.1 or localhost"
 
-    def refusal(self, headers: Mapping[str, str]) -> str:
+    def rejection(self, headers: Mapping[str, str]) -> str:
         """Return why an API request is rejected, or an empty string."""
-        if why := self.refusal_of_file(headers):
+        if why := self.file_rejection(headers):
             return why
         if headers.get("origin") != f"http://{headers['host']}":
             return "requests must come from the explorer's own page"
@@ -113,19 +113,19 @@ class Guard:
         return "" if is_short else "the path is too long"
 
 
-def application(explored: Explored, token: str) -> Starlette:
+def application(explored: ExplorerModel, token: str) -> Starlette:
     """Return the web app for `explored`. Its API requires `token`."""
     guard = Guard(token)
 
     async def file(request: Request) -> Response:
-        if why := guard.refusal_of_file(request.headers):
-            return _refused(why)
+        if why := guard.file_rejection(request.headers):
+            return _forbidden(why)
         name, kind = _FILES[request.url.path]
         return Response((WEB / name).read_bytes(), media_type=kind, headers=_HEADERS)
 
     async def answer(request: Request) -> Response:
-        if why := guard.refusal(request.headers):
-            return _refused(why)
+        if why := guard.rejection(request.headers):
+            return _forbidden(why)
         try:
             body = await request.json()
             return JSONResponse(_ANSWERS[request.url.path](explored, body), headers=_HEADERS)
@@ -139,17 +139,17 @@ def application(explored: Explored, token: str) -> Starlette:
     return Starlette(routes=[*files, *(Route(path, answer, methods=["POST"]) for path in _ANSWERS)])
 
 
-def _look(explored: Explored, body: Any) -> Any:
+def _look(explored: ExplorerModel, body: Any) -> Any:
     path = None if body["path"] is None else _path(body)
     return explored.look(str(body["start"]), path, int(body["at"]))
 
 
-def _find(explored: Explored, body: Any) -> Any:
+def _find(explored: ExplorerModel, body: Any) -> Any:
     with _ended_by_ctrl_c():
         return explored.find(str(body["start"]), _path(body), str(body["property"]))
 
 
-def _keep(explored: Explored, body: Any) -> Any:
+def _keep(explored: ExplorerModel, body: Any) -> Any:
     return {"said": explored.keep(str(body["start"]), _path(body), str(body["property"]))}
 
 
@@ -163,7 +163,7 @@ def _path(body: Any) -> list[str]:
     return path
 
 
-def _refused(why: str) -> Response:
+def _forbidden(why: str) -> Response:
     return PlainTextResponse(f"refused: {why}\n", status_code=403, headers=_HEADERS)
 
 

@@ -17,7 +17,7 @@ from happysim.worlds.world import World
 _STATUS = {Kind.FIRE: UP, Kind.ACT: UP, Kind.START: NEW, Kind.RESTART: DOWN, Kind.FILL: UP}
 
 
-def misspelt(text: str) -> str:
+def misspelling(text: str) -> str:
     """Return an error with advice if `text` is not in the canonical form of a choice, else ""."""
     choice = Choice.parse(text)
     if choice is None or choice.kind.is_timed or canonical_choice(choice) == choice:

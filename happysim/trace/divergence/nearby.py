@@ -85,7 +85,7 @@ class NearbySearch:
         self._latest = list(latest_readings(step.choice for step in self._steps))
         self._matcher = Matcher(self._steps, world.tables.names)
         self._programs = programs_of(world)
-        self._judge = checker_of(None if prop.sort.is_of_runs else prop)
+        self._checker = checker_of(None if prop.sort.is_of_runs else prop)
         self._queues: tuple[list[tuple[int, int, _State]], ...] = ([], [])
         self._order = count()
         self._seen: set[tuple[tuple[int, ...], int]] = set()
@@ -128,7 +128,7 @@ class NearbySearch:
             if within is not None and not self._trace.loose and not within(world):
                 return None
             is_of_steps = self._prop.sort is Sort.STEP_ALWAYS
-            if is_of_steps and self._judge.step(before, choice, world) is not None:
+            if is_of_steps and self._checker.step(before, choice, world) is not None:
                 return self._confirm(self._prop, state)
         if (world.numbers, state.position) in self._seen:
             return None
@@ -143,7 +143,7 @@ class NearbySearch:
         world = state.world
         if world.numbers not in self._worlds:
             self._worlds.add(world.numbers)
-            if self._judge.first(world) is not None:
+            if self._checker.first(world) is not None:
                 return self._confirm(self._prop, state)
             if self._no_raise is not None and deadlock_in(world) is not None:
                 return self._confirm(self._no_raise, state)

@@ -121,6 +121,6 @@ class _Builder:
                 graph.is_truncated = True
                 return None
             self.numbers[world.numbers] = len(graph.states)
-            found, stuck = checker_of(graph.marks).first(world), deadlock_in(world)
-            graph.states.append(State(world, depth, found=found, deadlock=stuck))
+            found, deadlock = checker_of(graph.marks).first(world), deadlock_in(world)
+            graph.states.append(State(world, depth, found=found, deadlock=deadlock))
         return self.numbers[world.numbers]

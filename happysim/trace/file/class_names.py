@@ -28,7 +28,7 @@ def name_of(key: str, kind: type) -> ClassName:
     Raises `TraceError` if a replay could not find the class by that name.
     """
     name = ClassName(kind.__module__, kind.__qualname__)
-    if not _can_stand_there(kind):
+    if not _is_allowed_argument(kind):
         why = f"it is not a node class and not in {_PROTOCOLS}; write a scenario that passes it"
     elif _found(name) is not kind:
         why = "it is not defined at the top level of its module; move it there"
@@ -55,7 +55,7 @@ def class_of(key: str, name: ClassName, root: Path, where: str) -> type:
         raise TraceError(
             f"{where}: this class no longer exists; write its new name there, or {RENAME_ADVICE}"
         )
-    if not _can_stand_there(found):
+    if not _is_allowed_argument(found):
         raise TraceError(f"{where}: it is not a node class and not in {_PROTOCOLS}")
     return found  # type: ignore[no-any-return]
 
@@ -64,7 +64,7 @@ def _found(name: ClassName) -> Any:
     return getattr(sys.modules.get(name.module), "__dict__", {}).get(name.name)
 
 
-def _can_stand_there(kind: object) -> bool:
+def _is_allowed_argument(kind: object) -> bool:
     return isinstance(kind, type) and (
         issubclass(kind, Node) or any(_is_ours(base.__module__) for base in kind.__mro__)
     )

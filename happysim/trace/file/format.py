@@ -142,7 +142,7 @@ class Trace:
         return tuple(step.choice for step in self.steps)
 
     @property
-    def is_in_time(self) -> bool:
+    def is_timed(self) -> bool:
         """True if every choice has a time."""
         return bool(self.steps) and all(step.at is not None for step in self.steps)
 

@@ -11,7 +11,7 @@ from types import ModuleType
 
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.project import RENAME_ADVICE
-from happysim.trace.file.project_text import ProjectText, file_of
+from happysim.trace.file.project_text import SourceCheck, file_of
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:
@@ -77,7 +77,7 @@ def _check_location(module_name: str, root: Path, where: str, name: str) -> None
 
 def _check_text(module_name: str, root: Path, where: str, name: str) -> None:
     """Raise `TraceError` unless the module's source looks as if it defines properties."""
-    if not ProjectText(root).may_state(module_name, name):
+    if not SourceCheck(root).may_define(module_name, name):
         raise TraceError(
             f"{where}: {module_name} was not imported, because it defines no property; name the "
             "module that defines it in the line `property:`"

@@ -59,10 +59,10 @@ def _nanoseconds(seconds: str) -> int:
 
 def loads(text: str, source: str = "trace") -> Trace:
     """Parse the trace `text`. Raises `TraceError`, with the line number, if it is malformed."""
-    return _Reader(text, source).read()
+    return _Parser(text, source).read()
 
 
-class _Reader:
+class _Parser:
     """Parses the text of one trace file line by line, and reports errors with their line."""
 
     def __init__(self, text: str, source: str) -> None:
@@ -234,7 +234,7 @@ class _Reader:
                 f"in seconds), not {line!r:.60}"
             )
         if not is_choice(match["text"]):
-            raise self.fail(self.no_choice(match["text"]))
+            raise self.fail(self.invalid_step_message(match["text"]))
         line_number, at, sent = self.at, match["at"], match["sent"]
         return Step(
             match["text"],
@@ -245,7 +245,7 @@ class _Reader:
             line_number,
         )
 
-    def no_choice(self, text: str) -> str:
+    def invalid_step_message(self, text: str) -> str:
         """Return the error message for the invalid step `text`, with advice."""
         kind, meant = text.split(" ", maxsplit=1)[0], suggested_spelling(text)
         if meant:

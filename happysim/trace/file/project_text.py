@@ -36,43 +36,43 @@ def file_of(root: Path, module_name: str) -> Path | None:
     return found[0] if found else None
 
 
-class ProjectText:
+class SourceCheck:
     """Inspects the imports and names of a project's modules, without running them."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
         self._trees: dict[str, ast.Module | None] = {}
 
-    def may_state(self, module_name: str, name: str) -> bool:
+    def may_define(self, module_name: str, name: str) -> bool:
         """Return whether `module_name` may define the property `name`, or any other."""
         if FOLDER in module_name.split(".")[:-1]:
-            return self.leads_to_us(module_name, set())
-        return self._states(module_name, name, set())
+            return self.imports_happysim(module_name, set())
+        return self._defines(module_name, name, set())
 
-    def leads_to_us(self, module_name: str, seen: set[str]) -> bool:
+    def imports_happysim(self, module_name: str, seen: set[str]) -> bool:
         """Return whether `module_name` imports happysim, directly or through the project."""
         seen.add(module_name)
         for imported, _ in self._imports(module_name):
             top = imported.partition(".")[0]
             if file_of(self.root, imported) is not None:
-                if imported not in seen and self.leads_to_us(imported, seen):
+                if imported not in seen and self.imports_happysim(imported, seen):
                     return True
             elif top == _US or (top not in sys.stdlib_module_names and top):
                 # An installed or missing package may itself import happysim.
                 return True
         return False
 
-    def _states(self, module_name: str, name: str, seen: set[str]) -> bool:
+    def _defines(self, module_name: str, name: str, seen: set[str]) -> bool:
         tree = self._tree(module_name)
         if tree is None or module_name in seen:
             # Let an unreadable file pass, because importing it gives a better error message.
             return tree is None
         seen.add(module_name)
-        if self.leads_to_us(module_name, set()) and any(map(_names_a_maker, ast.walk(tree))):
+        if self.imports_happysim(module_name, set()) and any(map(_names_a_maker, ast.walk(tree))):
             return True
         given = _given(tree, name)
         return any(
-            (each in ("*", name) or each in given) and self._states(imported, name, seen)
+            (each in ("*", name) or each in given) and self._defines(imported, name, seen)
             for imported, each in self._imports(module_name)
             if file_of(self.root, imported) is not None
         )

@@ -90,7 +90,7 @@ def home_of(prop: Property) -> str:
         prop = prop.case_of
     classes = [value for _, value in prop.scenario.arguments if isinstance(value, type)]
     originals = []
-    for module_name, name, value in _stated(prop, classes):
+    for module_name, name, value in _loaded_properties(prop, classes):
         if value is prop:
             return f"{module_name}:{name}"
         if prop.sort is Sort.NO_RAISE and _is_over(value, prop.scenario):
@@ -99,7 +99,7 @@ def home_of(prop: Property) -> str:
             # The scenarios of two suites have the same names.
             if value.scenario.function is prop.scenario.function:
                 return f"{module_name}:{no_raise_beside(name)}"
-        if _is_loosened(prop, value) or _is_noting(prop, value):
+        if _is_loosened(prop, value) or _is_error_recording_copy(prop, value):
             # Properties made by `.over(...)` share their function, and differ in these.
             likeness = value.name == prop.name, len(value.scenario.arguments)
             originals.append((likeness, f"{module_name}:{name}"))
@@ -111,15 +111,17 @@ def home_of(prop: Property) -> str:
     return f"{prop.module}:{prop.name}"
 
 
-def _stated(prop: Property, classes: Sequence[type]) -> Iterator[tuple[str, str, Property]]:
+def _loaded_properties(
+    prop: Property, classes: Sequence[type]
+) -> Iterator[tuple[str, str, Property]]:
     """Yield each loaded property with its module and name, from the likely homes of `prop` on."""
     likely = [prop.scenario.function.__module__, prop.module, *(c.__module__ for c in classes)]
     # Most searches end here, before all modules have to be sorted into groups.
     yield from _variables_in([*dict.fromkeys(likely)])
     has_original = False
     for modules in _module_groups(likely):
-        for found in _stated_in(modules):
-            has_original |= _is_loosened(prop, found[2]) or _is_noting(prop, found[2])
+        for found in _properties_in(modules):
+            has_original |= _is_loosened(prop, found[2]) or _is_error_recording_copy(prop, found[2])
             yield found
         if has_original:
             return
@@ -145,7 +147,7 @@ def _variables_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
                 yield module_name, name, value
 
 
-def _stated_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
+def _properties_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
     """Yield the properties that are variables of `modules`, then those in suites and containers."""
     yield from _variables_in(modules)
     for module_name in modules:
@@ -177,7 +179,7 @@ def _is_loosened(prop: Property, value: Property) -> bool:
     )
 
 
-def _is_noting(prop: Property, value: Property) -> bool:
+def _is_error_recording_copy(prop: Property, value: Property) -> bool:
     """Return whether `prop` is a copy of `value` that reports errors as counterexamples."""
     return (
         prop.scenario.errors is not None

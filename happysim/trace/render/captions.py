@@ -159,7 +159,7 @@ class _Programs:
             notes += state_notes(first.step, before, after, self._programs) if after else ()
         notes += self._servers.notes(after or before, text.event, first.step.program)
         event = text.event
-        if first.step.kind is StepKind.REPLY and self._is_told(first):
+        if first.step.kind is StepKind.REPLY and self._is_reply_shown(first):
             has_news = notes or text.details or first.step.picks or number in self._look.apart
             if not has_news and self._may_fold(number):
                 return
@@ -167,7 +167,7 @@ class _Programs:
         caption = self._caption(first.number, number, event, [*dict.fromkeys(notes)])
         yield replace(caption, suffix=picks_text(first.step), details=text.details)
 
-    def _is_told(self, reply: Observed) -> bool:
+    def _is_reply_shown(self, reply: Observed) -> bool:
         """Return whether the row of an earlier step shows this reply."""
         earlier = (self.steps.get(each) for each in range(reply.number - 1, 0, -1))
         return any(each and reply.step.detail in each.reply for each in earlier)

@@ -78,11 +78,11 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         shown = {each for each in range(1, len(run.schedule) + 1) if each in shown or each in below}
     detail = Detail.FOLDED if fold else Detail.ACTIVITY
     look = Look(glyphs.becomes, glyphs.dots, detail, shown, below)
-    rows = _Picture(run, width, glyphs, ending, look).rows(title, below)
+    rows = _Diagram(run, width, glyphs, ending, look).rows(title, below)
     return painted(rows, width, color=color, ascii=ascii)
 
 
-class _Picture:
+class _Diagram:
     """The layout of a run: the positions of its columns and texts, and its rows."""
 
     def __init__(self, run: Run, width: int, glyphs: Glyphs, ending: str, look: Look) -> None:

@@ -21,7 +21,7 @@ class Difference:
 
 
 @dataclass(frozen=True)
-class Parting:
+class Divergence:
     """The step at which two runs diverge. `number` counts from 1.
 
     `choices` has the choice of each run, or None for a run that has ended. If the choices are
@@ -35,7 +35,7 @@ class Parting:
     at_start: tuple[Difference, ...]
 
 
-def parting(one: Run, other: Run) -> Parting | None:
+def first_divergence(one: Run, other: Run) -> Divergence | None:
     """Return where the runs `one` and `other` diverge, or None if they are the same.
 
     If only their initial states differ, the result has the step number 0.
@@ -44,16 +44,16 @@ def parting(one: Run, other: Run) -> Parting | None:
     known = set(at_start)
     for number, pair in enumerate(zip_longest(one.schedule, other.schedule), 1):
         if pair[0] != pair[1]:
-            return Parting(number, pair, (), at_start)
+            return Divergence(number, pair, (), at_start)
         raised = [len(run.worlds) == number for run in (one, other)]
         if any(raised):
-            return None if all(raised) else Parting(number, pair, (), at_start)
+            return None if all(raised) else Divergence(number, pair, (), at_start)
         found = differences(one.worlds[number], other.worlds[number])
         new = tuple(each for each in found if each not in known)
         if new:
-            return Parting(number, pair, new, at_start)
+            return Divergence(number, pair, new, at_start)
         known = set(found)
-    return Parting(0, (None, None), (), at_start) if at_start else None
+    return Divergence(0, (None, None), (), at_start) if at_start else None
 
 
 def differences(one: World, other: World) -> tuple[Difference, ...]:

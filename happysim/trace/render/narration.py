@@ -22,8 +22,8 @@ from happysim.model.program_step import (
     Written,
 )
 from happysim.trace.render.folding import Observed, Origin, is_setup
-from happysim.trace.render.site_text import Names, function_of
-from happysim.trace.render.slices import Selection, has_place
+from happysim.trace.render.site_text import ActorNames, function_of
+from happysim.trace.render.slices import SliceSelection, has_place
 
 _CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
 # A server command with at least this many characters is written out only the first time.
@@ -56,8 +56,8 @@ class Narrator:
         self._folds = folds
         slices = [each for step in steps for each in step.activity.slices]
         self._signs = becomes, dots
-        self._names = Names((each.actor for each in slices), dots)
-        self._selection = Selection(steps)
+        self._names = ActorNames((each.actor for each in slices), dots)
+        self._selection = SliceSelection(steps)
         self._commands: dict[str, int] = {}
         # The most recent sender of a request.
         self._request: Origin | None = None

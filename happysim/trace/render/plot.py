@@ -50,7 +50,7 @@ _FAULT = ("other fault or recovery", "P", "tab:red")
 _SPANS = {
     "leads": ("leader", "gold", 7),
     "down": ("down", "0.35", 9),
-    "still": ("paused", "tab:purple", 5),
+    "paused": ("paused", "tab:purple", 5),
 }
 
 

@@ -18,7 +18,7 @@ from happysim.model.raised import Line
 _SOURCE_MAX, _SOURCE_LINES_MAX = 110, 6
 
 
-class Names:
+class ActorNames:
     """Names the tasks and threads `actors`. Tasks of one name are numbered by creation order."""
 
     def __init__(self, actors: Iterable[Actor], dots: str) -> None:

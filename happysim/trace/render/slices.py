@@ -19,7 +19,7 @@ _LIBRARY_EDITS_MAX = 4
 _ENDED = (Ending.RETURNS, Ending.RAISES, Ending.CANCELLED)
 
 
-class Selection:
+class SliceSelection:
     """Selects the informative slices of `steps`, which must be passed to `of` in order.
 
     `sites` has the code location at which each task or thread has stopped.
@@ -57,15 +57,15 @@ class Selection:
             # At the end of a run many requests are in flight, so only those of interrupted actors
             # count as lost.
             lost = unserved if part.actor in self._interrupted else []
-            is_told = _awaits_answer(part)
+            awaits_reply = _awaits_answer(part)
             shown = part._replace(
                 effects=tuple(each for each in part.effects if _is_shown(each, part, lost)),
                 edits=(*part.edits, *self._library_edits(part, has_room)),
-                site=Site() if is_told else part.site,
+                site=Site() if awaits_reply else part.site,
             )
             if found and found[-1].actor is part.actor:
                 found[-1] = _joined(found[-1], shown)
-            elif shown.effects or shown.edits or shown.holder or (is_news and not is_told):
+            elif shown.effects or shown.edits or shown.holder or (is_news and not awaits_reply):
                 found.append(shown)
             else:
                 continue

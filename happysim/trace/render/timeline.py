@@ -43,7 +43,7 @@ class Lane:
 
     name: str
     down: list[tuple[float, float]] = field(default_factory=list)
-    still: list[tuple[float, float]] = field(default_factory=list)
+    paused: list[tuple[float, float]] = field(default_factory=list)
     leads: list[tuple[float, float]] = field(default_factory=list)
     moments: list[Moment] = field(default_factory=list)
 
@@ -81,7 +81,7 @@ class Timeline:
             Lane(
                 lane.name,
                 spans(lane.down),
-                spans(lane.still),
+                spans(lane.paused),
                 spans(lane.leads),
                 [replace(each, time=place(each.time)) for each in lane.moments],
             )
@@ -126,7 +126,7 @@ def timeline(run: Run) -> Timeline:
     for at, name in enumerate(names):
         lanes[at].down = _spans(run, times, end, lambda world, name=name: _is_down(world, name))
         lanes[at].leads = _spans(run, times, end, lambda world, name=name: _leads(world, name))
-        lanes[at].still = _still(run.schedule, times, end, name)
+        lanes[at].paused = _paused_spans(run.schedule, times, end, name)
     return made
 
 
@@ -179,7 +179,7 @@ def _leads(world: World, name: str) -> bool:
     return False
 
 
-def _still(
+def _paused_spans(
     schedule: Sequence[Choice], times: list[float], end: float, name: str
 ) -> list[tuple[float, float]]:
     found, since = [], None

@@ -15,7 +15,7 @@ from itertools import islice, pairwise
 
 from happysim.model.choice import Choice, Kind
 from happysim.sim.replay.fault_events import FAULT_KINDS
-from happysim.trace.timed.declared import Declared
+from happysim.trace.timed.declared import DeclaredFaults
 from happysim.trace.timed.timeline import Timeline
 
 Span = tuple[int, int]
@@ -26,7 +26,7 @@ _WINDOWS_ACROSS_FAULTS = 16
 _SPONTANEOUS = frozenset({Kind.FIRE, Kind.ACT, Kind.INVOKE})
 
 
-def cuts_of(timeline: Timeline, declared: Declared) -> Iterator[Timeline]:
+def cuts_of(timeline: Timeline, declared: DeclaredFaults) -> Iterator[Timeline]:
     """Yield `timeline` with one span of time cut out, in each way that `declared` allows."""
     last = timeline.schedule[-1].at or 0
     # The fault-free period of a liveness check keeps its length.
@@ -51,7 +51,7 @@ def cuts_of(timeline: Timeline, declared: Declared) -> Iterator[Timeline]:
             yield made
 
 
-def _cut(timeline: Timeline, declared: Declared, start: int, stop: int) -> Timeline | None:
+def _cut(timeline: Timeline, declared: DeclaredFaults, start: int, stop: int) -> Timeline | None:
     """Return `timeline` without the time from `start` to `stop` and the faults that begin in it.
 
     Returns None if `declared` does not allow that.

@@ -22,7 +22,7 @@ from happysim.spec.verdict import Broken
 from happysim.trace.timed.episodes import Episode, episodes_of
 
 
-class Declared:
+class DeclaredFaults:
     """The fault plans behind the counterexample `broken`. If they are unknown, no fault moves."""
 
     def __init__(self, broken: Broken) -> None:

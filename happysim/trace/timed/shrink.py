@@ -28,7 +28,7 @@ from happysim.sim.runtime.event_queue import ns_of
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.verdict import Broken, Course, Verdict
 from happysim.trace.timed.cuts import cuts_of
-from happysim.trace.timed.declared import Declared
+from happysim.trace.timed.declared import DeclaredFaults
 from happysim.trace.timed.episodes import SLOW_DISK, Episode, episodes_of
 from happysim.trace.timed.guided import (
     GuidedReplay,
@@ -99,7 +99,7 @@ class _Shrinker:
         self.schedule = broken.schedule or ()
         self.world = first_world(broken.of.scenario, broken.start)
         self.course = broken.course or course_of(self.schedule)
-        self.declared = Declared(broken)
+        self.declared = DeclaredFaults(broken)
         self.off_step = self.declared.off_step(crashes_apart(self.schedule))
         # Candidates do not run beyond the time of the original violation.
         self.last = self.schedule[-1].at or 0
@@ -239,7 +239,7 @@ class _Shrinker:
         return None
 
     def is_same_failure(self, found: _Best, best: _Best) -> bool:
-        if _gist(found.made.wrong) != _gist(best.made.wrong):
+        if _message_words(found.made.wrong) != _message_words(best.made.wrong):
             return False
         return self.course.calm is None or self.needs_its_faults(found.timeline)
 
@@ -289,10 +289,10 @@ class _Shrinker:
 
 def _size(schedule: Sequence[Choice]) -> tuple[int, int]:
     """Return the number of faults, losses and duplicates, and the number of steps."""
-    by_chance = sum(each.kind in (Kind.DROP, Kind.DUPLICATE) for each in schedule)
-    return len(episodes_of(crashes_apart(schedule))) + by_chance, len(schedule)
+    network_faults = sum(each.kind in (Kind.DROP, Kind.DUPLICATE) for each in schedule)
+    return len(episodes_of(crashes_apart(schedule))) + network_faults, len(schedule)
 
 
-def _gist(said: str | None) -> set[str]:
+def _message_words(said: str | None) -> set[str]:
     """Return the words of a failure message's first line, without the values in it."""
     return set(_VALUES.sub("", (said or "").partition("\n")[0]).split())

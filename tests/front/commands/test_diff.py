@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Host, Node, World, action
 from happysim.search.schedule import follow
-from happysim.trace.render.diff import parting
+from happysim.trace.render.diff import first_divergence
 from tests.support.project import Project
 
 
@@ -69,7 +69,7 @@ def test_a_run_diverges_from_one_that_ends_in_an_error() -> None:
             assert self.limit
 
     fine, fails = (follow(World.of(Fragile("n", limit)), ["act n step"]) for limit in (1, 0))
-    found = parting(fine, fails)
+    found = first_divergence(fine, fails)
     assert found is not None
     assert (found.number, found.facts) == (1, ())
     assert [each.name for each in found.at_start] == ["n.limit"]

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from happysim.front.commands.mutate.forking import Job, apart
+from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.selection import wanted_mutants
 from tests.support.project import Project
 
@@ -115,7 +115,7 @@ def test_bad_input_is_named(lamp: Project, file: str, change: tuple[str, str], w
 
 def test_interrupted_trials_leave_no_process() -> None:
     before = multiprocessing.active_children()
-    ending = apart(iter([Job(n, time.sleep, (n,), 100) for n in (0, 1000)]), 2)
+    ending = run_forked(iter([Job(n, time.sleep, (n,), 100) for n in (0, 1000)]), 2)
     assert next(ending).job.key == 0
     ending.close()
     assert set(multiprocessing.active_children()) <= set(before)

@@ -40,7 +40,7 @@ def tried(tmp_path, monkeypatch, capsys, request):
 
     if not request.node.get_closest_marker("slow"):
         monkeypatch.setattr(budget, "_RUNS", (2,))
-        monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
+        monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     yield run

@@ -9,8 +9,8 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.front.commands.try_app import budget
-from happysim.front.commands.try_app.answers import Volatile
-from happysim.front.commands.try_app.examples import Examples, Style
+from happysim.front.commands.try_app.answers import VolatileFields
+from happysim.front.commands.try_app.examples import ExampleValues, Style
 from happysim.programs.http_clients import Request
 from properties.support.sizes import sized
 
@@ -199,7 +199,7 @@ def tried(tmp_path, monkeypatch, capsys):
 
     # A few random runs only, so that the result does not depend on the time.
     monkeypatch.setattr(budget, "_RUNS", (1,))
-    monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
+    monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.syspath_prepend(tmp_path)
@@ -279,7 +279,7 @@ def test_a_route_that_only_rejects_does_not_hold(tried) -> None:
 
 
 def test_a_field_beside_a_volatile_one_is_still_compared() -> None:
-    requests, volatile = [Request("GET", "/")], Volatile()
+    requests, volatile = [Request("GET", "/")], VolatileFields()
     runs = [(f'200 {{"token":"t{each}","left":2}}',) for each in range(4)]
     volatile.learn(requests, runs)
     assert not volatile.difference(requests, runs, ('200 {"token":"new","left":2}',))
@@ -298,4 +298,4 @@ def test_a_field_beside_a_volatile_one_is_still_compared() -> None:
     ],
 )
 def test_a_made_up_value_fits_its_schema(schema, is_valid) -> None:
-    assert is_valid(Examples({}, Style(), 1, lambda *_: None).of(schema))
+    assert is_valid(ExampleValues({}, Style(), 1, lambda *_: None).of(schema))

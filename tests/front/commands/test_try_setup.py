@@ -61,7 +61,7 @@ RACE = "POST /buy got 200 1, expected 200 0"
 def _one_run_each(monkeypatch, request):
     if "search" not in request.node.name:
         monkeypatch.setattr(budget, "_RUNS", (1,))
-        monkeypatch.setattr(budget.Budget, "_search", lambda *_, **__: None)
+        monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
 
 
 def replay_in(out: str) -> list[str]:
@@ -168,7 +168,7 @@ def test_a_failure_that_a_search_has_found_replays_by_its_steps(project, monkeyp
     project.write("shop.py", HEAD + SQLITE)
     command = replay_in(project.run("try", "shop:app", "--setup", SCHEMA).out)
     assert "fire programs next" in (project.root / command[-1]).read_text()
-    monkeypatch.setattr(budget.Budget, "spend", lambda *_: None)
+    monkeypatch.setattr(budget.TimeBudget, "spend", lambda *_: None)
     said = project.run(*command)
     assert (said.code, RACE in said.out) == (1, True), said
 

@@ -14,7 +14,7 @@ from happysim import Faults, Host, Node, World, action, always, eventually, mess
 from happysim.errors import ScheduleError
 from happysim.front.commands.explore import subject_of
 from happysim.front.options import UsageError
-from happysim.front.web.explored import Explored, ExploreError, Subject, properties_over
+from happysim.front.web.explored import ExploreError, ExplorerModel, Subject, properties_over
 from happysim.spec.scenario import scenario_of
 from happysim.specifications import refines
 from happysim.trace.file.storage import read
@@ -91,13 +91,13 @@ ONE, TWO, FOUR = (f"deliver giver -> sum Add(number={number})" for number in (1,
 
 
 @pytest.fixture
-def explored(tmp_path: Path) -> Explored:
+def explored(tmp_path: Path) -> ExplorerModel:
     scenario = is_never_three.scenario
     stated = properties_over(scenario, [is_never_three, is_six])
-    return Explored(Subject(scenario, stated), tmp_path, seconds=5)
+    return ExplorerModel(Subject(scenario, stated), tmp_path, seconds=5)
 
 
-def test_each_choice_says_what_it_would_do(explored: Explored) -> None:
+def test_each_choice_says_what_it_would_do(explored: ExplorerModel) -> None:
     choices = {each["choice"]: each for each in explored.look("", [ONE], 1)["choices"]}
     assert choices[TWO]["notes"] == ["total: 1 → 3"]
     assert choices[TWO]["breaks"] == [
@@ -110,7 +110,7 @@ def test_each_choice_says_what_it_would_do(explored: Explored) -> None:
 
 
 def test_a_path_is_checked_and_an_earlier_state_can_be_selected(
-    explored: Explored,
+    explored: ExplorerModel,
 ) -> None:
     shown = explored.look("", [ONE, TWO], 0)
     assert [each["choice"] for each in shown["choices"] if not each["fault"]] == [ONE, TWO, FOUR]
@@ -122,7 +122,7 @@ def test_a_path_is_checked_and_an_earlier_state_can_be_selected(
     assert shown["run"]["wrong"] == [2]
 
 
-def test_a_handler_that_raises_ends_the_path(explored: Explored) -> None:
+def test_a_handler_that_raises_ends_the_path(explored: ExplorerModel) -> None:
     (last,) = (each for each in explored.look("", [ONE, TWO], 2)["choices"] if not each["fault"])
     assert "no room" in last["raises"]
     shown = explored.look("", [ONE, TWO, FOUR], 3)
@@ -130,7 +130,7 @@ def test_a_handler_that_raises_ends_the_path(explored: Explored) -> None:
 
 
 def test_a_state_whose_next_step_needs_a_clock_is_still_shown(tmp_path: Path) -> None:
-    shown = Explored(Subject(scenario_of(clocked)), tmp_path, seconds=5).look("", [], 0)
+    shown = ExplorerModel(Subject(scenario_of(clocked)), tmp_path, seconds=5).look("", [], 0)
     assert (shown["choices"], "a search has no clock" in shown["ended"]) == ([], True)
     assert "n.seen = 0" in shown["run"]["lines"]
 
@@ -138,13 +138,13 @@ def test_a_state_whose_next_step_needs_a_clock_is_still_shown(tmp_path: Path) ->
 def test_one_of_several_initial_states_is_shown_and_the_others_are_named(tmp_path: Path) -> None:
     world = adding()
     scenario = scenario_of(lambda: {"fresh": world, "one": world.after(ONE)})
-    explored = Explored(Subject(scenario), tmp_path, seconds=5)
+    explored = ExplorerModel(Subject(scenario), tmp_path, seconds=5)
     assert explored.look("", [], 0)["starts"] == ["fresh", "one"]
     assert "sum.total = 1" in explored.look("one", [], 0)["run"]["lines"]
 
 
 def test_a_path_that_ends_in_a_lasso_has_its_cycle(tmp_path: Path) -> None:
-    explored = Explored(Subject(gets_to_three.scenario, [gets_to_three]), tmp_path, seconds=5)
+    explored = ExplorerModel(Subject(gets_to_three.scenario, [gets_to_three]), tmp_path, seconds=5)
     path = explored.find("", [], "gets_to_three")["path"]
     shown = explored.look("", path, 0)
     # The counter goes 0, 1, 2, 1, 2, ...
@@ -153,24 +153,24 @@ def test_a_path_that_ends_in_a_lasso_has_its_cycle(tmp_path: Path) -> None:
     assert explored.look("", path[:-1], 0)["properties"][0]["lasso"] is None
 
 
-def test_a_violation_and_a_witness_are_found(explored: Explored) -> None:
+def test_a_violation_and_a_witness_are_found(explored: ExplorerModel) -> None:
     assert explored.find("", [], "is_never_three")["path"] == [ONE, TWO]
     assert sorted(explored.find("", [], "is_six")["path"]) == [TWO, FOUR]
 
 
-def test_a_violation_is_searched_from_the_shown_state(explored: Explored) -> None:
+def test_a_violation_is_searched_from_the_shown_state(explored: ExplorerModel) -> None:
     assert explored.find("", [TWO], "is_never_three")["path"] == [TWO, ONE]
     said = explored.find("", [ONE], "is_six")["said"]
     assert said.startswith("is_six, from this state: Unknown (a handler raised")
 
 
-def test_a_path_is_saved_as_a_trace(explored: Explored, tmp_path: Path) -> None:
+def test_a_path_is_saved_as_a_trace(explored: ExplorerModel, tmp_path: Path) -> None:
     assert "replay: happysim replay" in explored.keep("", [FOUR], "is_never_three")
     (path,) = tmp_path.glob("*/*.trace")
     assert read(path).schedule == (FOUR,)
 
 
-def test_only_choices_of_the_scenario_can_be_taken(explored: Explored) -> None:
+def test_only_choices_of_the_scenario_can_be_taken(explored: ExplorerModel) -> None:
     with pytest.raises(ScheduleError, match="not enabled here: deliver giver -> sum Add"):
         explored.look("", [ONE, ONE], 2)
     with pytest.raises(ExploreError, match=r"unknown property 'os\.system'; choose from is_never"):
@@ -203,7 +203,7 @@ def test_a_target_is_a_property_or_a_scenario_with_all_its_properties(
 def test_a_trace_is_shown_from_its_end(lock: Project) -> None:
     trace = lock.trace()
     with lock.imported("properties/lock.py"):
-        explored = Explored(subject_of(str(trace), lock.root), lock.root, seconds=5)
+        explored = ExplorerModel(subject_of(str(trace), lock.root), lock.root, seconds=5)
         shown = explored.look("", None, 0)
     assert (shown["at"], shown["path"][-1]) == (7, "deliver c1 -> store Write(token=1)")
     assert shown["properties"][0]["reason"] == "the store took [2, 1]"
@@ -228,7 +228,9 @@ OURS = {
 }
 
 
-def ask(explored: Explored, path: str, body: Any = None, **changed: str | None) -> tuple[int, str]:
+def ask(
+    explored: ExplorerModel, path: str, body: Any = None, **changed: str | None
+) -> tuple[int, str]:
     """Return the server's response to a request with the page's headers, except those `changed`."""
     pytest.importorskip("starlette", reason="the explorer needs starlette")
     pytest.importorskip("uvicorn", reason="the explorer needs uvicorn")
@@ -256,7 +258,7 @@ def ask(explored: Explored, path: str, body: Any = None, **changed: str | None) 
     return answers[0]["status"], answers[1]["body"].decode()
 
 
-def test_our_own_page_is_answered(explored: Explored) -> None:
+def test_our_own_page_is_answered(explored: ExplorerModel) -> None:
     status, said = ask(explored, "/look", LOOK)
     assert (status, len(json.loads(said)["choices"])) == (200, 6)
     assert ask(explored, "/run.js", origin=None, x_happysim_token=None)[0] == 200
@@ -277,19 +279,19 @@ def test_our_own_page_is_answered(explored: Explored) -> None:
     ],
 )
 def test_a_request_from_another_page_is_rejected(
-    explored: Explored, changed: dict[str, str | None], why: str
+    explored: ExplorerModel, changed: dict[str, str | None], why: str
 ) -> None:
     status, said = ask(explored, "/keep", {**LOOK, "property": "is_six"}, **changed)
     assert (status, why in said) == (403, True)
     assert not list(explored.folder.iterdir())
 
 
-def test_a_foreign_host_name_does_not_even_get_the_page(explored: Explored) -> None:
+def test_a_foreign_host_name_does_not_even_get_the_page(explored: ExplorerModel) -> None:
     assert ask(explored, "/", host="example.org:8000")[0] == 403
 
 
 @pytest.mark.parametrize("body", [[], {"start": "", "path": "x", "at": 0}, {"path": []}])
-def test_a_malformed_request_gets_an_error(explored: Explored, body: Any) -> None:
+def test_a_malformed_request_gets_an_error(explored: ExplorerModel, body: Any) -> None:
     status, said = ask(explored, "/look", body)
     assert (status, "malformed request" in said) == (400, True)
 
@@ -306,5 +308,5 @@ def test_a_refinement_is_searched_from_a_state_that_is_not_initial(tmp_path: Pat
     prop = refines(world, world)(
         lambda now: Counter("c", 9 if now["c"].count == 4 else now["c"].count)
     )
-    explored = Explored(Subject(prop.scenario, [prop]), tmp_path, seconds=5)
+    explored = ExplorerModel(Subject(prop.scenario, [prop]), tmp_path, seconds=5)
     assert explored.find("", ["act c add(2)"], prop.name)["path"] == ["act c add(2)"] * 2

@@ -245,7 +245,7 @@ def test_a_timed_trace_is_read_with_its_course() -> None:
         20 * 10**9, (Choice(Kind.RESUME, "n1"), Choice(Kind.MEND, what="n1 | n2")), 12_500_000_000
     )
     assert [choice.at for choice in trace.course.ends] == [7_250_000_000, 9 * 10**9]
-    assert trace.is_in_time
+    assert trace.is_timed
     assert dumps(trace) == IN_TIME
 
 

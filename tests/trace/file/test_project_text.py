@@ -5,7 +5,7 @@ import inspect
 import pytest
 
 import happysim
-from happysim.trace.file.project_text import ProjectText
+from happysim.trace.file.project_text import SourceCheck
 
 MAKERS = [
     name
@@ -22,4 +22,4 @@ def test_the_list_of_makers_is_not_vacuous() -> None:
 @pytest.mark.parametrize("maker", MAKERS)
 def test_a_module_with_only_this_kind_of_property_may_be_imported(maker, tmp_path) -> None:
     (tmp_path / "model.py").write_text(f"import happysim\nsafe = happysim.{maker}(scenario)\n")
-    assert ProjectText(tmp_path).may_state("model", "safe")
+    assert SourceCheck(tmp_path).may_define("model", "safe")

@@ -35,7 +35,7 @@ def test_a_timeline_has_messages_and_spans_at_their_times() -> None:
     assert made.is_timed
     assert [lane.name for lane in made.lanes] == ["source", "n1"]
     assert made.lanes[1].down == [(1.5, 2.5)]
-    assert made.lanes[1].still == [(3.5, 3.75)]
+    assert made.lanes[1].paused == [(3.5, 3.75)]
     assert made.lanes[1].moments[0] == Moment(1.5, Kind.CRASH, "crash")
     assert made.lanes[0].moments[0] == Moment(1.0, Kind.FIRE, "next")
     ticks = {1: 1.0, 3: 3.0, 4: 4.0}

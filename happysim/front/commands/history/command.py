@@ -12,7 +12,7 @@ from rich.console import Console
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.commands.history.models import ALIASES, NAMES, OwnModel, own_model
-from happysim.front.commands.history.readings import judge_table, reading_of
+from happysim.front.commands.history.readings import check_table, reading_of
 from happysim.front.commands.history.report import (
     call_records,
     counts_of,
@@ -236,11 +236,11 @@ def _check_file(
     try:
         with in_file(path):
             table = read_table(path, reading_of(options, own), limits)
-            contents, judged = judge_table(table, own, options, limits)
+            contents, result = check_table(table, own, options, limits)
     except (LimitReached, MemoryError):
         reason = limits.over() or "the system ran out of memory"
     else:
-        return _report(path, contents, judged, options, console)
+        return _report(path, contents, result, options, console)
     console.out(plain(f"{path}: unknown: {reason}"), highlight=False)
     verdict = verdict_record("unknown", reason=reason)
     status = ResultStatus.UNDECIDED
@@ -251,42 +251,42 @@ def _check_file(
 def _report(
     path: Path,
     contents: Contents,
-    judged: HistoryResult,
+    result: HistoryResult,
     options: argparse.Namespace,
     console: Console,
 ) -> ResultStatus:
     counts = counts_of(contents)
-    lines = [f"{path}: {judged.text} ({size_text(contents, counts)})"]
-    lines += [f"  {each}" for each in reading_lines(contents, judged, counts)]
-    lines += [f"  note: {each}" for each in judged.notes]
+    lines = [f"{path}: {result.text} ({size_text(contents, counts)})"]
+    lines += [f"  {each}" for each in reading_lines(contents, result, counts)]
+    lines += [f"  note: {each}" for each in result.notes]
     console.out(plain("\n".join(lines)), highlight=False)
-    if judged.holds and not counts["ok"]:
-        judged.notes.append("no call succeeded, so this verdict says nothing about the system")
-        print(plain(f"happysim: warning: {path}: {judged.notes[-1]}"), file=sys.stderr)
-    proof = judged.prove() if judged.prove else Proof("")
+    if result.holds and not counts["ok"]:
+        result.notes.append("no call succeeded, so this verdict says nothing about the system")
+        print(plain(f"happysim: warning: {path}: {result.notes[-1]}"), file=sys.stderr)
+    proof = result.prove() if result.prove else Proof("")
     recording = contents.recording
-    if judged.history is not None and proof.part is not None:
+    if result.history is not None and proof.part is not None:
         screen = Screen.of(console)
         drawing = {**screen.look, "width": screen.width or _WIDTH}
-        screen.write(f"\n{lanes(judged.history(), proof.part, **drawing)}")
-        recording = judged.history().recording
+        screen.write(f"\n{lanes(result.history(), proof.part, **drawing)}")
+        recording = result.history().recording
     if proof.why:
         console.out(plain(f"\n{proof.why}"), highlight=False)
-    status, kind = _RESULTS[judged.holds]
-    reason = "" if judged.holds else proof.why or judged.text
+    status, kind = _RESULTS[result.holds]
+    reason = "" if result.holds else proof.why or result.text
     options.document.add(
         str(path),
         status,
-        judged.text,
+        result.text,
         file=path,
-        verdict=verdict_record(kind, exhaustive=kind == "holds", reason=reason, notes=judged.notes),
+        verdict=verdict_record(kind, exhaustive=kind == "holds", reason=reason, notes=result.notes),
         counts=counts,
-        details=details_of(contents, judged, call_records(recording, proof.rows)),
+        details=details_of(contents, result, call_records(recording, proof.rows)),
     )
-    if options.html is not None and judged.history is not None:
-        verdict = "unknown" if judged.holds is None else judged.text
+    if options.html is not None and result.history is not None:
+        verdict = "unknown" if result.holds is None else result.text
         save_history_page(
-            judged.history(), plain(verdict), proof.part, options.html, title=str(path)
+            result.history(), plain(verdict), proof.part, options.html, title=str(path)
         )
         console.out(f"written: {short_path(options.html)}; open it in a browser", highlight=False)
     return status

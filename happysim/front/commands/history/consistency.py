@@ -28,7 +28,7 @@ from happysim.worlds.client_history.history import History
 LINEARIZABLE = ("linearizable", "linearizability")
 
 
-def judge_calls(
+def check_calls(
     found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
     """Check the calls in `found` against `object`, by the consistency model of `--contract`."""
@@ -41,7 +41,7 @@ def judge_calls(
             prove = partial(_minimized, found, object, verdict, limits)
             made = replace(made, holds=False, text="not linearizable", prove=prove)
     else:
-        made = _judge_contract(found, object, options, limits)
+        made = _check_consistency(found, object, options, limits)
     return replace(made, history=lambda: found)
 
 
@@ -60,7 +60,7 @@ def _minimized(
     return Proof(f"{these} be linearized, whatever the other calls did.", part.calls, part)
 
 
-def _judge_contract(
+def _check_consistency(
     found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
     try:

@@ -10,10 +10,10 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
-from happysim.front.commands.history.consistency import judge_calls
+from happysim.front.commands.history.consistency import check_calls
 from happysim.front.commands.history.result import HistoryResult
-from happysim.front.commands.history.transactions import TRANSACTIONS, judge_transactions
-from happysim.front.commands.history.workloads import judge_workload
+from happysim.front.commands.history.transactions import TRANSACTIONS, check_transactions
+from happysim.front.commands.history.workloads import check_as_workload
 from happysim.front.discovery.property_files import import_file
 from happysim.front.options import UsageError
 from happysim.histories.check.deletes import with_removals
@@ -49,7 +49,7 @@ class OwnModel(NamedTuple):
     operations: Operations
 
 
-def judge_contents(
+def check_contents(
     contents: Contents, own: OwnModel | None, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
     """Check the `contents` of a history file against the model of `--model`.
@@ -58,14 +58,14 @@ def judge_contents(
     """
     recording, name = contents.recording, options.model
     if contents.are_transactions and name != _REGISTERS:
-        return judge_transactions(recording, options, limits)
+        return check_transactions(recording, options, limits)
     if not contents.are_transactions and name in (_REGISTERS, *TRANSACTIONS):
         raise FileError(f"its calls are not transactions; remove --model {name}")
     name = name or workload_of(recording)
     if name != "bank" and (options.total is not None or options.overdrafts):
         raise UsageError("--total and --negative-balances are for the bank workload")
     if name in WORKLOADS:
-        return judge_workload(name, recording, options, limits)
+        return check_as_workload(name, recording, options, limits)
     if options.nil_reads == "any":
         recording = without_nil_reads(recording)
     object: SequentialObject
@@ -86,7 +86,7 @@ def judge_contents(
         elif options.delete_results == "existed" and isinstance(object, KeyValue):
             found, object = with_removals(found, object)
     limits.check()
-    made = judge_calls(found, object, options, limits)
+    made = check_calls(found, object, options, limits)
     made.model = name
     if own is None and name not in ("queue", "lock", OWNED_LOCK):
         made.initial = repr(getattr(object, "default", object.initial))

@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from happysim.front.commands.history.models import OwnModel, judge_contents
+from happysim.front.commands.history.models import OwnModel, check_contents
 from happysim.front.commands.history.result import HistoryResult
 from happysim.front.commands.history.unchecked import unchecked_results
 from happysim.front.commands.history.workloads import COUNTERS
@@ -68,7 +68,7 @@ def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
     )
 
 
-def judge_table(
+def check_table(
     table: Table, own: OwnModel | None, options: argparse.Namespace, limits: Limits
 ) -> tuple[Contents, HistoryResult]:
     """Interpret and check the parsed history `table`, and try its other interpretations.
@@ -77,39 +77,39 @@ def judge_table(
     """
     contents = contents_of(table, reading_of(options, own), limits)
     try:
-        judged = judge_contents(contents, own, options, limits)
+        result = check_contents(contents, own, options, limits)
     except (NoAnswer, NoOperation) as error:
         raise FileError.at(error.line or 1, error.detail + _hint(error, contents)) from None
-    if judged.model == "queue" and judged.holds is False:
+    if result.model == "queue" and result.holds is False:
         names = table.columns[contents.records.headings["op"]]
         if "pop" in map(word_of, set(names)):
-            judged.notes.append(
+            result.notes.append(
                 "pop is read as a FIFO dequeue; a stack needs --model module:Object"
             )
-    if judged.holds and not contents.are_transactions:
-        judged.notes += unchecked_results(contents.recording, judged.model, own, options)
+    if result.holds and not contents.are_transactions:
+        result.notes += unchecked_results(contents.recording, result.model, own, options)
     outcomes = possible_outcomes(contents.records)
-    judged.notes += [ignored_outcome(*each) for each in outcomes.items()]
-    for each in () if judged.holds is None else _alternatives(contents, judged, options, outcomes):
+    result.notes += [ignored_outcome(*each) for each in outcomes.items()]
+    for each in () if result.holds is None else _alternatives(contents, result, options, outcomes):
         changed = argparse.Namespace(**vars(options) | each.changes)
         try:
             other = contents_of(table, reading_of(changed, own), limits)
-            verdict = judge_contents(other, own, changed, limits)
+            verdict = check_contents(other, own, changed, limits)
         except (FileError, UnknownOperation):
             continue  # the file cannot be read that way
         except LimitReached:
             verdict = HistoryResult(None, "", "")
         if verdict.holds is None and each.otherwise:
-            judged.notes.append(f"{each.cause}; the verdict with {each.option} is unknown")
-        elif verdict.holds is (not judged.holds):
+            result.notes.append(f"{each.cause}; the verdict with {each.option} is unknown")
+        elif verdict.holds is (not result.holds):
             if each.otherwise:
                 raise FileError(
                     f"the verdict depends on how the file is read: {each.cause}; it is "
-                    f'"{judged.text}" with {each.otherwise}, '
+                    f'"{result.text}" with {each.otherwise}, '
                     f'but "{verdict.text}" with {each.option}'
                 )
-            judged.notes.append(f'{each.cause}; with {each.option} the verdict is "{verdict.text}"')
-    return contents, judged
+            result.notes.append(f'{each.cause}; with {each.option} the verdict is "{verdict.text}"')
+    return contents, result
 
 
 def _hint(error: FileError, contents: Contents) -> str:
@@ -126,14 +126,14 @@ def _hint(error: FileError, contents: Contents) -> str:
     return "; name its column with --column op=NAME" * isinstance(error, NoOperation)
 
 
-def _may_answer(found: Recording) -> bool:
+def _has_delete_results(found: Recording) -> bool:
     """Return whether a delete has a result, or an error that may mean that the key was missing."""
     calls = zip(found.kinds, found.returned, strict=True)
     return ("delete", None) in calls or bool(delete_results(found))
 
 
-def _of_answers(
-    contents: Contents, judged: HistoryResult, options: argparse.Namespace
+def _result_alternatives(
+    contents: Contents, result: HistoryResult, options: argparse.Namespace
 ) -> Iterator[_Alternative]:
     """Yield the interpretations of the file in which the calls' results mean something else."""
     if texts := contents.maybe_absent:
@@ -151,19 +151,19 @@ def _of_answers(
             cause = "some reads have a value but no result"
             changes = {"reads_from": "value"}
             yield _Alternative(cause, changes, "--reads-from value", "--reads-from result")
-    if not judged.holds:
+    if not result.holds:
         return
-    if options.delete_results is None and _may_answer(contents.recording):
+    if options.delete_results is None and _has_delete_results(contents.recording):
         yield _Alternative(
             "the outcome of a delete may say whether the key existed",
             {"delete_results": "existed"},
             "--delete-results existed",
             "--delete-results ignored",
         )
-    if judged.model == "lock" and options.model is None:
+    if result.model == "lock" and options.model is None:
         cause = "the model lock has no owner, so any client may release it"
         yield _Alternative(cause, {"model": OWNED_LOCK}, f"--model {OWNED_LOCK}")
-    is_counter = judged.model in COUNTERS
+    is_counter = result.model in COUNTERS
     if is_counter and options.add_results is None and has_add_results(contents.recording):
         cause = "the result of an add may be the counter's new value"
         yield _Alternative(
@@ -173,12 +173,12 @@ def _of_answers(
 
 def _alternatives(
     contents: Contents,
-    judged: HistoryResult,
+    result: HistoryResult,
     options: argparse.Namespace,
     outcomes: dict[str, str | None],
 ) -> Iterator[_Alternative]:
     found = contents.recording
-    yield from _of_answers(contents, judged, options)
+    yield from _result_alternatives(contents, result, options)
     for heading, field in outcomes.items():
         if field not in (None, LOG_LEVEL) and field not in contents.records.named:
             yield _Alternative(
@@ -193,7 +193,7 @@ def _alternatives(
     if found.may_be_pairs:
         cause = "every value has two elements, so the first may be a key"
         yield _Alternative(cause, {"keys": "pairs"}, "--keys pairs", "--keys none")
-    if judged.holds:
+    if result.holds:
         return
     if found.conflict_line:
         cause = f"the conflict on line {found.conflict_line} is read as a comparison that failed"
@@ -210,8 +210,8 @@ def _alternatives(
         cause = 'values of different types, such as 4 and "4", are not equal'
         yield _Alternative(cause, {"values": "loose"}, "--values loose")
     may_read_zero = contents.are_transactions or 0 in found.results or "cas" in found.kinds
-    if judged.initial == repr(None) and options.initial is None and may_read_zero:
+    if result.initial == repr(None) and options.initial is None and may_read_zero:
         yield _Alternative("the initial value is taken to be nil", {"initial": 0}, "--initial 0")
-    if judged.initial and options.nil_reads is None and without_nil_reads(found) is not found:
+    if result.initial and options.nil_reads is None and without_nil_reads(found) is not found:
         cause = "the verdict depends on a read of nil, which Knossos treats as matching any value"
         yield _Alternative(cause, {"nil_reads": "any"}, "--nil-reads any")

@@ -43,10 +43,10 @@ def size_text(contents: Contents, counts: dict[str, int]) -> str:
     return f"{counted(counts['calls'], noun)} of {counted(counts['clients'], 'client')}"
 
 
-def reading_lines(contents: Contents, judged: HistoryResult, counts: dict[str, int]) -> list[str]:
+def reading_lines(contents: Contents, result: HistoryResult, counts: dict[str, int]) -> list[str]:
     """Return the lines that say how a history file was read: its format, model and columns."""
     records, found = contents.records, contents.recording
-    model = f"model {judged.model}" + (f", initially {judged.initial}" if judged.initial else "")
+    model = f"model {result.model}" + (f", initially {result.initial}" if result.initial else "")
     if found.keys is not None:
         source = "[key value] pairs" if found.has_pairs else repr(records.headings["key"])
         model += f", {counted(counts['keys'], 'key')} from {source}"
@@ -71,20 +71,20 @@ def reading_lines(contents: Contents, judged: HistoryResult, counts: dict[str, i
 
 
 def details_of(
-    contents: Contents, judged: HistoryResult, calls: list[dict[str, Any]]
+    contents: Contents, result: HistoryResult, calls: list[dict[str, Any]]
 ) -> dict[str, Any]:
     """Return how a history file was read and checked, as the `details` of `--json`."""
     records, found = contents.records, contents.recording
     return {
         "format": records.table.format,
         "entries": "events" if contents.are_events else "calls",
-        "model": judged.model,
-        "contract": judged.contract or None,
-        "initial": judged.initial or None,
+        "model": result.model,
+        "contract": result.contract or None,
+        "initial": result.initial or None,
         "keys": None if found.keys is None else "pairs" if found.has_pairs else "column",
         "columns": dict(records.headings),
         "ignored": ignored_headings(records),
-        "anomalies": list(judged.anomalies),
+        "anomalies": list(result.anomalies),
         "calls": calls,
     }
 

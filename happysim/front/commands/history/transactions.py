@@ -24,7 +24,7 @@ _COARSE = (
 )
 
 
-def judge_transactions(
+def check_transactions(
     recording: Recording, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
     """Check the transactions in `recording` against the isolation level of `--contract`."""
@@ -64,9 +64,9 @@ def judge_transactions(
 
 
 def _proof(found: FileTransactions, verdict: Isolation) -> Proof:
-    told, drawn = names(found.transactions), verdict.explanation.partition("\n")[2]
+    labels, drawn = names(found.transactions), verdict.explanation.partition("\n")[2]
     numbers = sorted({each for one in verdict.anomalies for each in one.transactions})
-    places = ", ".join(f"{told[each]} on line {found.lines[each]}" for each in numbers)
+    places = ", ".join(f"{labels[each]} on line {found.lines[each]}" for each in numbers)
     return Proof(f"{drawn}\n{places}", tuple(found.rows[each] for each in numbers))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from functools import cache, partial
 
-from happysim.front.commands.history.consistency import LINEARIZABLE, judge_calls
+from happysim.front.commands.history.consistency import LINEARIZABLE, check_calls
 from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import UsageError
 from happysim.histories.check.fetch_and_add import FetchingCounter, adds_of
@@ -19,7 +19,7 @@ from happysim.spec.linearizability.limits import Limits
 _SETS, COUNTERS = ("set", "set-full", "broadcast"), ("counter", "pn-counter")
 
 
-def judge_workload(
+def check_as_workload(
     name: str, found: Recording, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
     """Check the calls in `found` against the invariant of the Jepsen workload `name`."""
@@ -35,7 +35,7 @@ def judge_workload(
     finding = check_workload(name, found, Settings(limits, is_strict, total, options.overdrafts))
     if name in COUNTERS and options.add_results in ("new", "old") and finding.holds is not False:
         counter = FetchingCounter(total or 0, options.add_results == "new")
-        adds = judge_calls(adds_of(found), counter, options, limits)
+        adds = check_calls(adds_of(found), counter, options, limits)
         if not adds.holds:
             adds.model = name
             return adds

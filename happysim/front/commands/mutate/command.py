@@ -14,12 +14,12 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, apart
+from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, run_forked
 from happysim.front.commands.mutate.mutants import Mutant, sample
 from happysim.front.commands.mutate.selection import PRAGMA, wanted_mutants
-from happysim.front.commands.mutate.trial import Baseline, Fate, baseline, trial
+from happysim.front.commands.mutate.trial import Baseline, MutantStatus, baseline, trial
 from happysim.front.discovery.property_files import Target, parse_target
-from happysim.front.discovery.source_files import FOLDER, seems_to_state_properties
+from happysim.front.discovery.source_files import FOLDER, seems_to_define_properties
 from happysim.front.options import UsageError, count, positive
 from happysim.front.reporting.results import ResultStatus
 from happysim.kernel.memory import machine_mib
@@ -75,25 +75,29 @@ def _mutate(options: argparse.Namespace, console: Console) -> int:
         raise UsageError("mutate forks a process for each mutant, which this system cannot do")
     trials = _Trials(options)
     known = trials.known
-    every = wanted_mutants(trials.source, known.nodes if known.states_properties else None)
+    every = wanted_mutants(trials.source, known.nodes if known.defines_properties else None)
     if not every:
         raise UsageError(f"{options.file}: nothing to mutate; name the file that has the handlers")
     chosen = sample(every, options.sample, options.seed) if options.sample else every
-    counts, of_all = Counter[Fate](), f" of {len(every)}" * (len(chosen) < len(every))
+    counts, of_all = Counter[MutantStatus](), f" of {len(every)}" * (len(chosen) < len(every))
     try:
         for mutant, fate, why in trials.in_order(chosen):
             counts[fate] += 1
-            if options.show or fate is not Fate.NOTICED:
+            if options.show or fate is not MutantStatus.KILLED:
                 line = f"{options.file}:{mutant.line}: {fate.value}: {mutant.name}"
                 console.out(f"{line}\n    {why}" if why else line, highlight=False)
     finally:
-        tally = ", ".join(f"{counts[fate]} {fate.value}" for fate in Fate)
+        tally = ", ".join(f"{counts[fate]} {fate.value}" for fate in MutantStatus)
         console.out(f"\nmutants: {counts.total()}{of_all}; {tally}", highlight=False)
-    if counts[Fate.UNNOTICED] or counts[Fate.NEVER_RUN]:
+    if counts[MutantStatus.SURVIVED] or counts[MutantStatus.NOT_COVERED]:
         advice = f"add a property or a scenario, or mark an irrelevant line with `# {PRAGMA}`"
         console.out(advice, highlight=False)
         return ResultStatus.FAILED.value
-    return ResultStatus.UNDECIDED.value if counts[Fate.UNDECIDED] else ResultStatus.PASSED.value
+    return (
+        ResultStatus.UNDECIDED.value
+        if counts[MutantStatus.UNDECIDED]
+        else ResultStatus.PASSED.value
+    )
 
 
 class _Trials:
@@ -102,26 +106,33 @@ class _Trials:
     def __init__(self, options: argparse.Namespace) -> None:
         self.options, self.file = options, options.file.resolve()
         self.source = _read(options.file)
-        self.targets = [parse_target(text) for text in options.targets] or [_usual(options.file)]
+        self.targets = [parse_target(text) for text in options.targets] or [
+            _default_target(options.file)
+        ]
         self.memory_mib = SHARE_OF_MEMORY * machine_mib() / options.workers
         seconds = max(_BASELINE_SECONDS, options.seconds or 0)
         arguments = self.file, self.source, self.targets, self.memory_mib
-        (ended,) = apart(iter([Job(None, baseline, arguments, seconds, quiet=False)]), 1)
+        (ended,) = run_forked(iter([Job(None, baseline, arguments, seconds, quiet=False)]), 1)
         if ended.fault == TIME_RAN_OUT:
             raise UsageError(f"the properties take more than {seconds:g} s; name smaller scenarios")
         if not isinstance(ended.result, Baseline):
             raise UsageError(ended.fault or ended.result)
         self.known = ended.result
 
-    def in_order(self, mutants: list[Mutant]) -> Iterator[tuple[Mutant, Fate, str]]:
+    def in_order(self, mutants: list[Mutant]) -> Iterator[tuple[Mutant, MutantStatus, str]]:
         """Yield the outcome of each of `mutants` in order, even if the jobs finish out of order."""
         jobs = {each: self._job(each) for each in mutants}
-        outcomes = {each: (Fate.NEVER_RUN, "") for each, job in jobs.items() if job is None}
-        with closing(apart(filter(None, jobs.values()), self.options.workers)) as ending:
+        outcomes = {
+            each: (MutantStatus.NOT_COVERED, "") for each, job in jobs.items() if job is None
+        }
+        with closing(run_forked(filter(None, jobs.values()), self.options.workers)) as ending:
             for mutant in mutants:
                 while mutant not in outcomes:
                     ended = next(ending)
-                    outcomes[ended.job.key] = ended.result or (Fate.UNDECIDED, ended.fault or "")
+                    outcomes[ended.job.key] = ended.result or (
+                        MutantStatus.UNDECIDED,
+                        ended.fault or "",
+                    )
                 yield mutant, *outcomes[mutant]
 
     def _job(self, mutant: Mutant) -> Job | None:
@@ -151,6 +162,6 @@ def _read(file: Path) -> str:
     return source
 
 
-def _usual(file: Path) -> Target:
+def _default_target(file: Path) -> Target:
     """Return the default location of the properties for `file`."""
-    return Target(file) if seems_to_state_properties(file) else parse_target(FOLDER)
+    return Target(file) if seems_to_define_properties(file) else parse_target(FOLDER)

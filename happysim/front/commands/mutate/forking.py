@@ -34,7 +34,7 @@ class Job:
 
 
 @dataclass(frozen=True)
-class Ended:
+class JobResult:
     """The outcome of a job: its `result`, or the `fault` that prevented one."""
 
     job: Job
@@ -42,7 +42,7 @@ class Ended:
     fault: str | None = None
 
 
-def apart(jobs: Iterator[Job], processes: int) -> Generator[Ended, None, None]:
+def run_forked(jobs: Iterator[Job], processes: int) -> Generator[JobResult, None, None]:
     """Run `jobs` in up to `processes` forked children, and yield each outcome when it is ready.
 
     Children that are still running are killed if the generator is closed or interrupted.
@@ -64,7 +64,7 @@ def apart(jobs: Iterator[Job], processes: int) -> Generator[Ended, None, None]:
             for receiving, (job, child, end) in list(running.items()):
                 if receiving in ready or time.monotonic() > end:
                     del running[receiving]
-                    yield _ended(job, child, receiving if receiving in ready else None)
+                    yield _result_of(job, child, receiving if receiving in ready else None)
                     receiving.close()
     finally:
         for receiving, (_, child, _) in running.items():
@@ -82,28 +82,28 @@ def _work(sending: Any, job: Job) -> None:
         os.dup2(quiet, 1)
         os.dup2(quiet, 2)
     try:
-        ended = Ended(job, job.work(*job.arguments))
+        ended = JobResult(job, job.work(*job.arguments))
     except Exception:
-        ended = Ended(job, fault=traceback.format_exc())
+        ended = JobResult(job, fault=traceback.format_exc())
     except KeyboardInterrupt:
-        ended = Ended(job, fault="interrupted")
+        ended = JobResult(job, fault="interrupted")
     sending.send((ended.result, ended.fault))
     sending.close()
     os._exit(0)
 
 
-def _ended(job: Job, child: Any, receiving: Any) -> Ended:
+def _result_of(job: Job, child: Any, receiving: Any) -> JobResult:
     try:
         if receiving is None:
             child.kill()
-            return Ended(job, fault=TIME_RAN_OUT)
-        return Ended(job, *receiving.recv())
+            return JobResult(job, fault=TIME_RAN_OUT)
+        return JobResult(job, *receiving.recv())
     except EOFError:
         child.join()
         out_of_time = child.exitcode in (-signal.SIGXCPU, -signal.SIGKILL)
         fault = (
             TIME_RAN_OUT if out_of_time else f"the process ended with exit code {child.exitcode}"
         )
-        return Ended(job, fault=fault)
+        return JobResult(job, fault=fault)
     finally:
         child.join()

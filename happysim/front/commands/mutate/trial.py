@@ -33,12 +33,12 @@ from happysim.spec.scenario import Scenario
 _TIMES_THE_WORLDS, _MORE_WORLDS = 10, 2_000
 
 
-class Fate(enum.Enum):
+class MutantStatus(enum.Enum):
     """The outcome of testing a mutant."""
 
-    NOTICED = "killed"
-    UNNOTICED = "survived"
-    NEVER_RUN = "not covered"
+    KILLED = "killed"
+    SURVIVED = "survived"
+    NOT_COVERED = "not covered"
     UNDECIDED = "inconclusive"
 
 
@@ -57,13 +57,13 @@ class Search:
 class Baseline:
     """The searches of the original file, cheapest first, and the names of its node classes.
 
-    `states_properties` is True if the file also defines properties or scenarios.
+    `defines_properties` is True if the file also defines properties or scenarios.
     """
 
     searches: list[Search]
     import_seconds: float
     nodes: frozenset[str]
-    states_properties: bool
+    defines_properties: bool
 
 
 def substitute(file: Path, source: str) -> list[str]:
@@ -80,18 +80,21 @@ def substitute(file: Path, source: str) -> list[str]:
     return imported
 
 
-def judged(properties: Sequence[Property], report: Report) -> tuple[Fate, str]:
+def status_of(properties: Sequence[Property], report: Report) -> tuple[MutantStatus, str]:
     """Return whether `report` kills the mutant, and which of `properties` does."""
     results = [result_of(prop, report) for prop in properties]
-    fates = {ResultStatus.FAILED: Fate.NOTICED, ResultStatus.UNDECIDED: Fate.UNDECIDED}
+    fates = {
+        ResultStatus.FAILED: MutantStatus.KILLED,
+        ResultStatus.UNDECIDED: MutantStatus.UNDECIDED,
+    }
     for status, fate in fates.items():
         for result in results:
             if result.status is status:
                 # An unknown verdict after a complete search, such as a lost witness, fails a test.
                 is_whole = report.stopped in (None, "runs")
                 why = f"{result.prop.name}: {result.text}".partition("\n")[0]
-                return Fate.NOTICED if is_whole else fate, why
-    return Fate.UNNOTICED, ""
+                return MutantStatus.KILLED if is_whole else fate, why
+    return MutantStatus.SURVIVED, ""
 
 
 def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) -> Baseline | str:
@@ -107,7 +110,7 @@ def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) 
             progress = ProgressLog(f"{scenario}, without mutation", say)
             with tracing(str(file).__eq__) as traced:
                 report = _explore(scenario, properties, memory_mib=memory_mib, progress=progress)
-            if why := judged(properties, report)[1]:
+            if why := status_of(properties, report)[1]:
                 return f"without mutation, {why}; fix that, or name other properties"
             most = _TIMES_THE_WORLDS * report.worlds + _MORE_WORLDS if report.complete else None
             lines = frozenset({*on_import.get(str(file), ()), *traced.get(str(file), ())})
@@ -131,24 +134,24 @@ def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) 
 
 def trial(
     file: Path, source: str, targets: list[Target], searches: Sequence[Search], memory_mib: float
-) -> tuple[Fate, str]:
+) -> tuple[MutantStatus, str]:
     """Run `searches` on the mutated `source` until one of them kills the mutant."""
     substitute(file, source)
-    outcome = Fate.UNNOTICED, ""
+    outcome = MutantStatus.SURVIVED, ""
     try:
         groups = _groups(targets)
         for search in searches:
             scenario, properties = groups[search.number]
             most = scenario.bounds.max_worlds or search.max_worlds
             report = _explore(scenario, properties, max_worlds=most, memory_mib=memory_mib)
-            fate, why = judged(properties, report)
-            if fate is Fate.NOTICED:
+            fate, why = status_of(properties, report)
+            if fate is MutantStatus.KILLED:
                 return fate, why
-            if fate is Fate.UNDECIDED:
+            if fate is MutantStatus.UNDECIDED:
                 outcome = fate, why
     except Exception as error:
         # `happysim check` would also fail with this error.
-        return Fate.NOTICED, error_as_text(error).partition("\n")[0]
+        return MutantStatus.KILLED, error_as_text(error).partition("\n")[0]
     return outcome
 
 

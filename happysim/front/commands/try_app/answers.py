@@ -34,7 +34,7 @@ class _Object(list[tuple[str, Any]]):
 
 
 @dataclass
-class Volatile:
+class VolatileFields:
     """The JSON paths, by request, of the response fields that differ from run to run."""
 
     paths: dict[Request, set[_Path]] = field(default_factory=lambda: defaultdict(set))

@@ -29,7 +29,7 @@ _SEARCH_SECONDS_MIN = 4
 _TIMEOUTS_MAX = 2
 
 
-class Budget:
+class TimeBudget:
     """Divides the time of `checker` among trials, and calls `report` with each that fails."""
 
     def __init__(self, checker: Checker, report: Callable[[Trial], None]) -> None:

@@ -9,14 +9,14 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from happysim.front.commands.try_app.answers import Answers, Volatile
+from happysim.front.commands.try_app.answers import Answers, VolatileFields
 from happysim.front.commands.try_app.database_setup import (
     SetUpFile,
     missing_table,
     serve_with_files,
 )
 from happysim.front.commands.try_app.sampling import Draw, Sample, Sampler
-from happysim.front.commands.try_app.story import Story, steps_of, story
+from happysim.front.commands.try_app.story import FailureText, steps_of, story
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
 from happysim.model.choice import Faults
 from happysim.model.note import NoteKind, as_notes, assumption
@@ -52,7 +52,7 @@ _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 class Failed(Exception):
     """Raised if a trial fails. `story` describes the run; a search adds a `counterexample`."""
 
-    def __init__(self, story: Story, counterexample: Broken | None = None) -> None:
+    def __init__(self, story: FailureText, counterexample: Broken | None = None) -> None:
         self.story, self.counterexample = story, counterexample
 
 
@@ -83,7 +83,7 @@ class Checker:
     has_setup: bool = False
     files: tuple[SetUpFile, ...] = ()
     notes: set[str] = field(default_factory=set)
-    volatile: Volatile = field(default_factory=Volatile)
+    volatile: VolatileFields = field(default_factory=VolatileFields)
     # By setup requests and sequential order: the responses in its random runs, and in all its runs.
     _sampled: dict[_Sequence, list[Answers]] = field(default_factory=lambda: defaultdict(list))
     _searched: dict[_Sequence, set[Answers]] = field(default_factory=dict)
@@ -125,7 +125,7 @@ class Checker:
     def _clients(self, rounds: Rounds) -> Program:
         return program("clients", clients, rounds, self.headers, latency=0, overlaps=0)
 
-    def _hear(self, notes: Any) -> None:
+    def _add_notes(self, notes: Any) -> None:
         for note in as_notes(notes, NoteKind.ASSUMPTION):
             if note.detail == "preemptions" and not self.preemptions:
                 self.notes.add(assumption(_NO_PREEMPTION, note.brief))
@@ -156,7 +156,7 @@ class Checker:
             except OutOfBudget:
                 self.notes.add("a random run was stopped at the time limit")
                 raise OutOfTime from None
-        self._hear(sampler.notes)
+        self._add_notes(sampler.notes)
         return sample
 
     def send(self, requests: tuple[Request, ...]) -> Answer | None:
@@ -263,14 +263,14 @@ class Checker:
         for runs in ((0, 0), _ALL_RUNS):
             oracle = self._oracle(trial, runs)
 
-            def judge(answers: Answers, oracle: Any = oracle) -> str:
+            def mismatch_in(answers: Answers, oracle: Any = oracle) -> str:
                 # Without a disk, a crash is expected to lose all data.
                 if trial.kind is Kind.CRASH and not self.is_durable:
                     return ""
                 return trial.mismatch(answers, oracle, self.volatile)
 
             try:
-                self._search(trial.scene, trial.rounds, judge, deadline, saved, **options)
+                self._search(trial.scene, trial.rounds, mismatch_in, deadline, saved, **options)
             except Failed:
                 known = self.volatile.count
                 self._oracle(trial, _ALL_RUNS)
@@ -283,7 +283,7 @@ class Checker:
         self,
         scene: Sequence[Request],
         rounds: Rounds,
-        judge: Callable[[Answers], str | None],
+        mismatch_in: Callable[[Answers], str | None],
         deadline: float,
         saved: Trace | None = None,
         faults: Faults | None = None,
@@ -300,7 +300,7 @@ class Checker:
         def answers_are_explained(world: World) -> bool | str:
             answers = world["clients"].result
             if answers and NO_ANSWER not in answers[: len(scene)]:
-                return judge(answers[len(scene) :]) or True
+                return mismatch_in(answers[len(scene) :]) or True
             return True
 
         if (seconds := deadline - time.perf_counter()) <= 0:
@@ -316,7 +316,7 @@ class Checker:
             raise Failed(story(scene, steps_of(verdict), verdict.reason, len(rounds[0])), verdict)
         if verdict is None:
             return
-        self._hear(verdict.notes)
+        self._add_notes(verdict.notes)
         if isinstance(verdict, Unknown):
             if time.perf_counter() < deadline:
                 self.notes.add(f"a search was inconclusive: {verdict.reason}")

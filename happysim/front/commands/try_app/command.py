@@ -13,7 +13,7 @@ from typing import Any, TextIO
 
 from rich.console import Console
 
-from happysim.front.commands.try_app.budget import Budget
+from happysim.front.commands.try_app.budget import TimeBudget
 from happysim.front.commands.try_app.checker import Checker, OutOfTime
 from happysim.front.commands.try_app.preparation import prepared
 from happysim.front.commands.try_app.requests import Route
@@ -60,7 +60,7 @@ def _replayed(trace: Trace, options: Any, reporter: Reporter) -> Trial:
     trial, printer = trial_of(trace), _Printer(reporter, sys.stdout, None)
     printer.start()
     with prepared(options, trial) as (checker, _), _quiet():
-        budget = Budget(checker, printer.failure)
+        budget = TimeBudget(checker, printer.failure)
         budget.replay(trial, trace)
     if budget.rejections:
         raise budget.rejections[0]
@@ -73,7 +73,7 @@ def _replayed(trace: Trace, options: Any, reporter: Reporter) -> Trial:
 
 def _run(options: Any, reporter: Reporter, checker: Checker, routes: list[Route]) -> int:
     printer = _Printer(reporter, sys.stdout, options)
-    budget = Budget(checker, printer.failure)
+    budget = TimeBudget(checker, printer.failure)
     logs_in = not any(each.lower().startswith("authorization:") for each in checker.headers)
     planner = Planner(routes, checker.send, logs_in)
     with _quiet():
@@ -115,7 +115,7 @@ def _exit_code(trials: Sequence[Trial], rejected: Sequence[Plan]) -> int:
     return ResultStatus.PASSED.value if is_decided else ResultStatus.UNDECIDED.value
 
 
-def _plan(planner: Planner, budget: Budget) -> list[Trial]:
+def _plan(planner: Planner, budget: TimeBudget) -> list[Trial]:
     """Plan a request for each route. Return an undecided trial for each route that gets none."""
     unplanned = {
         each: Trial(Kind.ALONE, (), (each.given or Request(each.method, each.path),))

@@ -43,7 +43,7 @@ class Style(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Examples:
+class ExampleValues:
     """Generates field values for the OpenAPI document `api`.
 
     Different `item` numbers give different values. `refer` returns the value of a field that refers

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from happysim.front.commands.try_app.examples import Examples, Style
+from happysim.front.commands.try_app.examples import ExampleValues, Style
 from happysim.front.options import UsageError
 from happysim.programs.http_clients import JSON, Request
 
@@ -56,7 +56,9 @@ class Route:
         kind, schema = self.body
         if kind != JSON or schema is None or not isinstance(body := json.loads(request.body), dict):
             return ()
-        required = Examples(self.api, Style(), 0, lambda *_: None).resolved(schema).get("required")
+        required = (
+            ExampleValues(self.api, Style(), 0, lambda *_: None).resolved(schema).get("required")
+        )
         optional = [name for name in body if name not in (required or ())]
         parts = ({k: v for k, v in body.items() if k not in optional[at::2]} for at in (1, 0))
         return tuple(request._replace(body=json.dumps(each)) for each in parts if optional[1:])
@@ -71,10 +73,10 @@ class Route:
         return _shape(self.path)
 
     def request(self, style: Style, item: int, refer: Callable[[str, Any], Any]) -> Request:
-        """Generate a request for this route. `Examples` explains `style`, `item` and `refer`."""
+        """Generate a request for this route. See `ExampleValues` for `style`, `item`, `refer`."""
         if self.given is not None:
             return self.given
-        examples = Examples(self.api, style, item, refer)
+        examples = ExampleValues(self.api, style, item, refer)
         given: dict[str, dict[str, Any]] = {"path": {}, "query": {}, "header": {}}
         for each in self.operation.get("parameters", ()):
             if each.get("required") and each["in"] in given:
@@ -100,7 +102,7 @@ class Route:
 
             is_known = "<<" in path
             # An update must not collide with the unique fields of the item that a POST creates.
-            value = Examples(
+            value = ExampleValues(
                 self.api, style, item or (self.is_update and is_known) * _UPDATED, in_body
             ).of(schema)
             body = json.dumps(value) if kind == JSON else urlencode(value, doseq=True, safe=_KEPT)

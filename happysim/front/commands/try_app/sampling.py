@@ -96,7 +96,7 @@ class Sampler:
         clients = Isolation(replace(self._config, target=main, main=main, arguments=arguments))
         while True:
             runs = [Instance(each, TURNS_MAX) for each in (self._isolation, clients)]
-            run = _Recorded(runs, draw, records, self._servers)
+            run = _RandomRun(runs, draw, records, self._servers)
             result = raised = failure = None
             try:
                 result = run.to_the_end(_DAY_US)[clients.config.name]
@@ -115,7 +115,7 @@ class Sampler:
             return Sample(result, raised, run.steps, run.was_interrupted, failure, databases)
 
 
-class _Recorded(ServerRun):
+class _RandomRun(ServerRun):
     """One random run of the app, which can inject a cancellation or crash and record its steps."""
 
     def __init__(

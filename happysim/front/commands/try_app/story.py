@@ -29,7 +29,7 @@ class Step(NamedTuple):
     is_routine: bool = False
 
 
-class Story(NamedTuple):
+class FailureText(NamedTuple):
     """The description of a failed trial: its setup requests, `steps` and `conclusion`."""
 
     before: list[str]
@@ -63,7 +63,7 @@ def _step(caption: ProgramCaption) -> Step:
     return Step(caption.event, caption.notes, is_delivery and has_data, is_routine)
 
 
-def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> Story:
+def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: int) -> FailureText:
     """Describe a trial that failed for `reason`, from the `steps` of its run.
 
     The steps of the setup requests `scene` are omitted. `focus` is the number of requests under
@@ -83,4 +83,4 @@ def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: i
     head, *more = why.splitlines()
     more += stack_lines(() if is_ours else stacks_of(reason))
     conclusion = [f"broken: {head}", *(f"  {line}" for line in more)]
-    return Story([str(each) for each in scene if first], shown, conclusion, why)
+    return FailureText([str(each) for each in scene if first], shown, conclusion, why)

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 from itertools import combinations
 from pathlib import Path
 
-from happysim.front.commands.try_app.answers import Answers, Volatile
+from happysim.front.commands.try_app.answers import Answers, VolatileFields
 from happysim.front.commands.try_app.items import nouns_of
 from happysim.front.commands.try_app.scene import Plan, joined
-from happysim.front.commands.try_app.story import Story
+from happysim.front.commands.try_app.story import FailureText
 from happysim.programs.http_clients import NO_ANSWER, Request
 from happysim.spec.verdict import Broken
 
@@ -63,7 +63,7 @@ class Trial:
     status: Status = Status.UNKNOWN
     # The lines that say why it failed or is unsupported. If there are any, it is not run again.
     lines: list[str] = field(default_factory=list)
-    story: Story | None = None
+    story: FailureText | None = None
     # The counterexample, if a search has found one, and the file of the saved trace.
     counterexample: Broken | None = None
     trace: Path | None = None
@@ -106,7 +106,9 @@ class Trial:
         other = self.focus[::-1] if self.is_concurrent else ()
         return [(*each, *self.later) for each in dict.fromkeys([self.focus, other])]
 
-    def mismatch(self, answers: Answers, oracle: Sequence[set[Answers]], volatile: Volatile) -> str:
+    def mismatch(
+        self, answers: Answers, oracle: Sequence[set[Answers]], volatile: VolatileFields
+    ) -> str:
         """Say why the responses `answers` are wrong, or return "" if they are allowed.
 
         `oracle` has the responses to each of `orders`. The `volatile` fields are not compared.

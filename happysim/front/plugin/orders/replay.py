@@ -21,18 +21,18 @@ from happysim.front.plugin.orders.traces import root_of
 from happysim.spec.property import Property
 from happysim.trace.file.format import Trace, TraceError
 
-_HOST = pytest.StashKey["Host"]()
+_HOST = pytest.StashKey["ReplayHost"]()
 _OUTPUT_LINES_MAX = 25
 # They override a project's `addopts`, which may deselect the test.
 _OPTIONS = ("-q", "-rs", "--capture=no", "--color=no", "-m", "", "-k", "")
 
 
-def host_of(config: pytest.Config) -> Host | None:
+def host_of(config: pytest.Config) -> ReplayHost | None:
     """Return the plugin by which `happysim replay` started this pytest session, or None."""
     return config.stash.get(_HOST, None)
 
 
-class Host:
+class ReplayHost:
     """A pytest plugin that runs the test of `trace`, which then replays instead of searching.
 
     `use` is called with the trace while the test's fixtures are set up.

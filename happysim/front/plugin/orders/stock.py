@@ -58,7 +58,7 @@ def _passes_once(main: Callable[[], Any], folder: Path | None) -> bool:
             if _run(main, folder):
                 os.write(writer, b"1")
         finally:
-            _give_up()
+            _exit_child()
     os.close(writer)
     try:
         return bool(select.select([reader], [], [], _SECONDS)[0] and os.read(reader, 1))
@@ -68,7 +68,7 @@ def _passes_once(main: Callable[[], Any], folder: Path | None) -> bool:
         os.waitpid(child, 0)
 
 
-def _give_up(*_: Any) -> NoReturn:
+def _exit_child(*_: Any) -> NoReturn:
     os._exit(0)
 
 
@@ -78,7 +78,7 @@ def _run(main: Callable[[], Any], folder: Path | None) -> bool:
     sys.stdout = sys.stderr = open(os.devnull, "w")  # noqa: PTH123, SIM115 - until the exit
     for descriptor in (1, 2):
         os.dup2(sys.stdout.fileno(), descriptor)
-    sys.dont_write_bytecode, threading.excepthook = True, _give_up
+    sys.dont_write_bytecode, threading.excepthook = True, _exit_child
     tasks, ended = _watch_loops(), ENDED.runs
     tempfile.gettempdir()  # Its first call writes a file.
     _guard_drivers()
@@ -109,10 +109,10 @@ def _watch_loops() -> list[Any]:
     def waited(self: Any, timeout: float | None = None) -> Any:
         is_late = timeout is None or time.monotonic() + timeout > deadline
         if is_late and threading.active_count() == 1 and not wait(self, 0.05):
-            _give_up()
+            _exit_child()
         return wait(self, timeout)
 
-    loop.create_task, loop.default_exception_handler, selector.select = created, _give_up, waited
+    loop.create_task, loop.default_exception_handler, selector.select = created, _exit_child, waited
     return tasks
 
 
@@ -122,7 +122,7 @@ def _guard_drivers() -> None:
     def profile(frame: Any, event: str, argument: Any) -> None:
         module = getattr(argument, "__module__", "") if event == "c_call" else ""
         if (module or frame.f_globals.get("__name__", "")).partition(".")[0] in COMPILED_DRIVERS:
-            _give_up()
+            _exit_child()
 
     if not COMPILED_DRIVERS.isdisjoint(sys.modules):
         sys.setprofile(profile)
@@ -142,7 +142,7 @@ class _Guard:
         elif event in ("tempfile.mkstemp", "tempfile.mkdtemp"):
             self._folders.append(Path(os.fsdecode(args[0])).resolve())
         if not self._allows(event, args):
-            _give_up()
+            _exit_child()
 
     def _allows(self, event: str, args: tuple[Any, ...]) -> bool:
         if event == "open":
