@@ -23,7 +23,7 @@ from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files.install import lead_files
-from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.shims.table import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.early_bindings import intercepted

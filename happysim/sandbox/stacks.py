@@ -52,7 +52,7 @@ _STATELESS = frozenset(
 )
 # Modules whose calls of builtins hide no state: it follows from an SQL statement and its data,
 # which are hashed.
-_COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.shims.postgres.")
+_COLLECTS_ROWS = ("sqlalchemy.", "happysim.programs.libraries.postgres.")
 _COLLECTIONS = (list, tuple, set)
 _object_at = _ctypes.PyObj_FromPtr
 _RUN_IN_CONTEXT = contextvars.Context.run.__qualname__

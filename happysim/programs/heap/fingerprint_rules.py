@@ -15,9 +15,9 @@ from operator import itemgetter
 from types import FunctionType
 from typing import Any
 
-from happysim.programs.heap import orm
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.heap.reachable import is_followed
+from happysim.programs.libraries import sqlalchemy as orm
 from happysim.sandbox.cpython import attributes_of, behind_proxy, dict_of, is_in_c, local_values
 from happysim.sandbox.stacks import Unreadable, stack_state
 

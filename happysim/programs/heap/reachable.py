@@ -28,10 +28,9 @@ from importlib.util import resolve_name
 from operator import is_
 from typing import Any
 
-from happysim.programs.heap import orm
 from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries, call_behind
 from happysim.programs.heap.fingerprint import digest
-from happysim.programs.heap.libraries import (
+from happysim.programs.heap.isolated_modules import (
     APART,
     fakes_in,
     in_library,
@@ -52,6 +51,7 @@ from happysim.programs.heap.places import (
     Place,
     Slots,
 )
+from happysim.programs.libraries import sqlalchemy as orm
 from happysim.sandbox.cpython import (
     ATOMS,
     behind_proxy,

@@ -16,7 +16,7 @@ from types import FunctionType, MethodType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
-from happysim.programs.heap.orm import kept_in_sets, leads_of
+from happysim.programs.libraries.sqlalchemy import kept_in_sets, leads_of
 from happysim.sandbox.cpython import is_in_c, set_hash
 from happysim.sandbox.intercept import here
 

@@ -19,7 +19,7 @@ from types import FunctionType, MethodDescriptorType, MethodType, ModuleType
 from typing import Any
 
 from happysim.programs.heap import patches
-from happysim.programs.heap.libraries import is_fake, is_followed, is_mock_class
+from happysim.programs.heap.isolated_modules import is_fake, is_followed, is_mock_class
 from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.tls import PlainTls, TlsSocket

@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.model.program_step import Actor, Role
 from happysim.programs.frames import name_of, package_of
-from happysim.programs.heap.libraries import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.observing.values import text_of
 from happysim.programs.states.captions.details import chain_of, thread_name
 from happysim.programs.threads.thread import ProgramThread

@@ -10,7 +10,7 @@ from typing import Any
 from happysim.model.program_step import Site
 from happysim.model.raised import Line
 from happysim.programs.frames import package_of
-from happysim.programs.heap.libraries import APART
+from happysim.programs.heap.isolated_modules import APART
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
 from happysim.programs.threads.thread import without_address

@@ -29,7 +29,7 @@ from typing import Any, NamedTuple
 from happysim.content.describe import in_python
 from happysim.content.edits import UNSET, Edit, How, edits
 from happysim.content.freeze import freeze
-from happysim.programs.heap.libraries import APART
+from happysim.programs.heap.isolated_modules import APART
 from happysim.programs.observing.sites import DRIVERS
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
 from happysim.sandbox.ownership import Owner, Ownership

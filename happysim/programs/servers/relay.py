@@ -24,14 +24,14 @@ from typing import Any
 from weakref import WeakSet
 
 from happysim.programs import driver_guard
+from happysim.programs.compiled_drivers import GUARD
 from happysim.programs.engine import Engine, Handshake, ServerError
 from happysim.programs.frames import driver_calling, is_aside, own_caller, place
 from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
 from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
 from happysim.programs.servers.private_server import PrivateServer
-from happysim.programs.shims.drivers import GUARD
-from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.shims.table import lead_libraries
 from happysim.programs.states import late_imports
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import BEFORE_NETWORK, here, sandboxed, watch

@@ -17,11 +17,11 @@ from pathlib import Path
 from typing import Any
 
 from happysim.programs import driver_guard
+from happysim.programs.compiled_drivers import GUARD
 from happysim.programs.engine import Engine
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.servers.relay import watch_sockets
-from happysim.programs.shims.drivers import GUARD
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 

@@ -14,7 +14,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
-from happysim.programs.heap.libraries import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.sandbox.intercept import sandboxed
 
 # Not SIGINT: asyncio passes `KeyboardInterrupt` on, and looks for its own handler.

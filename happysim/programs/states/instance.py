@@ -16,6 +16,7 @@ from weakref import WeakValueDictionary
 
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.programs.clock import CLOCK_WORDS
+from happysim.programs.compiled_drivers import GUARD
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place
 from happysim.programs.loop import Task
@@ -26,9 +27,8 @@ from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import take_over
-from happysim.programs.shims.drivers import GUARD
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
-from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.shims.table import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.error_location import with_location

@@ -25,7 +25,7 @@ from weakref import WeakSet
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.heap import orm, stable_hashes
+from happysim.programs.heap import stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
 from happysim.programs.heap.copies import (
     CACHED,
@@ -40,6 +40,7 @@ from happysim.programs.heap.fixture_patches import patched_in
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable, is_followed
 from happysim.programs.heap.real_times import RealTimes
+from happysim.programs.libraries import sqlalchemy as orm
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.files.originals import FILE_TYPES, Originals

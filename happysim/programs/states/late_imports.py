@@ -20,9 +20,9 @@ from typing import Any, Protocol
 
 from happysim.programs.errors import StartAgain
 from happysim.programs.frames import package_of
-from happysim.programs.heap.libraries import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.libraries import lead_libraries
+from happysim.programs.shims.table import lead_libraries
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, sandboxed

@@ -13,5 +13,5 @@ Each entry imports only those before it:
 - `engine`: the `Engine` interface, and going back to a snapshot.
 - `script`: a setup that is given as SQL.
 
-The drivers' side is `shims/postgres/`.
+The drivers' side is `libraries/postgres/`.
 """

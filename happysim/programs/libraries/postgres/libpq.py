@@ -1,6 +1,6 @@
 """The socket calls of libpq in a program, on emulated sockets.
 
-`shims/drivers.py` redirects them here. Every address leads to the world's server, so it does not
+`compiled_drivers.py` redirects them here. Every address leads to the world's server, so it does not
 matter how libpq was configured. Hosts resolve to Unix sockets, on which libpq uses no encryption.
 A call that blocks pauses its thread inside libpq.
 """
@@ -20,10 +20,10 @@ from typing import Any
 
 from happysim.programs.frames import callers, package_of
 from happysim.programs.internal_errors import rejection
+from happysim.programs.libraries.postgres.link import Link, server_at
+from happysim.programs.libraries.postgres.versions import KNOWN, check_version
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
-from happysim.programs.shims.postgres.link import Link, server_at
-from happysim.programs.shims.postgres.versions import KNOWN, check_version
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.elf_imports import IS_SUPPORTED

@@ -12,9 +12,9 @@ from functools import partial, partialmethod
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
+from happysim.programs.libraries.postgres.link import Link, served, server_at
+from happysim.programs.libraries.postgres.versions import check_version, is_known
 from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.shims.postgres.link import Link, served, server_at
-from happysim.programs.shims.postgres.versions import check_version, is_known
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import attributes_of
 

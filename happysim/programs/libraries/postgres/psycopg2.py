@@ -13,9 +13,9 @@ from functools import cache, partial, update_wrapper
 from typing import Any, cast
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
-from happysim.programs.shims.postgres import libpq
-from happysim.programs.shims.postgres.link import Link, served, servers_of
-from happysim.programs.shims.postgres.versions import is_known
+from happysim.programs.libraries.postgres import libpq
+from happysim.programs.libraries.postgres.link import Link, served, servers_of
+from happysim.programs.libraries.postgres.versions import is_known
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import attributes_of, mutable

@@ -25,9 +25,9 @@ from typing import Any
 
 from happysim.programs.driver_guard import check_driver, driver_in_scenario, scenario_guard
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.shims.postgres import asyncpg, libpq, psycopg, psycopg2
-from happysim.programs.shims.postgres.link import servers_of
-from happysim.programs.shims.postgres.versions import KNOWN, check_version
+from happysim.programs.libraries.postgres import asyncpg, libpq, psycopg, psycopg2
+from happysim.programs.libraries.postgres.link import servers_of
+from happysim.programs.libraries.postgres.versions import KNOWN, check_version
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot

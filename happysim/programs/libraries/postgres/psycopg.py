@@ -14,10 +14,10 @@ from functools import partial
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
+from happysim.programs.libraries.postgres import libpq
+from happysim.programs.libraries.postgres.link import served
+from happysim.programs.libraries.postgres.versions import is_known
 from happysim.programs.loop import settle
-from happysim.programs.shims.postgres import libpq
-from happysim.programs.shims.postgres.link import served
-from happysim.programs.shims.postgres.versions import is_known
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.thread import Wait
 

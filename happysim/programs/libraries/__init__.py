@@ -1,0 +1,1 @@
+"""Support for third-party libraries."""
