@@ -8,8 +8,7 @@ closer, because that would order events that race.
 from __future__ import annotations
 
 import math
-from functools import cache
-from types import CodeType, FrameType
+from types import FrameType
 from typing import Any
 
 from happysim.model.note import assumption
@@ -21,18 +20,13 @@ from happysim.programs.config import (
     without_ticks,
 )
 from happysim.programs.frames import package_of
+from happysim.programs.library import library_of
 from happysim.programs.scheduler import UNSCHEDULED
-from happysim.sandbox.stacks import variables_of
 from happysim.sandbox.virtual_system import UPTIME_NS
 
 # How a program has read its clock: never; in a way that the earliest possible time satisfies; or
 # so that the time is a choice.
 NEVER, ROUGHLY, EXACTLY = range(3)
-# These read a clock for their timeouts and statistics, at nearly every step.
-ROUGH_READERS = frozenset(
-    {"aiohttp", "anyio", "httpcore", "httpx", "redis", "sqlalchemy", "uvicorn"}
-    | {"asyncpg", "psycopg", "psycopg_pool"}
-)
 # Code with none of these names reads no clock.
 CLOCK_WORDS = frozenset(
     {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
@@ -44,19 +38,10 @@ _SPIN_READS, _SPIN_READS_AGAIN, _SPIN_S = 10_000, 100, 0.05
 _NS_PER_US, _NS_PER_S = 1000, 10**9
 
 
-def _is_unused(caller: FrameType) -> bool:
-    """Return whether redis-py ignores this reading, which would only keep equal states apart.
-
-    It times each command for its metrics, and each attempt of a lock that has no time limit.
-    """
-    if caller.f_code.co_qualname == "Lock.acquire":
-        return variables_of(caller).get("blocking_timeout", 0) is None
-    return _records_metrics(caller.f_code)
-
-
-@cache
-def _records_metrics(code: CodeType) -> bool:
-    return any(name.startswith("record_") for name in code.co_names)
+def _is_discarded(package: str, caller: FrameType) -> bool:
+    """Return whether the code of `package` in `caller` ignores the time that it is reading."""
+    discards = library_of(package).discards_clock_reading
+    return discards is not None and discards(caller)
 
 
 def monotonic_start_ns(config: ProgramConfig) -> int:
@@ -102,9 +87,9 @@ class Clock:
         asyncio only adds delays to what it reads, so it may get 0 until other code has looked.
         """
         package = package_of(caller)
-        if package == "redis" and self._is_shared and _is_unused(caller):
+        if self._is_shared and _is_discarded(package, caller):
             return 0
-        if package in ROUGH_READERS:
+        if library_of(package).reads_clock_roughly:
             self.looks = max(self.looks, ROUGHLY)
             self._loop.note(
                 assumption(

@@ -4,10 +4,11 @@ Such code bypasses the `socket` module. There are two guards:
 
 - On Linux, each library that can connect has its calls to the C library intercepted during a step.
   This covers any driver, and connections that were opened before the program started.
-- The entry points in `_DRIVERS` are rejected. This covers other systems, and drivers that leave
-  their I/O to threads of their own or load a library only when they connect.
+- The entry points that `libraries/` declares are rejected. This covers other systems, and drivers
+  that leave their I/O to threads of their own or load a library only when they connect.
 
-If the world has a `postgres_server`, libpq's calls are emulated instead; see `postgres/`.
+If the world has a `postgres_server`, libpq's calls are emulated instead; see
+`libraries/postgres/`.
 """
 
 from __future__ import annotations
@@ -23,11 +24,12 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial, update_wrapper
 from typing import Any
 
-from happysim.programs.driver_guard import check_driver, driver_in_scenario, scenario_guard
+from happysim.programs.driver_guard import driver_in_scenario, scenario_guard
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.libraries.postgres import asyncpg, libpq, psycopg, psycopg2
+from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import servers_of
-from happysim.programs.libraries.postgres.versions import KNOWN, check_version
+from happysim.programs.libraries.postgres.versions import check_version, has_tested_versions
+from happysim.programs.library import LIBRARIES, library_of
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
@@ -39,30 +41,14 @@ _INSTEAD = (
     "that uses Python's sockets (asyncpg, pg8000, PyMySQL) with a program() as its server. For "
     "PostgreSQL, add a postgres_server() to the world, and connect inside the program"
 )
-_CALLS = ("UnaryUnary", "UnaryStream", "StreamUnary", "StreamStream")
 # By module: its functions, and its classes, whose constructor and public methods are rejected.
 _DRIVERS = {
-    "psycopg": "Connection.connect AsyncConnection.connect",
-    "psycopg2": "_connect",
-    "asyncpg": "",
-    "MySQLdb.connections": "Connection",
-    "mariadb.connections": "Connection",
-    "_mysql_connector": "MySQL",
-    "pyodbc": "connect Connection Cursor",
-    "cx_Oracle": "Connection Cursor SessionPool",
-    "oracledb.thick_impl": "ThickConnImpl ThickCursorImpl ThickPoolImpl",
-    "pymssql._mssql": "MSSQLConnection",
-    "pycurl": "Curl.perform CurlMulti.perform CurlMulti.socket_action",
-    "confluent_kafka.cimpl": "Producer Consumer _AdminClientImpl",
-    "grpc._channel": " ".join(["Channel", *(f"_{each}MultiCallable" for each in _CALLS)]),
-    "grpc.aio._channel": " ".join(["Channel", *(f"{each}MultiCallable" for each in _CALLS)]),
-    "grpc._server": "_Server",
-    "grpc.aio._server": "Server",
-    "zmq.sugar.socket": "Socket.connect Socket.bind Socket.send Socket.recv",
+    module: names
+    for each in LIBRARIES.values()
+    for module, names in each.network_entry_points.items()
 }
 COMPILED_DRIVERS = frozenset(each.partition(".")[0] for each in _DRIVERS)
-# Their threads must not wait for the GIL in an interceptor: its holder may be waiting for them.
-_THREADED = ("zmq", "grpc", "rdkafka")
+_THREADED = [each.threaded_binary for each in LIBRARIES.values() if each.threaded_binary]
 # Python's own sockets are rejected by `sandbox/intercept.py`.
 _OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "libnss_")
 # By C function: its number of arguments, and what it returns if it fails.
@@ -192,34 +178,16 @@ def _guarded(real: Any, title: str) -> Any:
     package = title.partition(".")[0]
 
     def call(*args: Any, **how: Any) -> Any:
-        if package in KNOWN and (loop := _served_loop()) is not None:
+        if has_tested_versions(package) and (loop := _served_loop()) is not None:
             check_version(loop, package)
         elif (loop := _guarded_loop()) is not None:
             _reject(loop, f"{title}()")
         else:
             FINALIZERS.check()
-            _check_outside(package)
+            libpq.check_outside_program(package)
         return real(*args, **how)
 
     return update_wrapper(call, real, updated=())
-
-
-def _check_outside(package: str) -> None:
-    if type(here.sandbox) is not Around and not libpq.RELAYS:
-        check_driver(package)
-
-
-def _install_psycopg() -> None:
-    """`psycopg.connect` is a method that was bound at import, so guard what it calls."""
-    module: Any = sys.modules["psycopg.connection"]
-    if (real := getattr(module, "conninfo_attempts", None)) is not None:
-
-        def attempts(*args: Any, **how: Any) -> Any:
-            _check_outside("psycopg")
-            return real(*args, **how)
-
-        module.conninfo_attempts = update_wrapper(attempts, real)
-    psycopg.install()
 
 
 def _reject_entry(module: Any, path: str) -> None:
@@ -249,12 +217,10 @@ def _reject_method(kind: type, name: str) -> None:
         setattr(kind, name, classmethod(made) if is_of_class else made)
 
 
-_SHIMS = {"psycopg": _install_psycopg, "psycopg2": psycopg2.install, "asyncpg": asyncpg.install}
-
 # -- both ----------------------------------------------------------------------------------------
 
 
-class _Guard:
+class CompiledDriverGuard:
     """Armed during each step of a program."""
 
     def __init__(self) -> None:
@@ -352,8 +318,8 @@ class _Guard:
             module = sys.modules[name]
             spec = getattr(module, "__dict__", {}).get("__spec__")
             if spec is not None and not getattr(spec, "_initializing", False):
-                if name in _SHIMS:
-                    _SHIMS[name]()
+                if install := library_of(name).install:
+                    install()
                 for path in self._waiting.pop(name).split():
                     _reject_entry(module, path)
         for library in loaded_libraries():
@@ -377,5 +343,5 @@ class _Guard:
                 slot.value = made
 
 
-GUARD = _Guard()
+GUARD = CompiledDriverGuard()
 FINALIZERS.of_compiled_code.append(GUARD.intercept)

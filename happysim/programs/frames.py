@@ -12,6 +12,7 @@ from types import CoroutineType, FrameType
 from typing import Any
 
 from happysim.model.raised import Line, Place, Stack
+from happysim.programs.library import library_of
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.rejecting_sandbox import is_free, is_free_module
 
@@ -21,7 +22,7 @@ _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 _CAUSES_MAX = 5
 # The module that calls into a program.
 _RUNNER = "happysim.programs.states.instance"
-_BELOW_DRIVERS = sys.stdlib_module_names | {"happysim", "anyio"}
+_BELOW_DRIVERS = sys.stdlib_module_names | {"happysim"}
 
 
 def package_of(frame: FrameType) -> str:
@@ -109,7 +110,8 @@ def _runs_a_file(frame: FrameType) -> bool:
 
 def driver_calling() -> str:
     """Return the package that makes this call, not counting those between a driver and a socket."""
-    return next((each for each in map(package_of, callers()) if each not in _BELOW_DRIVERS), "")
+    packages = (each for each in map(package_of, callers()) if each not in _BELOW_DRIVERS)
+    return next((each for each in packages if not library_of(each).is_below_drivers), "")
 
 
 def own_caller(ownership: Ownership) -> FrameType | None:

@@ -18,12 +18,12 @@ from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
-from happysim.programs.heap.fingerprint_rules import tell_parts
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.heap.fingerprint_rules import register_all_rules
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files.install import lead_files
-from happysim.programs.shims.table import lead_libraries
+from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.early_bindings import intercepted
@@ -149,8 +149,8 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         key: round(seconds_pair(each, f"{where}, slow")[1] * US_PER_S) for key, each in slow.items()
     }
     watch()
-    tell_parts()
-    lead_libraries()
+    register_all_rules()
+    install_shims()
     lead_files()
     # Plain data is copied, and its sets get an order. Other objects are isolated as globals are.
     with suppress(FreezeError):

@@ -15,9 +15,10 @@ from operator import itemgetter
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.clock import ROUGH_READERS, ROUGHLY, Clock
+from happysim.programs.clock import ROUGHLY, Clock
 from happysim.programs.config import EVERYWHERE, ProgramConfig, seconds
 from happysim.programs.frames import own_caller, own_frame, package_of
+from happysim.programs.library import library_of
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
@@ -63,7 +64,7 @@ class TimedLoop(asyncio.BaseEventLoop):
     def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
         if when is None:
             raise TypeError("when cannot be None")
-        is_rough = package_of(sys._getframe(1)) in ROUGH_READERS
+        is_rough = library_of(package_of(sys._getframe(1))).reads_clock_roughly
         now = self._now(ROUGHLY if is_rough else self.clock.looks)
         handle = _Timer(when, callback, args, self, context)
         if not self._join_deadline(handle):

@@ -9,17 +9,15 @@ import io
 import re
 import sys
 import weakref
-from collections.abc import Callable
 from functools import cache, partial
 from operator import itemgetter
 from types import FunctionType
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
-from happysim.programs.heap.reachable import is_followed
-from happysim.programs.libraries import sqlalchemy as orm
+from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.library import LIBRARIES, FingerprintRule
 from happysim.sandbox.cpython import attributes_of, behind_proxy, dict_of, is_in_c, local_values
-from happysim.sandbox.stacks import Unreadable, stack_state
 
 _ADDRESS = re.compile(r"\b(0x)?[0-9a-f]{9,}\b")
 _HASHES = ("_hashlib.HASH", "_hashlib.HMAC", "_blake2.blake2b", "_blake2.blake2s")
@@ -29,11 +27,13 @@ _OF_REAL_THREADS = (
 )
 
 
-def _nothing(value: Any) -> None:
+def constant(value: Any) -> None:
     """Hash nothing, because `value` is the same in all states or is hashed elsewhere."""
 
 
-def _without(*names: str) -> Callable[[Any], Any]:
+def attributes_except(*names: str) -> FingerprintRule:
+    """Return a rule that hashes all attributes of an object except `names`."""
+
     def parts(value: Any) -> Any:
         held = attributes_of(value)
         return {name: held[name] for name in sorted(held) if name not in names}
@@ -84,24 +84,6 @@ def _of_mock(mock: Any) -> Any:
     return sorted(dict_of(mock).items()), sorted(special, key=itemgetter(0))
 
 
-def _of_greenlet(greenlet: Any) -> Any:
-    """Return its paused stack. That of a main greenlet is the stack of its thread."""
-    if greenlet.parent is None:
-        return None
-    frames, frame = [], greenlet.gr_frame
-    while frame is not None:
-        frames.append(frame)
-        frame = frame.f_back
-    try:
-        values, hidden = stack_state(frames)
-    except Unreadable as error:
-        raise Opaque(str(error)) from None
-    if hidden:
-        raise Opaque(f"a greenlet that paused inside a builtin ({hidden})")
-    is_new = not greenlet and not greenlet.dead
-    return values, is_new and greenlet.run, attributes_of(greenlet), greenlet.parent
-
-
 def _of_proxy(proxy: Any) -> Any:
     target = behind_proxy(proxy)
     return None if target is None else weakref.ref(target)
@@ -136,17 +118,10 @@ def _of_buffer(buffer: Any) -> Any:
     return buffer.eof
 
 
-def _of_reply_reader(reader: Any) -> None:
-    """hiredis hides a half-parsed reply. A real server's replies arrive whole, or are `cuts`."""
-    config = getattr(asyncio._get_running_loop(), "config", None)
-    if reader.has_data() or config is None or not config.servers or config.cuts:
-        raise Opaque("a hiredis.Reader")
-
-
 @cache
-def tell_parts() -> None:
-    """Register these rules with the fingerprint."""
-    constant = (
+def register_all_rules() -> None:
+    """Register the rules for the standard library, for happysim, and for all `LIBRARIES`."""
+    constants = (
         "happysim.programs.net.network.Network",
         "happysim.programs.shims.time_and_random.ProgramSandbox",
         "happysim.programs.states.instance.Instance",
@@ -155,28 +130,19 @@ def tell_parts() -> None:
         "happysim.programs.threads.locks.Locks",
         "happysim.programs.threads.strand.Strand",
         "happysim.programs.threads.switching.ThreadScheduler",
-        "happysim.programs.shims.repeatable.Serial",
         "_json.Scanner",
-        "_pytest.capture.EncodedFile",
         "_queue.SimpleQueue",
         "_thread._ThreadHandle",
         "functools._lru_list_elem",
-        "_pytest.logging.LogCaptureFixture",
-        "_pytest.monkeypatch.MonkeyPatch",
-        "_pytest.fixtures.FixtureRequest",
         "os._Environ",
         "ssl.SSLContext",
-        "pydantic_core._pydantic_core.SchemaValidator",
-        "pydantic_core._pydantic_core.SchemaSerializer",
     )
     register_rules(
         {
-            **dict.fromkeys(constant, _nothing),
-            **orm.PARTS,
-            "greenlet.greenlet": _of_greenlet,
+            **dict.fromkeys(constants, constant),
             **dict.fromkeys(_HASHES, _of_hash),
             "_random.Random": _of_generator,
-            "random.SystemRandom": _nothing,
+            "random.SystemRandom": constant,
             "unittest.mock.NonCallableMock": _of_mock,
             "builtins.type": _of_class,
             "builtins.super": gc.get_referents,
@@ -187,9 +153,9 @@ def tell_parts() -> None:
             "builtins.staticmethod": lambda method: method.__func__,
             "builtins.classmethod": lambda method: method.__func__,
             "builtins.property": lambda made: (made.fget, made.fset, made.fdel),
-            "builtins.traceback": _nothing,
+            "builtins.traceback": constant,
             "_contextvars.Token": lambda token: (token.var.name, token.old_value),
-            "Token.MISSING": _nothing,
+            "Token.MISSING": constant,
             "_ssl.MemoryBIO": _of_buffer,
             "_struct.Struct": lambda form: form.format,
             "_thread.RLock": lambda lock: lock._is_owned(),
@@ -209,18 +175,10 @@ def tell_parts() -> None:
             "happysim.programs.heap.patches.Environment": lambda variables: variables.parts(),
             "happysim.programs.net.node_messages.Mail": lambda mail: mail.parts(),
             "asyncio.exceptions.CancelledError": lambda error: _ADDRESS.sub("", str(error)),
-            "anyio._backends._asyncio.CancelScope": _without("_cancel_reason"),
-            "threading.Thread": _without(*_OF_REAL_THREADS),
-            "concurrent.futures._base.Future": _without("_happysim_hash"),
-            "anyio._backends._asyncio.AsyncIOTaskInfo": lambda task: task.coro,
+            "threading.Thread": attributes_except(*_OF_REAL_THREADS),
+            "concurrent.futures._base.Future": attributes_except("_happysim_hash"),
             "typing._BaseGenericAlias": repr,
-            "aiohttp.connector._DNSCacheTable": lambda table: table._timestamps,
-            # This random label only names the pool in metrics.
-            "redis.connection.ConnectionPool": _without("_pool_id"),
-            "hiredis.Reader": _of_reply_reader,
-            "yarl.URL": str,
-            "frozenlist._frozenlist.FrozenList": list,
-            "multidict._multidict.MultiDict": lambda pairs: list(pairs.items()),
-            "multidict._multidict.MultiDictProxy": lambda pairs: list(pairs.items()),
         }
     )
+    for library in LIBRARIES.values():
+        register_rules(library.fingerprint_rules)

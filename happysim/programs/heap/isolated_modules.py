@@ -9,21 +9,20 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any
 
+from happysim.programs.library import library_of
 from happysim.sandbox.cpython import dict_of, is_in_c
 from happysim.sandbox.ownership import Owner, Ownership
 
-# Neither their modules nor their objects are part of a program.
-APART = {"happysim", "pytest", "_pytest", "hypothesis", "typing", "typing_extensions"}
-APART |= {"logging", "loguru", "structlog", "rich", "pydantic_core", "annotated_types"}
-_FRAMEWORKS = {"aiohttp", "aiosqlite", "anyio", "attr", "attrs", "fastapi", "h11", "httpcore"}
-_FRAMEWORKS |= {"httpx", "multidict", "numpy", "pandas", "pydantic", "redis", "sqlalchemy"}
-_FRAMEWORKS |= {"starlette", "uvicorn", "uvloop", "websockets", "yarl", "greenlet", "sqlmodel"}
-_FRAMEWORKS |= {"asyncpg", "psycopg", "psycopg2", "psycopg_binary", "psycopg_c", "psycopg_pool"}
-# These are large, and have no generators to find.
-_WITHOUT_GENERATORS = {"numpy", "pandas", "pydantic", "sqlalchemy"}
+# Like the tools among the libraries, these are not part of any program.
+_OWN_TOOLS = frozenset({"happysim", "logging", "typing"})
 # By module name: its generators, each with a name.
 _GENERATORS: dict[str, list[tuple[str, Any]]] = {}
 _Found = Iterator[tuple[str, Any]]
+
+
+def is_tool(package: str) -> bool:
+    """Return whether neither the globals nor the objects of `package` are part of a program."""
+    return package in _OWN_TOOLS or library_of(package).is_tool
 
 
 def is_followed(module: object) -> bool:
@@ -34,13 +33,14 @@ def is_followed(module: object) -> bool:
 @lru_cache(maxsize=4096)
 def _is_followed(module: str) -> bool:
     top = module.partition(".")[0]
-    return top not in sys.stdlib_module_names and top not in APART and top not in _FRAMEWORKS
+    return not (top in sys.stdlib_module_names or is_tool(top) or library_of(top).is_framework)
 
 
 def shared_generators() -> _Found:
     """Yield the `random.Random` objects that frameworks keep, as aiohttp does for its masks."""
     for name in sorted(sys.modules.keys() - _GENERATORS.keys()):
-        is_searched = name.partition(".")[0] in _FRAMEWORKS - _WITHOUT_GENERATORS
+        library = library_of(name.partition(".")[0])
+        is_searched = library.is_framework and library.may_hold_generators
         _GENERATORS[name] = [*_generators_in(sys.modules[name], name)] if is_searched else []
     return (each for found in filter(None, _GENERATORS.values()) for each in found)
 

@@ -13,7 +13,6 @@ import sys
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from logging import Logger
-from pkgutil import resolve_name
 from types import CodeType, ModuleType
 from typing import Any, Protocol
 
@@ -93,35 +92,6 @@ def mock_start(around: _Run, real: Any, patcher: Any) -> Any:
     if around.patches.follow(type(patcher), "_active_patches"):
         type(patcher)._active_patches = []
     return real(patcher)
-
-
-def monkeypatch(around: _Run, real: Any, patcher: Any, target: Any, *rest: Any, **how: Any) -> Any:
-    """Intercept `setattr` and `delattr` of pytest's `MonkeyPatch`."""
-    _own_undoing(around, patcher)
-    if isinstance(target, str) and "." in target:
-        path, _, name = target.rpartition(".")
-        around.patches.follow(resolve_name(path), name)
-    else:
-        around.patches.follow(target, rest[0] if rest else how.get("name", ""))
-    return real(patcher, target, *rest, **how)
-
-
-def monkeypatch_else(around: _Run, real: Any, patcher: Any, *rest: Any, **how: Any) -> Any:
-    """Intercept `setitem`, `delitem` and `undo` of `MonkeyPatch`."""
-    _own_undoing(around, patcher)
-    # A program may have a view of `sys.modules`, with the same bound methods.
-    if len(rest) > 1 and getattr(rest[0], "__len__", None) == sys.modules.__len__:
-        around.patches.follow(sys.modules, rest[1])
-    return real(patcher, *rest, **how)
-
-
-def _own_undoing(around: _Run, patcher: Any) -> None:
-    """Give the run its own copy of the undo lists of `patcher`."""
-    for kept in ("_setattr", "_setitem"):
-        if around.patches.follow(patcher, kept):
-            setattr(patcher, kept, list(getattr(patcher, kept)))
-    for owner, name, _ in patcher._setattr:
-        around.patches.follow(owner, name)
 
 
 class Environment(dict[Any, Any]):

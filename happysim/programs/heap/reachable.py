@@ -28,14 +28,15 @@ from importlib.util import resolve_name
 from operator import is_
 from typing import Any
 
+from happysim.programs.heap import orm
 from happysim.programs.heap.copies import CACHED, ITERATORS, cache_entries, call_behind
 from happysim.programs.heap.fingerprint import digest
 from happysim.programs.heap.isolated_modules import (
-    APART,
     fakes_in,
     in_library,
     is_followed,
     is_mock_class,
+    is_tool,
     shared_generators,
 )
 from happysim.programs.heap.patches import assigned_in
@@ -51,7 +52,6 @@ from happysim.programs.heap.places import (
     Place,
     Slots,
 )
-from happysim.programs.libraries import sqlalchemy as orm
 from happysim.sandbox.cpython import (
     ATOMS,
     behind_proxy,
@@ -63,8 +63,6 @@ from happysim.sandbox.cpython import (
 )
 from happysim.sandbox.early_bindings import intercept_defaults, intercepted
 from happysim.sandbox.ownership import Owner, Ownership
-
-__all__ = ["Reachable", "is_followed"]
 
 _CONSTANT = (
     *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ)),
@@ -165,9 +163,9 @@ class Reachable:
             return
         if kind is types.FunctionType:
             waiting += self._in_function(self._named(name, value, address), value)
-        elif leads := orm.leads_of(kind):
+        elif walk_schema := orm.schema_walker(kind):
             self._searched[address] = value
-            waiting += _numbered(name, leads(value))
+            waiting += _numbered(name, walk_schema(value))
         elif kind in (tuple, frozenset):
             waiting += _numbered(name, value)
         elif issubclass(kind, weakref.ref):
@@ -354,7 +352,7 @@ def _may_change(value: Any) -> bool:
         return is_followed(kind.__module__)
     if kind.__name__ == "MagicProxy":  # A mock has scores of them, and they never change.
         return False
-    return str(kind.__module__).partition(".")[0] not in APART
+    return not is_tool(str(kind.__module__).partition(".")[0])
 
 
 def _hides(kind: type) -> bool:

@@ -16,7 +16,7 @@ from types import FunctionType, MethodType
 from typing import Any
 from weakref import WeakKeyDictionary, ref
 
-from happysim.programs.libraries.sqlalchemy import kept_in_sets, leads_of
+from happysim.programs.heap.orm import classes_kept_in_sets, schema_walker
 from happysim.sandbox.cpython import is_in_c, set_hash
 from happysim.sandbox.intercept import here
 
@@ -43,7 +43,7 @@ def _stable_hash(value: Any) -> int:
     counts = _COUNTS.setdefault(here.sandbox, Counter())
     counts[kind.__qualname__] += 1
     number = counts[kind.__qualname__]
-    return _assign(value, number // _ALIKE if kind in kept_in_sets() else number)
+    return _assign(value, number // _ALIKE if kind in classes_kept_in_sets() else number)
 
 
 class _InsteadOfIdentity:
@@ -109,7 +109,7 @@ def is_unstable(kind: Any) -> bool:
     if kind.__hash__ is not object.__hash__ or not kind.__weakrefoffset__:
         return False
     is_protocol = vars(kind).get("_is_protocol")  # It would require the new method.
-    return not (is_in_c(kind) or issubclass(kind, type) or is_protocol or leads_of(kind))
+    return not (is_in_c(kind) or issubclass(kind, type) or is_protocol or schema_walker(kind))
 
 
 def unstable_in_sets(objects: Iterable[Any], known: Container[int]) -> list[type]:
@@ -184,7 +184,7 @@ def pin(objects: list[Any]) -> None:
 def numbering_of(sandbox: Any, objects: Iterable[Any]) -> Any:
     """Return what decides the order of the sets that a run will make from `objects` or new ones."""
     counts = dict(_COUNTS.get(sandbox, ()))
-    for kind in kept_in_sets() if counts else ():
+    for kind in classes_kept_in_sets() if counts else ():
         if counts.get(kind.__qualname__, _ALIKE) < _ALIKE:
             del counts[kind.__qualname__]
     return counts and (counts, [_HASHES[at][0] for at in map(id, objects) if at in _HASHES])

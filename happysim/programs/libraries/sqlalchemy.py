@@ -11,25 +11,22 @@ import sys
 import warnings
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any
 
+from happysim.programs.heap.fingerprint_rules import constant
+from happysim.programs.library import FingerprintRule, Library, OrmHooks
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import attributes_of, dict_of
 
 # The `id()` in the name of an anonymous label or parameter.
 _ANONYMOUS = re.compile(r"%\(\d+ ")
-_Parts = Callable[[Any], Any]
-
-
-def _nothing(value: Any) -> None:
-    """Hash nothing but the class."""
 
 
 def _text(name: Any) -> str:
     return _ANONYMOUS.sub("%(", str.__str__(name))
 
 
-def _without(*names: str) -> _Parts:
+def _without(*names: str) -> FingerprintRule:
     def parts(value: Any) -> Any:
         held = attributes_of(value)
         skipped = {*names, *held.get("_memoized_keys", ()), "_memoized_keys", "dispatch"}
@@ -84,25 +81,25 @@ def _in_mapper(mapper: Any) -> Iterator[Any]:
 
 
 # By class: the parts by which a description is hashed.
-_DESCRIPTIONS: dict[str, _Parts] = {
+_SCHEMA_RULES: dict[str, FingerprintRule] = {
     "sql.schema.SchemaItem": _of_schema_item,
-    "sql.type_api.TypeEngine": _nothing,
+    "sql.type_api.TypeEngine": constant,
     "sql.elements.ClauseElement": _of_statement,
     "sql.base.ExecutableOption": _of_statement,
     "sql.base.ColumnCollection": lambda columns: columns.keys(),
-    "sql.base.CompileState": _nothing,
+    "sql.base.CompileState": constant,
     "sql.compiler.Compiled": lambda compiled: compiled.string,
-    "sql.compiler.IdentifierPreparer": _nothing,
-    "engine.interfaces.Dialect": _nothing,
-    "engine.interfaces.CacheStats": _nothing,
+    "sql.compiler.IdentifierPreparer": constant,
+    "engine.interfaces.Dialect": constant,
+    "engine.interfaces.CacheStats": constant,
     "engine.result.ResultMetaData": lambda about: [*getattr(about, "_keys", ())],
     "engine.url.URL": lambda url: (url.drivername, url.host, url.port, url.database),
-    "event.base._DispatchCommon": _nothing,
-    "event.attr._ClsLevelDispatch": _nothing,
-    "event.attr._EmptyListener": _nothing,
-    "log.InstanceLogger": _nothing,
-    "util._collections.LRUCache": _nothing,
-    "orm.decl_api.registry": _nothing,
+    "event.base._DispatchCommon": constant,
+    "event.attr._ClsLevelDispatch": constant,
+    "event.attr._EmptyListener": constant,
+    "log.InstanceLogger": constant,
+    "util._collections.LRUCache": constant,
+    "orm.decl_api.registry": constant,
     "orm.mapper.Mapper": lambda mapper: mapper.class_.__qualname__,
     "orm.util.AliasedInsp": lambda alias: (alias.mapper, alias.selectable),
     "orm.instrumentation.ClassManager": lambda manager: manager.class_.__qualname__,
@@ -117,16 +114,16 @@ _DESCRIPTIONS: dict[str, _Parts] = {
     ),
 }
 # Version 2.1 has made some classes private.
-_DESCRIPTIONS |= {"._".join(name.rsplit(".", 1)): each for name, each in _DESCRIPTIONS.items()}
+_SCHEMA_RULES |= {"._".join(name.rsplit(".", 1)): each for name, each in _SCHEMA_RULES.items()}
 # By class: the user's functions and objects that a description leads to.
-_LEADS: dict[str, Callable[[Any], Iterable[Any]]] = {
+_SCHEMA_WALKERS: dict[str, Callable[[Any], Iterable[Any]]] = {
     "sql.schema.MetaData": lambda data: data.tables.values(),
     "sql.schema.Table": _in_table,
     "orm.mapper.Mapper": _in_mapper,
     "orm.instrumentation.ClassManager": lambda manager: [dict_of(manager).get("mapper")],
     "event.base._Dispatch": _listeners,
 }
-_STATE: dict[str, _Parts] = {
+_STATE_RULES: dict[str, FingerprintRule] = {
     "sql.cache_key.CacheKey": _of_key,
     "sql.elements.quoted_name": _text,
     "util.langhelpers.symbol": int,
@@ -146,29 +143,81 @@ _STATE: dict[str, _Parts] = {
     "pool.base._ConnectionRecord": _of_record,
     "orm.state.InstanceState": _without(),
 }
-# For `register_rules`.
-PARTS = {f"sqlalchemy.{name}": parts for name, parts in (_DESCRIPTIONS | _STATE).items()}
 
 
-@lru_cache(maxsize=4096)
-def leads_of(kind: type) -> Callable[[Any], Iterable[Any]] | None:
+def _schema_walker(kind: type) -> Callable[[Any], Iterable[Any]] | None:
     """Return what lists the objects behind a description of class `kind`, or None for state."""
     bases = (f"{each.__module__}.{each.__name__}".partition(".") for each in kind.__mro__)
     names = [name for package, _, name in bases if package == "sqlalchemy"]
-    if _DESCRIPTIONS.keys().isdisjoint(names):
+    if _SCHEMA_RULES.keys().isdisjoint(names):
         return None
-    return next((_LEADS[each] for each in names if each in _LEADS), lambda value: ())
+    return next(
+        (_SCHEMA_WALKERS[each] for each in names if each in _SCHEMA_WALKERS), lambda value: ()
+    )
 
 
-def kept_in_sets() -> list[type]:
+def _classes_kept_in_sets() -> list[type]:
     """Return the classes whose objects a flush takes from sets, which decides its statements."""
     state = sys.modules.get("sqlalchemy.orm.state")
     return [] if state is None else [state.InstanceState]
 
 
-def configure(kind: type) -> None:
+def _configure(kind: type) -> None:
     """Finish the mapping of `kind`, if it has one. That adds attributes to related classes."""
     mapper = dict_of(vars(kind).get("_sa_class_manager")).get("mapper")
     if mapper is not None and mapper.registry._new_mappers:
         with suppress(Exception):  # SQLAlchemy raises it again when the program uses the class.
             mapper.registry.configure(cascade=True)
+
+
+# -- shims ---------------------------------------------------------------------------------------
+
+
+def _no_time(sandbox: ProgramSandbox, real: Any) -> float:
+    """Return 0 for `perf_counter`, which only the first run to compile a statement reads."""
+    return 0.0
+
+
+def _hash_flush_action(sandbox: ProgramSandbox, real: Any, action: Any) -> int:
+    """Hash all actions of a flush alike, so that their addresses do not decide their order."""
+    return 0
+
+
+class _Serial(int):
+    """A number that is unique in the process. A fingerprint shows only which objects share it."""
+
+
+def _next_serial(sandbox: ProgramSandbox, real: Any) -> _Serial:
+    return _Serial(real())
+
+
+def _hstore_oids(sandbox: ProgramSandbox, real: Any, dialect: Any, connection: Any) -> Any:
+    """Cache the query for hstore's type IDs in the run, not in `dialect`, which all runs share."""
+    network = sandbox.loop.network
+    if network.setting("hstore") is None:
+        network.keep("hstore", [real(dialect, connection)])
+        vars(dialect).pop("_hstore_oids", None)
+    return network.setting("hstore")[0]
+
+
+_RULES = {f"sqlalchemy.{name}": rule for name, rule in (_SCHEMA_RULES | _STATE_RULES).items()}
+DECLARED = [
+    Library(
+        "sqlalchemy",
+        is_framework=True,
+        may_hold_generators=False,
+        fingerprint_rules={**_RULES, f"{__name__}.{_Serial.__name__}": constant},
+        orm=OrmHooks(_schema_walker, _classes_kept_in_sets, _configure),
+        reads_clock_roughly=True,
+        lazy_shims={
+            "sqlalchemy.dialects.postgresql.psycopg2:PGDialect_psycopg2._hstore_oids": _hstore_oids,
+            "sqlalchemy.sql.compiler:perf_counter": _no_time,
+            "sqlalchemy.engine.default:perf_counter": _no_time,
+            "sqlalchemy.orm.loading:_new_runid": _next_serial,
+            "sqlalchemy.orm.session:_new_sessionid": _next_serial,
+            "sqlalchemy.orm.unitofwork:_PostSortRec.__hash__": _hash_flush_action,
+            "sqlalchemy.orm.unitofwork:PostSortRec.__hash__": _hash_flush_action,
+        },
+        is_driver=True,
+    )
+]

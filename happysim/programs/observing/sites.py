@@ -10,17 +10,13 @@ from typing import Any
 from happysim.model.program_step import Site
 from happysim.model.raised import Line
 from happysim.programs.frames import package_of
-from happysim.programs.heap.isolated_modules import APART
+from happysim.programs.heap.isolated_modules import is_tool
+from happysim.programs.library import library_of
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import Packet
 from happysim.programs.threads.thread import without_address
 from happysim.sandbox.ownership import Owner, Ownership
 
-# These only carry out the I/O or the waits of their callers.
-DRIVERS = frozenset(
-    {"aioredis", "aiosqlite", "anyio", "async_timeout", "asyncpg", "coredis", "pg8000", "psycopg"}
-    | {"psycopg2", "psycopg_pool", "redis", "sqlalchemy", "valkey"}
-)
 _FILES_OF_COMMANDS = tuple(
     f"/{each}.py"
     for each in ("client", "core", "connection", "connection_async", "cursor", "cursor_async")
@@ -48,9 +44,11 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
         library = [e for e in named if e.f_code.co_filename == named[0].f_code.co_filename]
     # What a library sends through a driver may be the bug, even in a function called `connect`.
     setting_up = [
-        each for each in installed if package_of(each) in DRIVERS - {"anyio"}
+        each
+        for each in installed
+        if (declared := library_of(package_of(each))).is_driver and not declared.is_below_drivers
     ] or installed
-    is_driver = bool(library) and package_of(library[0]) in DRIVERS
+    is_driver = bool(library) and library_of(package_of(library[0])).is_driver
     return Site(
         own,
         tuple(line_of(each, is_own=False) for each in library),
@@ -61,7 +59,7 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
 
 def is_library(frame: FrameType, owner: Owner) -> bool:
     """Return whether `frame` of `owner` runs a library that is not for tests or logs."""
-    return owner is Owner.LIBRARY and package_of(frame) not in APART
+    return owner is Owner.LIBRARY and not is_tool(package_of(frame))
 
 
 def _sets_up(frame: FrameType) -> bool:
@@ -69,7 +67,7 @@ def _sets_up(frame: FrameType) -> bool:
 
 
 def _is_driver(frame: FrameType) -> bool:
-    return package_of(frame) in DRIVERS or "/_backends/" in frame.f_code.co_filename
+    return library_of(package_of(frame)).is_driver or "/_backends/" in frame.f_code.co_filename
 
 
 def commands_in(request: Packet, machine: Any) -> tuple[str, ...]:

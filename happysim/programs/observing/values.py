@@ -29,8 +29,8 @@ from typing import Any, NamedTuple
 from happysim.content.describe import in_python
 from happysim.content.edits import UNSET, Edit, How, edits
 from happysim.content.freeze import freeze
-from happysim.programs.heap.isolated_modules import APART
-from happysim.programs.observing.sites import DRIVERS
+from happysim.programs.heap.isolated_modules import is_tool
+from happysim.programs.library import library_of
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
 from happysim.sandbox.ownership import Owner, Ownership
 
@@ -125,8 +125,8 @@ class Reader:
         if kind not in self._owners:
             module = str(kind.__module__)
             package, owner = module.partition(".")[0], self._ownership.of_module(module)
-            is_read = owner in (Owner.USER, Owner.LIBRARY) and package not in APART
-            if self._has_servers and package in DRIVERS:
+            is_read = owner in (Owner.USER, Owner.LIBRARY) and not is_tool(package)
+            if self._has_servers and library_of(package).is_driver:
                 is_read &= not any(word in kind.__name__ for word in ("Connection", "Cursor"))
             is_read &= not issubclass(kind, type | enum.Enum | BaseException)
             is_read |= kind in (SimpleNamespace, threading.local) or module in _OF_PRIMITIVES

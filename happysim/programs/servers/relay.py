@@ -31,7 +31,7 @@ from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
 from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
 from happysim.programs.servers.private_server import PrivateServer
-from happysim.programs.shims.table import lead_libraries
+from happysim.programs.shims.table import install_shims
 from happysim.programs.states import late_imports
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import BEFORE_NETWORK, here, sandboxed, watch
@@ -276,7 +276,7 @@ def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) 
 def patch_sockets() -> None:
     """Patch the socket functions permanently, on top of the sandbox's own patches."""
     watch_sockets()
-    lead_libraries()
+    install_shims()
     _patch(socket.socket, "connect", _connect)
     _patch(socket.socket, "connect_ex", _connect)
     _patch(socket.socket, "setsockopt", _set_option)

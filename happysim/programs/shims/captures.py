@@ -16,7 +16,7 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.frames import is_aside, logged_stack
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.virtual_system import WALL_START
 
@@ -119,7 +119,7 @@ def _catch_warnings(around: Around, real: Any, catcher: Any) -> Any:
     return real(catcher)
 
 
-STAND_INS: dict[str, Callable[..., Any]] = {
+SHIMS: dict[str, Callable[..., Any]] = {
     "contextlib:_RedirectStream.__enter__": _redirect,
     "logging:Handler.handle": _handle,
     "logging:Logger.addHandler": _add_handler,

@@ -64,7 +64,7 @@ def _shim_of(kind: type[_Stream]) -> Callable[..., Any]:
     return create
 
 
-STAND_INS = {
+SHIMS = {
     "zlib:compressobj": _shim_of(_Compressor),
     "zlib:decompressobj": _shim_of(_Decompressor),
 }

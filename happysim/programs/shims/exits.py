@@ -53,7 +53,7 @@ def _finalize(around: Around, real: Any, finalizer: Any, *args: Any) -> Any:
     return entry.func.function(*entry.args, **(entry.kwargs or {}))
 
 
-STAND_INS: dict[str, Callable[..., Any]] = {
+SHIMS: dict[str, Callable[..., Any]] = {
     "atexit:register": _register,
     "weakref:finalize.__init__": _new_finalizer,
     "weakref:finalize.__call__": _finalize,

@@ -115,7 +115,7 @@ _EMULATED: dict[str, Callable[..., Any]] = {
     "select:epoll": lambda network, *args, **how: polling.Epoll(network),
     "select:kqueue": _no_kqueue,
 }
-STAND_INS: dict[str, Callable[..., Any]] = {
+SHIMS: dict[str, Callable[..., Any]] = {
     "socket:socket.__new__": _socket,
     **{path: partial(_emulate, function) for path, function in _EMULATED.items()},
     **{
@@ -159,7 +159,7 @@ def _without_buffer(protocol: Any) -> dict[str, Any]:
 
 
 def install() -> None:
-    """Patch what `STAND_INS` cannot reach. Call it once, after these are in place."""
+    """Patch what `SHIMS` cannot reach. Call it once, after these are in place."""
     replace_identity_hash(asyncio.StreamWriter, _hash_of_writer)
     loops: Any = selector_events.BaseSelectorEventLoop
     loops.__new__ = staticmethod(_new_selector_loop)

@@ -247,7 +247,7 @@ def _set_loop(around: Around, real: Any, policy: Any, loop: Any) -> None:
 
 
 _POLICY = next(each for each in vars(asyncio.events) if each.endswith("BaseDefaultEventLoopPolicy"))
-STAND_INS: dict[str, Callable[..., Any]] = {
+SHIMS: dict[str, Callable[..., Any]] = {
     "threading:Thread.__init__": _number,
     "threading:Thread.start": _start,
     "threading:Thread.join": _join,

@@ -12,8 +12,8 @@ from weakref import WeakSet
 from happysim.errors import DeterminismError
 from happysim.model.note import assumption, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.heap.patches import Patches
-from happysim.programs.heap.reachable import is_followed
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.output import Output
 from happysim.programs.shims.files.virtual_disk import VirtualDisk

@@ -7,7 +7,7 @@ from typing import Any
 
 from happysim.programs.config import ProgramConfig
 from happysim.programs.frames import frames_of, own_frame, package_of
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.states.captions.task_text import is_shown, waits_for
 from happysim.programs.tasks import BY_USER, PRIVATELY, Task
 from happysim.sandbox.ownership import Owner

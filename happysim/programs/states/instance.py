@@ -28,7 +28,7 @@ from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import take_over
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
-from happysim.programs.shims.table import lead_libraries
+from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.cancellation import cancellable
 from happysim.programs.states.error_location import with_location
@@ -62,7 +62,7 @@ class Instance:
     def __init__(self, isolation: Isolation, patience: int = 200) -> None:
         """It pauses after `patience` turns without input, as it may be polling for an event."""
         self.patience, self.is_polling = patience, False
-        lead_libraries()
+        install_shims()
         signals.wrap_handlers()
         self.isolation, self.config = isolation, isolation.config
         self.loop = ProgramLoop(self.config)

@@ -25,7 +25,7 @@ from weakref import WeakSet
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, StartAgain
-from happysim.programs.heap import stable_hashes
+from happysim.programs.heap import orm, stable_hashes
 from happysim.programs.heap.changes import Scanner, differ
 from happysim.programs.heap.copies import (
     CACHED,
@@ -37,10 +37,10 @@ from happysim.programs.heap.copies import (
 )
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_in
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.heap.places import Held, Place
-from happysim.programs.heap.reachable import Reachable, is_followed
+from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
-from happysim.programs.libraries import sqlalchemy as orm
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.files.originals import FILE_TYPES, Originals
@@ -111,7 +111,7 @@ class Isolation:
         # A set that lasts less than a step is in no fingerprint, so its classes are guessed.
         kinds = self.reachable.classes if self.reachable.makes_sets else []
         own = [each for each in kinds if config.ownership.of_module(each.__module__) is Owner.USER]
-        if unstable := [*filter(stable_hashes.is_unstable, own + orm.kept_in_sets())]:
+        if unstable := [*filter(stable_hashes.is_unstable, own + orm.classes_kept_in_sets())]:
             self.stabilize(unstable)
 
     def _analyze(self) -> None:

@@ -22,7 +22,7 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.frames import package_of
 from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.table import lead_libraries
+from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here, sandboxed
@@ -95,7 +95,7 @@ def _load(spec: ModuleSpec) -> Any:
         parent, _, child = spec.name.rpartition(".")
         if parent in sys.modules:
             setattr(sys.modules[parent], child, module)
-        lead_libraries()
+        install_shims()
         repeatable.install()
         return module
 

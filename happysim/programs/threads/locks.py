@@ -23,7 +23,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from happysim.programs.frames import callers
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.threads.reductions import is_needless_in_future
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait

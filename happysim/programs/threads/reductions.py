@@ -8,7 +8,7 @@ from types import FrameType
 from typing import Any
 
 from happysim.programs.config import ProgramConfig
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.threads.thread import ProgramThread, is_pooled
 from happysim.sandbox.stacks import is_iterated_next, variables_of
 

@@ -26,7 +26,7 @@ from happysim.model.note import assumption
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
-from happysim.programs.heap.reachable import is_followed
+from happysim.programs.heap.isolated_modules import is_followed
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task

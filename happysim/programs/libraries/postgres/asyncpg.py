@@ -14,6 +14,7 @@ from typing import Any
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres.link import Link, served, server_at
 from happysim.programs.libraries.postgres.versions import check_version, is_known
+from happysim.programs.library import Library
 from happysim.programs.net.server_link import ServerEndpoint
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.cpython import attributes_of
@@ -112,7 +113,7 @@ def _nothing(value: Any) -> None:
     """What it holds is in the transcript."""
 
 
-def install() -> None:
+def _install() -> None:
     """Install the shims. An unknown version is rejected when it connects to a real server."""
     utilities = sys.modules["asyncpg.connect_utils"]
     if hasattr(utilities, "_parse_connect_arguments"):
@@ -142,3 +143,17 @@ def install() -> None:
         "asyncpg.pool.PoolConnectionHolder": _of_holder,
     }
     register_rules(rules)
+
+
+DECLARED = [
+    Library(
+        "asyncpg",
+        versions=((0, 29), (0, 32)),
+        is_framework=True,
+        reads_clock_roughly=True,
+        is_driver=True,
+        # It uses Python's sockets, so this entry only makes the guard call `install`.
+        network_entry_points={"asyncpg": ""},
+        install=_install,
+    )
+]

@@ -18,15 +18,18 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
+from happysim.programs.driver_guard import check_driver
 from happysim.programs.frames import callers, package_of
 from happysim.programs.internal_errors import rejection
 from happysim.programs.libraries.postgres.link import Link, server_at
-from happysim.programs.libraries.postgres.versions import KNOWN, check_version
+from happysim.programs.libraries.postgres.versions import check_version, has_tested_versions
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.strand import Gone
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.elf_imports import IS_SUPPORTED
+from happysim.sandbox.intercept import here
 
 # By C function: its number of arguments.
 CALLS = {"socket": 3, "connect": 3, "send": 4, "recv": 4, "poll": 3, "close": 1, "getaddrinfo": 4}
@@ -82,6 +85,12 @@ def raise_caught() -> None:
     error, _caught.error = _caught.error, None
     if error is not None:
         raise error
+
+
+def check_outside_program(package: str) -> None:
+    """Raise `ServerError` if the driver `package` connects from a scenario or a property."""
+    if type(here.sandbox) is not ProgramSandbox and not RELAYS:
+        check_driver(package)
 
 
 def overrides(given: dict[str, Any]) -> dict[str, str]:
@@ -164,7 +173,7 @@ class Call:
         return _resolve(self.args, [*self.loop.config.servers].index(server_at(self.loop, host)))
 
     def _socket(self) -> int:
-        for package in KNOWN.keys() & map(package_of, callers()):
+        for package in set(filter(has_tested_versions, map(package_of, callers()))):
             check_version(self.loop, package)
         made = Endpoint(self.loop.network, socket.AF_INET)
         vars(made)["blocks"] = not self.args[1] & socket.SOCK_NONBLOCK

@@ -10,13 +10,14 @@ import asyncio
 import sys
 import weakref
 from collections.abc import Callable, Generator
-from functools import partial
+from functools import partial, update_wrapper
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import served
 from happysim.programs.libraries.postgres.versions import is_known
+from happysim.programs.library import Library
 from happysim.programs.loop import settle
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.thread import Wait
@@ -215,7 +216,7 @@ def _nothing(value: Any) -> None:
     """Its class says enough."""
 
 
-def install() -> None:
+def _install_shims() -> None:
     """Install the shims. An unknown version gets none, and is rejected when it connects."""
     if not is_known("psycopg"):
         return
@@ -257,3 +258,34 @@ def install() -> None:
         rules |= {f"{package}.Transformer": _of_transformer}
         rules |= {f"{package}.{each}": _nothing for each in ("CDumper", "CLoader")}
     register_rules(rules)
+
+
+def _install() -> None:
+    """Install the shims, and guard the function that `psycopg.connect` calls first.
+
+    `psycopg.connect` was bound at import, so patching `Connection.connect` does not affect it.
+    """
+    module: Any = sys.modules["psycopg.connection"]
+    if (real := getattr(module, "conninfo_attempts", None)) is not None:
+
+        def attempts(*args: Any, **how: Any) -> Any:
+            libpq.check_outside_program("psycopg")
+            return real(*args, **how)
+
+        module.conninfo_attempts = update_wrapper(attempts, real)
+    _install_shims()
+
+
+DECLARED = [
+    Library(
+        "psycopg",
+        versions=((3, 2), (3, 3)),
+        is_framework=True,
+        reads_clock_roughly=True,
+        is_driver=True,
+        network_entry_points={"psycopg": "Connection.connect AsyncConnection.connect"},
+        install=_install,
+    ),
+    Library("psycopg_binary", is_framework=True),
+    Library("psycopg_c", is_framework=True),
+]

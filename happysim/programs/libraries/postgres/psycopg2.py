@@ -16,6 +16,7 @@ from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import Link, served, servers_of
 from happysim.programs.libraries.postgres.versions import is_known
+from happysim.programs.library import Library
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import attributes_of, mutable
@@ -154,7 +155,7 @@ def _of_error(error: Any) -> Any:
     return error.args, error.pgcode, error.pgerror, causes, attributes_of(error)
 
 
-def install() -> None:
+def _install() -> None:
     """Install the shims. An unknown version gets none, and is rejected when it connects."""
     if not is_known("psycopg2"):
         return
@@ -175,3 +176,15 @@ def install() -> None:
     register_rules(
         rules | {f"psycopg2.extensions.{each}": lambda it: it.adapted for each in _ADAPTERS}
     )
+
+
+DECLARED = [
+    Library(
+        "psycopg2",
+        versions=((2, 9), (2, 9)),
+        is_framework=True,
+        is_driver=True,
+        network_entry_points={"psycopg2": "_connect"},
+        install=_install,
+    )
+]
