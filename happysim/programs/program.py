@@ -19,7 +19,7 @@ from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
 from happysim.programs.heap.fingerprint_rules import register_all_rules
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
 from happysim.programs.shims.files.install import lead_files
@@ -213,7 +213,7 @@ def _definitions(target: Any) -> list[Any]:
     modules = list(sys.modules.items())
     homes = [name for name, each in modules if id(target) in map(id, [*dict_of(each).values()])]
     others = (getattr(each, "__module__", "") for each in (type(target), *endpoints))
-    return homes or [*filter(is_followed, others)]
+    return homes or [*filter(is_isolated, others)]
 
 
 def _is_local(definition: Any) -> bool:

@@ -15,7 +15,7 @@ from types import FunctionType
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.library import LIBRARIES, FingerprintRule
 from happysim.sandbox.cpython import attributes_of, behind_proxy, dict_of, is_in_c, local_values
 
@@ -43,7 +43,7 @@ def attributes_except(*names: str) -> FingerprintRule:
 
 def _of_class(kind: type) -> Any:
     name = f"{kind.__module__}.{kind.__qualname__}"
-    is_made = is_followed(kind.__module__) and type(kind) is type and not is_in_c(kind)
+    is_made = is_isolated(kind.__module__) and type(kind) is type and not is_in_c(kind)
     home = sys.modules.get(kind.__module__)
     if "<locals>" not in name and (not is_made or hasattr(home, kind.__qualname__.split(".")[0])):
         return name

@@ -25,13 +25,13 @@ def is_tool(package: str) -> bool:
     return package in _OWN_TOOLS or library_of(package).is_tool
 
 
-def is_followed(module: object) -> bool:
+def is_isolated(module: object) -> bool:
     """Return True if each program has its own copy of the globals of `module`."""
-    return _is_followed(module if type(module) is str else str(module))
+    return _is_isolated(module if type(module) is str else str(module))
 
 
 @lru_cache(maxsize=4096)
-def _is_followed(module: str) -> bool:
+def _is_isolated(module: str) -> bool:
     top = module.partition(".")[0]
     return not (top in sys.stdlib_module_names or is_tool(top) or library_of(top).is_framework)
 
@@ -89,4 +89,4 @@ def is_mock_class(kind: type) -> bool:
 
 
 def _is_authors(module: Any, ownership: Ownership) -> bool:
-    return is_followed(module) and ownership.of_module(module) is Owner.USER
+    return is_isolated(module) and ownership.of_module(module) is Owner.USER

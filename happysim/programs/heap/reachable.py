@@ -34,7 +34,7 @@ from happysim.programs.heap.fingerprint import digest
 from happysim.programs.heap.isolated_modules import (
     fakes_in,
     in_library,
-    is_followed,
+    is_isolated,
     is_mock_class,
     is_tool,
     shared_generators,
@@ -174,10 +174,10 @@ class Reachable:
             waiting.append((name, behind_proxy(value)))
         elif kind is ContextVar:
             waiting += ((value.name, each) for each in (*gc.get_referents(value), value.get(None)))
-        elif kind.__name__ in _CAPTURES and not is_followed(kind.__module__):
+        elif kind.__name__ in _CAPTURES and not is_isolated(kind.__module__):
             self.captures.append(value)
             waiting.append(("caplog.records", getattr(value, "records", None)))
-        elif issubclass(kind, type) and not _is_isolated(value):
+        elif issubclass(kind, type) and not _is_isolated_class(value):
             self._searched[address] = value
             waiting += fakes_in(value, self._ownership)
         elif _may_change(value):
@@ -257,7 +257,7 @@ class Reachable:
                 yield from _numbered(name, gc.get_referents(value))
             elif kind is types.GeneratorType:
                 yield name, call_behind(value)
-            elif kind is CACHED and is_followed(value.__module__):
+            elif kind is CACHED and is_isolated(value.__module__):
                 yield f"{name}.cache", tuple(cache_entries(value))
         for place in (Attributes.of(name, value), Slots.of(name, value)):
             if place is not None:
@@ -270,7 +270,7 @@ class Reachable:
             yield from zip(code.co_freevars, function.__closure__, strict=True)
         if function.__dict__:
             yield from ((f"{name}.{key}", held) for key, held in vars(function).items())
-        if not is_followed(function.__globals__.get("__name__")):
+        if not is_isolated(function.__globals__.get("__name__")):
             return
         self.places.append(Attributes(name, function))
         if function.__defaults__ or function.__kwdefaults__:
@@ -287,7 +287,7 @@ class Reachable:
             self.all_words.add(word)
         if is_own := self._ownership.of_function(function) is not Owner.LIBRARY:
             for each in nested_code(code):
-                self.assigned += assigned_in(each, function.__globals__, is_followed)
+                self.assigned += assigned_in(each, function.__globals__, is_isolated)
                 self.makes_sets = self.makes_sets or makes_set(each)
         self._functions.append((function, is_own))
         yield from self._named_by(function, is_own)
@@ -308,7 +308,7 @@ class Reachable:
         if imports_in(code):
             spaces += map(vars, _imported(function, is_own))
         for space in spaces:
-            if is_own and not is_followed(space.get("__name__")):
+            if is_own and not is_isolated(space.get("__name__")):
                 yield from in_library(space, words, self._ownership)
             for key, held in self._in_module(space, words):
                 # In a module, follow only the attributes that the code names, as in `config.limit`.
@@ -318,7 +318,7 @@ class Reachable:
                     spaces.append(vars(held))
 
     def _in_module(self, space: dict[str, Any], words: list[str]) -> list[tuple[str, Any]]:
-        if not is_followed(space.get("__name__")):
+        if not is_isolated(space.get("__name__")):
             return []
         if (address := id(space)) not in self.names:
             name = self._named(str(space.get("__name__")).rpartition(".")[2], space, address)
@@ -338,8 +338,8 @@ def _is_large(value: Any) -> bool:
     return type(value) is int and value > 10**9
 
 
-def _is_isolated(kind: type) -> bool:
-    return is_followed(kind.__module__) or is_mock_class(kind)
+def _is_isolated_class(kind: type) -> bool:
+    return is_isolated(kind.__module__) or is_mock_class(kind)
 
 
 def _may_change(value: Any) -> bool:
@@ -347,9 +347,9 @@ def _may_change(value: Any) -> bool:
     if kind in ATOMS or issubclass(kind, _CONSTANT):
         return False
     if issubclass(kind, type):
-        return _is_isolated(value)
+        return _is_isolated_class(value)
     if issubclass(kind, enum.Enum):
-        return is_followed(kind.__module__)
+        return is_isolated(kind.__module__)
     if kind.__name__ == "MagicProxy":  # A mock has scores of them, and they never change.
         return False
     return not is_tool(str(kind.__module__).partition(".")[0])

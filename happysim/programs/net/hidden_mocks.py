@@ -19,7 +19,7 @@ from types import FunctionType, MethodDescriptorType, MethodType, ModuleType
 from typing import Any
 
 from happysim.programs.heap import patches
-from happysim.programs.heap.isolated_modules import is_fake, is_followed, is_mock_class
+from happysim.programs.heap.isolated_modules import is_fake, is_isolated, is_mock_class
 from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.tls import PlainTls, TlsSocket
@@ -79,7 +79,7 @@ class _UnlessMocked:
                     holders.append(held)
 
     def _is_stock(self, value: Any) -> bool:
-        is_own = type(value) is not FunctionType or is_followed(value.__globals__.get("__name__"))
+        is_own = type(value) is not FunctionType or is_isolated(value.__globals__.get("__name__"))
         if is_own and type(value) is not MethodDescriptorType:
             return False
         names = (f"{base.__name__}.{self.name}" for base in _STOCK[self.emulated].__mro__)

@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.model.program_step import Actor, Role
 from happysim.programs.frames import name_of, package_of
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.observing.values import text_of
 from happysim.programs.states.captions.details import chain_of, thread_name
 from happysim.programs.threads.thread import ProgramThread
@@ -54,7 +54,7 @@ class Actors:
             function = str(getattr(coroutine, "__qualname__", "a task"))
             actor = self._known[key] = Actor(*self._life, Role.TASK, max(key[1], 0), "", function)
             is_own = frame is not None and self._ownership.of_frame(frame) is Owner.USER
-            if frame is not None and (is_own or is_followed(package_of(frame))):
+            if frame is not None and (is_own or is_isolated(package_of(frame))):
                 _name_after(actor, frame, locals_of(frame), is_own)
             else:
                 actor.is_internal = True

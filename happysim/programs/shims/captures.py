@@ -16,7 +16,7 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.frames import is_aside, logged_stack
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 from happysim.sandbox.virtual_system import WALL_START
 
@@ -65,7 +65,7 @@ def _is_called_by_author() -> bool:
     """Return whether the user or `caplog` is calling. Other logging setup is meant to persist."""
     # Skip the frames of the shim and its wrapper.
     module = sys._getframe(3).f_globals.get("__name__")
-    return (is_followed(module) or module == "_pytest.logging") and not is_aside()
+    return (is_isolated(module) or module == "_pytest.logging") and not is_aside()
 
 
 def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
@@ -102,7 +102,7 @@ def _add_handler(around: Around, real: Any, logger: Any, hdlr: Any) -> None:
     if _is_called_by_author():
         _own(around, logger, "handlers")
         kind, stream = type(hdlr), getattr(hdlr, "stream", None)
-        is_own = is_followed(kind.__module__) and stream is None
+        is_own = is_isolated(kind.__module__) and stream is None
         if is_own or isinstance(stream, io.StringIO) or vars(hdlr).keys() & {"buffer", "queue"}:
             _listen(around, hdlr)
     real(logger, hdlr)

@@ -14,7 +14,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.sandbox.intercept import sandboxed
 
 # Not SIGINT: asyncio passes `KeyboardInterrupt` on, and looks for its own handler.
@@ -58,7 +58,7 @@ def wrap_handlers() -> None:
     """Wrap the handlers that the user or a library has installed."""
     for number in _SIGNALS:
         handler = _signal.getsignal(number)
-        if callable(handler) and is_followed(getattr(handler, "__module__", "")):
+        if callable(handler) and is_isolated(getattr(handler, "__module__", "")):
             with suppress(ValueError):  # This is not the main thread, so no handler runs on it.
                 _signal.signal(number, _Handler(handler))
 

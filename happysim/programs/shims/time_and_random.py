@@ -12,7 +12,7 @@ from weakref import WeakSet
 from happysim.errors import DeterminismError
 from happysim.model.note import assumption, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.output import Output
@@ -174,7 +174,7 @@ def program_id(thing: object) -> int:
     is_real = code.co_name in ("__hash__", "__deepcopy__")
     # An id in hexadecimal is usually compared with a `repr`, and Python's shows the real one.
     if "hex" in code.co_names:
-        is_real |= not is_followed(getattr(type(thing).__repr__, "__module__", "builtins"))
+        is_real |= not is_isolated(getattr(type(thing).__repr__, "__module__", "builtins"))
     if is_real or not isinstance(around, ProgramSandbox) or id(thing) in around.stored_ids:
         return id(thing)
     if not any(each is thing for each in around.identified):

@@ -7,7 +7,7 @@ from typing import Any
 
 from happysim.programs.config import ProgramConfig
 from happysim.programs.frames import frames_of, own_frame, package_of
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.states.captions.task_text import is_shown, waits_for
 from happysim.programs.tasks import BY_USER, PRIVATELY, Task
 from happysim.sandbox.ownership import Owner
@@ -50,6 +50,6 @@ def _is_target(task: Task, config: ProgramConfig) -> bool:
     for frame in reversed(frames_of(task)):
         if config.ownership.of_frame(frame) is Owner.USER:
             return True
-        if is_followed(package_of(frame)):
+        if is_isolated(package_of(frame)):
             return False
     return False

@@ -37,7 +37,7 @@ from happysim.programs.heap.copies import (
 )
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.heap.fixture_patches import patched_in
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
@@ -128,7 +128,7 @@ class Isolation:
         hiding = [
             each
             for each in found.hiding
-            if type(each) is not CACHED or is_followed(each.__module__)
+            if type(each) is not CACHED or is_isolated(each.__module__)
         ]
         self._originals = Originals(found.objects, self.config.name)
         self._copied = {id(each): each for each in hiding if can_copy(each)}
@@ -263,7 +263,7 @@ class Isolation:
     def lacks(self, module: ModuleType) -> bool:
         """Return whether the globals of `module` still have to be isolated."""
         is_new = type(module) is ModuleType and id(module) not in self.reachable.names
-        return is_new and is_followed(module.__name__) and "state" not in self.config.allows
+        return is_new and is_isolated(module.__name__) and "state" not in self.config.allows
 
     def stabilize(self, kinds: list[type]) -> None:
         """Give stable hashes to the objects of `kinds`. That makes all paused runs useless."""

@@ -20,7 +20,7 @@ from typing import Any, Protocol
 
 from happysim.programs.errors import StartAgain
 from happysim.programs.frames import package_of
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.shims import repeatable
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -156,7 +156,7 @@ class _Sys(ModuleType):
     @property
     def modules(self) -> Any:
         found, is_run = vars(sys)["modules"], type(here.sandbox) is ProgramSandbox
-        is_own = is_run and found is _MODULES and is_followed(package_of(sys._getframe(1)))
+        is_own = is_run and found is _MODULES and is_isolated(package_of(sys._getframe(1)))
         return MODULES_VIEW if is_own else found
 
     @modules.setter

@@ -23,7 +23,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from happysim.programs.frames import callers
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.threads.reductions import is_needless_in_future
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import Wait
@@ -207,7 +207,7 @@ def is_called_by_user(frame: FrameType | None) -> bool:
         if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
             return False
         if module not in _TRANSPARENT and not module.startswith("happysim."):
-            return is_followed(module)
+            return is_isolated(module)
         frame = frame.f_back
     return False
 

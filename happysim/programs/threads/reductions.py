@@ -8,7 +8,7 @@ from types import FrameType
 from typing import Any
 
 from happysim.programs.config import ProgramConfig
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.threads.thread import ProgramThread, is_pooled
 from happysim.sandbox.stacks import is_iterated_next, variables_of
 
@@ -94,7 +94,7 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
     if caller is not None and caller.f_code.co_qualname == "current_thread":
         caller = caller.f_back
     is_worker = me is not None and is_pooled(me.face)
-    if is_worker and caller is not None and is_followed(caller.f_globals.get("__name__")):
+    if is_worker and caller is not None and is_isolated(caller.f_globals.get("__name__")):
         note_of_workers(loop.config, ASKED)
 
 

@@ -26,7 +26,7 @@ from happysim.model.note import assumption
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
-from happysim.programs.heap.isolated_modules import is_followed
+from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
@@ -154,7 +154,7 @@ class ThreadScheduler:
         hook = threading.excepthook
         if self.loop.is_over:
             return
-        if is_followed(getattr(hook, "__module__", "threading")) and not is_assertion(error):
+        if is_isolated(getattr(hook, "__module__", "threading")) and not is_assertion(error):
             hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
         self.loop.log_error(error, f"Exception in thread {self.number}", in_thread=True)
 
@@ -447,4 +447,4 @@ def _is_container_method(frame: FrameType) -> bool:
 def is_own(ownership: Ownership, frame: FrameType) -> bool:
     """Return whether `frame` runs the user's code, or a library that is not a framework."""
     owner = ownership.of_frame(frame)
-    return owner is Owner.USER or (owner is Owner.LIBRARY and is_followed(package_of(frame)))
+    return owner is Owner.USER or (owner is Owner.LIBRARY and is_isolated(package_of(frame)))
