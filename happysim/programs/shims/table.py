@@ -13,7 +13,7 @@ from happysim.programs.frames import is_aside
 from happysim.programs.heap import patches
 from happysim.programs.library import LIBRARIES, Shim, library_of
 from happysim.programs.loop import OWN_LOOP
-from happysim.programs.shims import captures, compression, exits, sockets, threads
+from happysim.programs.shims import captures, compression, exit_callbacks, sockets, threads
 from happysim.programs.shims.install import install_shim
 from happysim.programs.shims.time_and_random import ProgramSandbox as Around
 
@@ -45,7 +45,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
     "asyncio": {
         **sockets.SHIMS,
         **captures.SHIMS,
-        **exits.SHIMS,
+        **exit_callbacks.SHIMS,
         "os:_Environ.__setitem__": patches.change_variable,
         "os:_Environ.__delitem__": patches.change_variable,
         "random:SystemRandom._randbelow": _secret_draw,

@@ -11,7 +11,7 @@ from happysim.programs.states.captions.task_text import (
     waits_for,
 )
 from happysim.programs.states.instance import Instance
-from happysim.programs.threads.state import (
+from happysim.programs.threads.fingerprint import (
     paused,
 )
 from happysim.programs.threads.thread import Wait

@@ -30,13 +30,13 @@ from happysim.programs.states.deadlock import deadlock_of
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.waits import waits_of
-from happysim.programs.threads.reductions import twins
-from happysim.programs.threads.state import (
+from happysim.programs.threads.fingerprint import (
     hash_locals,
     hash_locks,
     hash_stacks,
     stack_values,
 )
+from happysim.programs.threads.reductions import twins
 
 # Iterators that fail if their container is emptied and filled again.
 _ORDERED: tuple[Any, ...] = ({}, {}.values(), {}.items(), OrderedDict(), deque())

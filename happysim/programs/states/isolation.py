@@ -43,7 +43,7 @@ from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.files.originals import FILE_TYPES, Originals
+from happysim.programs.shims.files.preopened import FILE_TYPES, Originals
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled

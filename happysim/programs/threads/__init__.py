@@ -5,5 +5,5 @@
 - `switching`: blocks and preempts threads, and makes each that can run a pending event.
 - `locks`: locks and `SimpleQueue`, on which Python's own conditions, queues and executors run.
 - `executor`: a default executor that leaves no idle workers in the state.
-- `state`: what paused threads add to a state's fingerprint.
+- `fingerprint`: what paused threads add to a state's fingerprint.
 """

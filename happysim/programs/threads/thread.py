@@ -32,7 +32,7 @@ class Wait(enum.Enum):
 class ProgramThread:
     """The main thread has the `number` 0. `face` is the `threading.Thread` that code sees."""
 
-    # Its stack is hashed by `state.py`.
+    # Its stack is hashed by `fingerprint.py`.
     happysim_unhashed = ("strand", "wake", "timer", "traced", "context", "handled", "last_step")
 
     # While it is paused: whether it can go on, and why it waits.

@@ -12,8 +12,8 @@ from typing import Any
 from happysim.model.raised import Details, Line, Place, Stack
 from happysim.programs.frames import lines_of, name_of, package_of
 from happysim.programs.states.captions.task_text import called_in, shown_frame, task_text
+from happysim.programs.threads.fingerprint import paused
 from happysim.programs.threads.locks import Locks
-from happysim.programs.threads.state import paused
 from happysim.programs.threads.switching import is_own
 from happysim.programs.threads.thread import ProgramThread, Wait
 from happysim.sandbox.ownership import Ownership

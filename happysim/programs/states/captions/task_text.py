@@ -9,7 +9,7 @@ from types import FrameType
 from typing import Any
 
 from happysim.programs.frames import frames_of, nearest_own, own_frame, ownership_in, package_of
-from happysim.programs.threads.state import paused
+from happysim.programs.threads.fingerprint import paused
 from happysim.programs.threads.switching import ThreadScheduler, is_own
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import FIELD_ATOMS, locals_of

@@ -14,7 +14,7 @@ from typing import Any
 
 from happysim.programs.shims.files.file_objects import LIKE_REAL
 from happysim.programs.shims.files.overlay import read_file, system
-from happysim.programs.shims.sqlite import copies as sqlite_copies
+from happysim.programs.shims.sqlite import preopened as sqlite_preopened
 from happysim.sandbox.intercept import here, sandboxed
 
 FILE_TYPES = tuple(LIKE_REAL)
@@ -30,7 +30,7 @@ class Originals:
     def __init__(self, objects: Iterable[Any], name: str) -> None:
         objects = list(objects)
         databases = [each for each in objects if issubclass(type(each), _OF_SQLITE)]
-        self._databases = sqlite_copies.Originals(databases, name)
+        self._databases = sqlite_preopened.Originals(databases, name)
         files = {id(each): _File.of(each) for each in objects if type(each) in LIKE_REAL}
         self._files = {key: each for key, each in files.items() if each is not None}
         self.ids = {*map(id, databases), *self._files}
