@@ -56,7 +56,7 @@ class Clock:
 
     def __init__(self, loop: Any) -> None:
         self._loop = loop
-        self.looks = NEVER
+        self.precision = NEVER
         self._is_shared = bool(loop.config.servers)
         self.origin_ns = monotonic_start_ns(loop.config)
         self._origin_us = self.origin_ns // _NS_PER_US
@@ -70,16 +70,16 @@ class Clock:
 
     @property
     def is_read(self) -> bool:
-        return self.looks != NEVER
+        return self.precision != NEVER
 
     def parts(self) -> Any:
         """Return its part of the state."""
         anchors = sorted(self._anchors.items())
-        return self.looks and (self.looks, self._ticks, anchors, self._reads_max)
+        return self.precision and (self.precision, self._ticks, anchors, self._reads_max)
 
     def keep_time(self) -> None:
         """Make all later readings exact."""
-        self.looks = EXACTLY
+        self.precision = EXACTLY
 
     def read_us(self, caller: FrameType) -> int:
         """Return the time for the code in `caller`.
@@ -90,7 +90,7 @@ class Clock:
         if self._is_shared and _is_discarded(package, caller):
             return 0
         if library_of(package).reads_clock_roughly:
-            self.looks = max(self.looks, ROUGHLY)
+            self.precision = max(self.precision, ROUGHLY)
             self._loop.note(
                 assumption(
                     "clock reads inside frameworks returned the earliest possible time",
@@ -104,7 +104,7 @@ class Clock:
             if self._is_shared:
                 return self._stamp()
             self._ticks += self._loop.config.real_clocks is not None
-        return self._now_us(self.looks)
+        return self._now_us(self.precision)
 
     def _stamp(self) -> int:
         now: int = self._loop.scheduler.stamp()
@@ -132,13 +132,13 @@ class Clock:
     def monotonic(self, caller: FrameType) -> float:
         """Return `loop.time()` for the code in `caller`."""
         time_us = self._origin_us + self.read_us(caller)
-        if self.looks != EXACTLY or package_of(caller) == "asyncio":
+        if self.precision != EXACTLY or package_of(caller) == "asyncio":
             return time_us / US_PER_S
         return self.in_seconds(time_us * _NS_PER_US, is_wall=False)
 
-    def peek(self, looks: int) -> float:
+    def peek(self, precision: int) -> float:
         """Return `loop.time()` without counting it as a reading."""
-        return (self._origin_us + self._now_us(looks)) / US_PER_S
+        return (self._origin_us + self._now_us(precision)) / US_PER_S
 
     def in_seconds(self, time_ns: int, is_wall: bool) -> float:
         """Convert a reading, so that rounding never makes the time since an earlier one too short.
@@ -146,7 +146,7 @@ class Clock:
         On a real machine sleeps overrun, so `time() - began >= 0.1` holds after `sleep(0.1)`.
         """
         found = time_ns / _NS_PER_S
-        if self.looks != EXACTLY or self._is_shared:  # A tick is longer than a rounding error.
+        if self.precision != EXACTLY or self._is_shared:  # A tick is longer than a rounding error.
             return found
         then_ns, then = self._anchors.setdefault(is_wall, (time_ns, found))
         passed = (time_ns - then_ns) / _NS_PER_S
@@ -156,10 +156,10 @@ class Clock:
             self._anchors[is_wall] = time_ns, found
         return found
 
-    def _now_us(self, looks: int) -> int:
-        if not looks:
+    def _now_us(self, precision: int) -> int:
+        if not precision:
             return 0
-        is_exact = looks == EXACTLY
+        is_exact = precision == EXACTLY
         if is_exact not in self.answers:
             now = self._loop.scheduler.clock(is_exact)
             # An exact reading fixes the time for rough readers too.

@@ -30,7 +30,7 @@ from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import servers_of
 from happysim.programs.libraries.postgres.versions import check_version, has_tested_versions
 from happysim.programs.library import LIBRARIES, library_of
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot
 from happysim.sandbox.finalizers import FINALIZERS
@@ -55,7 +55,7 @@ _OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "li
 _LOOKUPS = {"getaddrinfo": (4, socket.EAI_FAIL), "gethostbyname": (1, 0)}
 _SENDS = {"send": 4, "sendto": 6, "sendmsg": 3, "sendmmsg": 4, "write": 3, "writev": 3}
 _FUNCTIONS = {"connect": (3, -1), **_LOOKUPS, **{name: (n, -1) for name, n in _SENDS.items()}}
-_LEFT_ALONE = ("close", "stop")
+_ALLOWED_METHODS = ("close", "stop")
 _CTYPES: Any = ctypes
 _IMPORTS: Any = importlib._bootstrap
 
@@ -63,7 +63,7 @@ _IMPORTS: Any = importlib._bootstrap
 class _Importing(threading.local):
     """The sandbox of a program during a late import, which runs outside that sandbox."""
 
-    around: Any = None
+    sandbox: Any = None
 
 
 _importing = _Importing()
@@ -71,15 +71,15 @@ _importing = _Importing()
 
 def _guarded_loop() -> Any:
     """Return the loop of the program that this thread runs, unless it may use the network."""
-    around: Any = here.sandbox or _importing.around
-    is_guarded = type(around) is Around and "network" not in around.loop.config.allows
-    return around.loop if is_guarded else None
+    sandbox: Any = here.sandbox or _importing.sandbox
+    is_guarded = type(sandbox) is ProgramSandbox and "network" not in sandbox.loop.config.allows
+    return sandbox.loop if is_guarded else None
 
 
-def _served_loop() -> Any:
+def _loop_with_postgres() -> Any:
     """Return the loop of the program that this thread runs, if its world has PostgreSQL."""
-    around: Any = here.sandbox
-    return around.loop if type(around) is Around and servers_of(around.loop) else None
+    sandbox: Any = here.sandbox
+    return sandbox.loop if type(sandbox) is ProgramSandbox and servers_of(sandbox.loop) else None
 
 
 def _reject(loop: Any, call: str) -> None:
@@ -112,12 +112,15 @@ def _interceptor(name: str, library: str) -> Any:
     def call(*args: int) -> int:
         if is_emulated:
             libpq.set_error_aside()
-        if is_emulated and (loop := _served_loop()) and libpq.is_emulated(name, args):
+        if is_emulated and (loop := _loop_with_postgres()) and libpq.is_emulated(name, args):
             made, args = libpq.Call(loop, name, args), ()
             return made.run()
         is_cut_off = FINALIZERS.is_cut_off()
-        is_led = is_emulated and not is_cut_off
-        if is_led and (found := libpq.redirect(name, args, _in_libc(name, count))) is not None:
+        may_redirect = is_emulated and not is_cut_off
+        if (
+            may_redirect
+            and (found := libpq.redirect(name, args, _in_libc(name, count))) is not None
+        ):
             return found
         if name in _FUNCTIONS and not is_cut_off and _is_misplaced(name, library, args[0]):
             ctypes.set_errno(errno.EACCES)
@@ -177,15 +180,15 @@ def _cut_off(descriptor: int) -> bool:
 def _guarded(real: Any, title: str) -> Any:
     package = title.partition(".")[0]
 
-    def call(*args: Any, **how: Any) -> Any:
-        if has_tested_versions(package) and (loop := _served_loop()) is not None:
+    def call(*args: Any, **kwargs: Any) -> Any:
+        if has_tested_versions(package) and (loop := _loop_with_postgres()) is not None:
             check_version(loop, package)
         elif (loop := _guarded_loop()) is not None:
             _reject(loop, f"{title}()")
         else:
             FINALIZERS.check()
             libpq.check_outside_program(package)
-        return real(*args, **how)
+        return real(*args, **kwargs)
 
     return update_wrapper(call, real, updated=())
 
@@ -194,7 +197,7 @@ def _reject_entry(module: Any, path: str) -> None:
     name, _, method = path.partition(".")
     found = getattr(module, name, None)
     if isinstance(found, type):
-        public = [each for each in dir(found) if each[0] != "_" and each not in _LEFT_ALONE]
+        public = [each for each in dir(found) if each[0] != "_" and each not in _ALLOWED_METHODS]
         own = [each for each in ("__init__", "__call__") if each in vars(found)]
         for each in [method] if method else [*own, *public]:
             _reject_method(found, each)
@@ -302,13 +305,13 @@ class CompiledDriverGuard:
                 _IMPORTS._find_and_load = real
 
     def _load(self, load: Callable[..., Any], name: Any, *args: Any) -> Any:
-        is_known, outer = name in sys.modules, _importing.around
-        around = _importing.around = here.sandbox or outer
+        is_known, outer = name in sys.modules, _importing.sandbox
+        sandbox = _importing.sandbox = here.sandbox or outer
         try:
             loaded = load(name, *args)
         finally:
-            _importing.around = outer
-        if not is_known and around is not None:
+            _importing.sandbox = outer
+        if not is_known and sandbox is not None:
             sandboxed(None, self._scan)
         return loaded
 

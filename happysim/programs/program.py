@@ -22,7 +22,7 @@ from happysim.programs.heap.fingerprint_rules import register_all_rules
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.net.asgi import server as asgi
 from happysim.programs.schedulers.node import Program
-from happysim.programs.shims.files.install import lead_files
+from happysim.programs.shims.files.install import install_file_shims
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import dict_of
@@ -151,7 +151,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     watch()
     register_all_rules()
     install_shims()
-    lead_files()
+    install_file_shims()
     # Plain data is copied, and its sets get an order. Other objects are isolated as globals are.
     with suppress(FreezeError):
         arguments = thaw(freeze(arguments))

@@ -65,7 +65,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         if when is None:
             raise TypeError("when cannot be None")
         is_rough = library_of(package_of(sys._getframe(1))).reads_clock_roughly
-        now = self._now(ROUGHLY if is_rough else self.clock.looks)
+        now = self._now(ROUGHLY if is_rough else self.clock.precision)
         handle = _Timer(when, callback, args, self, context)
         if not self._join_deadline(handle):
             self._set(handle, when - now, is_sleep=False)
@@ -77,7 +77,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         if delay is None:
             raise TypeError("delay must not be None")
         is_sleep = sys._getframe(1).f_code is _SLEEP
-        now = self._now(0 if is_sleep else min(self.clock.looks, ROUGHLY))
+        now = self._now(0 if is_sleep else min(self.clock.precision, ROUGHLY))
         handle = _Timer(now + delay, callback, args, self, context)
         self._set(handle, delay, is_sleep)
         return handle

@@ -40,7 +40,7 @@ class _Block:
         return len(now) == len(self.referents) and all(map(is_, now, self.referents))
 
 
-class _Blocks:
+class _BlockScan:
     def __init__(self, viewed: _Viewed) -> None:
         self._blocks = [_Block(viewed[at : at + _BLOCK]) for at in range(0, len(viewed), _BLOCK)]
 
@@ -48,8 +48,8 @@ class _Blocks:
         return _flat(block.places for block in self._blocks if not block.is_unchanged())
 
 
-class _Watched:
-    """As `_Blocks`, in the native library."""
+class _NativeScan:
+    """As `_BlockScan`, in the native library."""
 
     def __init__(self, viewed: _Viewed) -> None:
         self._places = [place for place, _ in viewed]
@@ -79,7 +79,7 @@ class Scanner:
         viewed = [(each, each.views()) for each in self._order]
         self._single = [place for place, views in viewed if views is None]
         fast = [each for each in viewed if each[1] is not None]
-        self._viewed = _Blocks(fast) if _Watcher is None else _Watched(fast)
+        self._viewed = _BlockScan(fast) if _Watcher is None else _NativeScan(fast)
 
     def changed(self) -> dict[Place, Held]:
         """Return the content of each place that has changed, in the order of the places."""

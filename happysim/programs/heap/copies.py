@@ -67,17 +67,17 @@ def _copy_cache(cached: Any) -> Any:
     entries = cache_entries(cached)
     results: list[Any] = []
 
-    def refill(*args: Any, **how: Any) -> Any:
-        return results.pop() if results else function(*args, **how)
+    def refill(*args: Any, **kwargs: Any) -> Any:
+        return results.pop() if results else function(*args, **kwargs)
 
     made = functools.lru_cache(**options)(refill if entries else function)
     for key, result in entries:
         results[:] = [result]
-        args, how = _call_of(key, options["typed"])
-        made(*args, **how)
+        args, kwargs = _call_of(key, options["typed"])
+        made(*args, **kwargs)
     results.clear()
     for _ in range(min(cached.cache_info().hits, _HITS_MAX) if entries else 0):
-        made(*args, **how)
+        made(*args, **kwargs)
     vars(made).update(vars(cached))
     return made
 

@@ -59,7 +59,7 @@ _TRANSPARENT = frozenset(
 )
 _VIEWS: tuple[type, ...] = (type({}.keys()), type({}.values()), type({}.items()))
 # Attributes that only record when an object was created, and so are not hashed.
-_LEFT_OUT = ("_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash")
+_UNHASHED = ("_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash")
 _CONSTANTS = {None: b"N", True: b"T", False: b"F"}
 # The methods by which `__reduce_ex__` may run code of a subclass.
 _PICKLING = frozenset(
@@ -72,7 +72,7 @@ _UNORDERED = (set, frozenset, tuple)
 _SORTING_MAX = 2
 _T = TypeVar("_T")
 # By `module.Class`: the function that returns the parts by which its instances are hashed.
-_PARTS: dict[str, Callable[[Any], Any]] = {}
+_RULES: dict[str, Callable[[Any], Any]] = {}
 
 
 class Opaque(Exception):
@@ -81,7 +81,7 @@ class Opaque(Exception):
 
 def register_rules(parts: Mapping[str, Callable[[Any], Any]]) -> None:
     """Register `parts`: by `module.Class`, a function that returns an instance's parts to hash."""
-    _PARTS.update(parts)
+    _RULES.update(parts)
     _PLANS.clear()
 
 
@@ -91,11 +91,11 @@ def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[
     The fingerprint reflects aliasing. An object whose `id` is in `known` is hashed by that name.
     """
 
-    def told(walk: HeapEncoder) -> tuple[str, list[Any]]:
+    def compute(walk: HeapEncoder) -> tuple[str, list[Any]]:
         walk.all(parts)
         return walk.digest(), walk.kept
 
-    return with_walk(told, known or {})
+    return with_walk(compute, known or {})
 
 
 def hashed(encoding: bytes) -> str:
@@ -150,7 +150,7 @@ class HeapEncoder:
             self.out += b"^" + self.seen[address].to_bytes(4)
         elif address in self.known:
             self._text(b"k", self.known[address])
-        elif (plan := _PLANS[kind]).encoder is _nothing:
+        elif (plan := _PLANS[kind]).encoder is _skip:
             self.out += b"-"
         else:
             self.seen[address] = len(self.seen)
@@ -309,7 +309,7 @@ class HeapEncoder:
 
     def _named(self, held: Mapping[str, Any]) -> None:
         for name, each in sorted(held.items()):
-            if name not in _LEFT_OUT:
+            if name not in _UNHASHED:
                 self.say(name)
                 self.add(each)
 
@@ -325,8 +325,8 @@ class HeapEncoder:
 
     def sparse(self, value: Any) -> None:
         """Add the attributes of `value`, except false ones and those in `happysim_unhashed`."""
-        held, untold = vars(value).items(), value.happysim_unhashed
-        self._named({name: each for name, each in held if each and name not in untold})
+        held, unhashed = vars(value).items(), value.happysim_unhashed
+        self._named({name: each for name, each in held if each and name not in unhashed})
 
     def task(self, value: Any) -> None:
         if not value.done():
@@ -435,7 +435,7 @@ def _outline(value: Any) -> bytes:
     return f"{kind.__name__} ".encode()
 
 
-def _nothing(walk: HeapEncoder, value: Any) -> None:
+def _skip(walk: HeapEncoder, value: Any) -> None:
     """Add nothing, for an object that is constant or does not affect the future."""
 
 
@@ -443,11 +443,11 @@ def _encoder_of(kind: type) -> Callable[[HeapEncoder, Any], None]:
     """Return the method of `HeapEncoder` that encodes the instances of `kind`."""
     name = f"{kind.__module__}.{kind.__name__}"
     names = (f"{base.__module__}.{base.__name__}" for base in kind.__mro__)
-    if parts := next((_PARTS[each] for each in names if each in _PARTS), None):
+    if parts := next((_RULES[each] for each in names if each in _RULES), None):
         return lambda walk, value: walk.add(parts(value))
     if _unhashed(kind) is not None:
         return HeapEncoder.sparse
-    for kinds, encoder in _TELLERS:
+    for kinds, encoder in _ENCODERS:
         if issubclass(kind, kinds):
             is_plain = encoder is not HeapEncoder.all or not _overrides(kind, {"__iter__"})
             chosen = encoder if is_plain else HeapEncoder.items
@@ -489,7 +489,7 @@ def _with_attributes(
 
 
 def _hashed_slots(kind: type) -> tuple[Any, ...]:
-    return tuple(slot for name, slot in slots_of(kind).items() if name not in _LEFT_OUT)
+    return tuple(slot for name, slot in slots_of(kind).items() if name not in _UNHASHED)
 
 
 class _Plan(NamedTuple):
@@ -513,7 +513,7 @@ class _Plans(dict[type, _Plan]):
 _PLANS = _Plans()
 # None is for atoms.
 _NATIVE_RULES = (
-    *(None, _nothing, HeapEncoder.all, HeapEncoder.pairs),
+    *(None, _skip, HeapEncoder.all, HeapEncoder.pairs),
     *(
         HeapEncoder.attributes,
         HeapEncoder.function,
@@ -538,11 +538,11 @@ if _NativeWalk is not None:
     _NativeWalk = type(
         "NativeWalk", (_NativeWalk, HeapEncoder), {"__init__": object.__init__, **_methods}
     )
-_TELLERS: tuple[tuple[Any, Callable[[HeapEncoder, Any], None]], ...] = (
+_ENCODERS: tuple[tuple[Any, Callable[[HeapEncoder, Any], None]], ...] = (
     (types.FunctionType, HeapEncoder.function),
     ((types.BuiltinFunctionType, types.MethodWrapperType), HeapEncoder.method_in_c),
     (_NAMED, HeapEncoder.name),
-    (_SKIPPED, _nothing),
+    (_SKIPPED, _skip),
     (contextvars.Context, HeapEncoder.context),
     (enum.Enum, lambda walk, value: walk.add(value._name_ or value._value_)),
     ((list, tuple), HeapEncoder.all),

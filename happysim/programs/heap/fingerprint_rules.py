@@ -65,7 +65,7 @@ def cancel_messages(held: list[Any]) -> list[Any]:
     ]
 
 
-def kept_for(owner: Any) -> list[Any]:
+def values_keyed_by(owner: Any) -> list[Any]:
     """Return what `WeakKeyDictionary` objects hold for `owner`, as anyio's `RunVar` for a loop."""
     found = []
     for reference in weakref.getweakrefs(owner):

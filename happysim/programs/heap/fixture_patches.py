@@ -25,7 +25,7 @@ _TOOLS = ("_pytest", "happysim")
 _PATCHERS: WeakKeyDictionary[Any, None] = WeakKeyDictionary()
 
 
-def patched_in() -> Iterator[Any]:
+def patched_values() -> Iterator[Any]:
     """Yield the value of each attribute that a patcher has replaced."""
     for module in [each for each in _UNWATCHED if each in sys.modules]:
         kind, method = _UNWATCHED.pop(module)
@@ -50,10 +50,10 @@ def _watch(kind: type, method: str) -> None:
     real = getattr(kind, method)
 
     @wraps(real)
-    def record(patcher: Any, *args: Any, **how: Any) -> Any:
+    def record(patcher: Any, *args: Any, **kwargs: Any) -> Any:
         if here.sandbox is None:
             _PATCHERS[patcher] = None
-        return real(patcher, *args, **how)
+        return real(patcher, *args, **kwargs)
 
     setattr(kind, method, record)
     _PATCHERS.update((each, None) for each in gc.get_referrers(kind) if type(each) is kind)

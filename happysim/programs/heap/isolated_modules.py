@@ -77,8 +77,10 @@ def is_fake(value: Any, ownership: Ownership) -> bool:
     value = value.__self__ if type(value) is types.MethodType else value
     if type(value) is types.FunctionType:
         # A function made by `autospec` holds its mock.
-        return "mock" in vars(value) or _is_authors(value.__globals__.get("__name__"), ownership)
-    return is_mock_class(type(value)) or _is_authors(type(value).__module__, ownership)
+        return "mock" in vars(value) or _is_user_module(
+            value.__globals__.get("__name__"), ownership
+        )
+    return is_mock_class(type(value)) or _is_user_module(type(value).__module__, ownership)
 
 
 def is_mock_class(kind: type) -> bool:
@@ -88,5 +90,5 @@ def is_mock_class(kind: type) -> bool:
     return is_copy and any(each.__name__ == "NonCallableMock" for each in kind.__mro__)
 
 
-def _is_authors(module: Any, ownership: Ownership) -> bool:
+def _is_user_module(module: Any, ownership: Ownership) -> bool:
     return is_isolated(module) and ownership.of_module(module) is Owner.USER

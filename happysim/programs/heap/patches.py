@@ -81,15 +81,15 @@ class _Run(Protocol):
     patches: Patches
 
 
-def mock_patch(around: _Run, real: Any, patcher: Any) -> Any:
+def mock_patch(sandbox: _Run, real: Any, patcher: Any) -> Any:
     """Intercept the lookup by which `mock.patch` finds the value that it replaces."""
-    around.patches.follow(patcher.getter(), patcher.attribute)
+    sandbox.patches.follow(patcher.getter(), patcher.attribute)
     return real(patcher)
 
 
-def mock_start(around: _Run, real: Any, patcher: Any) -> Any:
+def mock_start(sandbox: _Run, real: Any, patcher: Any) -> Any:
     """Intercept `patch(...).start`, so that `patch.stopall` stops only this run's patches."""
-    if around.patches.follow(type(patcher), "_active_patches"):
+    if sandbox.patches.follow(type(patcher), "_active_patches"):
         type(patcher)._active_patches = []
     return real(patcher)
 
@@ -106,7 +106,7 @@ class Environment(dict[Any, Any]):
         return sorted(self.items() - self.first.items()), sorted(self.first.keys() - self.keys())
 
 
-def change_variable(around: _Run, real: Any, environ: Any, name: Any, *value: Any) -> None:
+def change_variable(sandbox: _Run, real: Any, environ: Any, name: Any, *value: Any) -> None:
     """Intercept setting an environment variable or, without a `value`, deleting it."""
     if is_aside():  # A variable that a module sets during its import is permanent.
         real(environ, name, *value)
@@ -114,7 +114,7 @@ def change_variable(around: _Run, real: Any, environ: Any, name: Any, *value: An
     if type(environ._data) is not Environment:
         own = Environment(environ._data)
         for each in (os.environ, getattr(os, "environb", os.environ)):
-            around.patches.follow(each, "_data")
+            sandbox.patches.follow(each, "_data")
             vars(each)["_data"] = own
     if value:
         environ._data[environ.encodekey(name)] = environ.encodevalue(*value)

@@ -51,12 +51,12 @@ class Place:
         first, now = dict(self.pairs(self.first)), dict(self.pairs(held))
         moved = [key for key, value in now.items() if first.get(key, _GONE) is not value]
         keys = sorted([*moved, *first.keys() - now.keys()])
-        keys = [key for key in keys if not _is_noted(key, now.get(key))]
+        keys = [key for key in keys if not _is_set_by_python(key, now.get(key))]
         changed = [key for key in keys if _differ(first.get(key, _GONE), now.get(key, _GONE))]
         return [(f"{self.name}.{key}", now.get(key, ...)) for key in changed]
 
 
-def _is_noted(key: Any, value: Any) -> bool:
+def _is_set_by_python(key: Any, value: Any) -> bool:
     return str(key).startswith("__") and not callable(value)
 
 

@@ -190,8 +190,8 @@ def numbering_of(sandbox: Any, objects: Iterable[Any]) -> Any:
     return counts and (counts, [_HASHES[at][0] for at in map(id, objects) if at in _HASHES])
 
 
-def _build_stable_class(*args: Any, **how: Any) -> Any:
-    kind = _build_class(*args, **how)
+def _build_stable_class(*args: Any, **kwargs: Any) -> Any:
+    kind = _build_class(*args, **kwargs)
     if issubclass(type(kind), type) and _name(kind) in _NAMES and is_unstable(kind):
         replace_identity_hash(kind, _stable_hash)
     return kind

@@ -84,7 +84,7 @@ def create_socket_file(path: str, was_bound: bool) -> None:
         return
     except OSError:  # The folders of a deployment are seldom there where it is checked.
         return
-    sandboxed(None, _show_as_socket, vars(here.sandbox)["folder"], path)
+    sandboxed(None, _show_as_socket, vars(here.sandbox)["disk"], path)
 
 
 def _show_as_socket(disk: Any, path: str) -> None:

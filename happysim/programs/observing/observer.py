@@ -320,7 +320,7 @@ def _of_module(space: dict[str, Any]) -> Scope:
 
 _RESUME, _RESUMED = opmap["RESUME"], 0b11
 _YIELDS = {opmap["YIELD_VALUE"], _RESUME}
-_BOTTOMS = (_RUN_HANDLE, Instance.happen.__code__, ThreadScheduler._live.__code__)
+_BOTTOMS = (_RUN_HANDLE, Instance.happen.__code__, ThreadScheduler._thread_main.__code__)
 _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(_RUN_HANDLE), "call"): Observer._begin_handle,
     (id(_RUN_HANDLE), "return"): Observer._end_handle,
@@ -328,5 +328,5 @@ _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {
     (id(ThreadScheduler._report.__code__), "call"): Observer._report,
     (id(Network.send.__code__), "call"): Observer._send,
     (id(Loop.expect.__code__), "return"): Observer._expect,
-    (id(Session._recorded.__code__), "call"): Observer._execute,
+    (id(Session._run_recorded.__code__), "call"): Observer._execute,
 }

@@ -17,105 +17,105 @@ from typing import Any
 from happysim.model.note import assumption
 from happysim.programs.frames import is_aside, logged_stack
 from happysim.programs.heap.isolated_modules import is_isolated
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.virtual_system import WALL_START
 
 _STAMP = {"created": WALL_START, "msecs": 0, "relativeCreated": 0, "process": 0, "thread": 0}
-_UNTOLD = ("lock", "formatter")
+_UNHASHED = ("lock", "formatter")
 _INSTEAD = {
     "CaptureFixture": ("uses capsys or capfd", "contextlib.redirect_stdout(io.StringIO())"),
     "WarningsRecorder": ("uses recwarn", "pytest.warns(...)"),
 }
 
 
-def take_over(around: Around, fixture: Any) -> None:
+def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
     """Give the run a private `caplog`. Raises `ProgramError` for other capture fixtures."""
-    if refused := _INSTEAD.get(type(fixture).__name__):
-        around.loop.reject(
-            f"{refused[0]}, which would mix the output of all runs", f"write `with {refused[1]}`"
+    if rejected := _INSTEAD.get(type(fixture).__name__):
+        sandbox.loop.reject(
+            f"{rejected[0]}, which would mix the output of all runs", f"write `with {rejected[1]}`"
         )
     handler = fixture.handler
-    _own(around, handler, "stream", "level", "filters")
-    _listen(around, handler)
+    _copy_attributes(sandbox, handler, "stream", "level", "filters")
+    _add_listener(sandbox, handler)
 
 
-def heard(around: Around) -> list[Any]:
+def captured_logs(sandbox: ProgramSandbox) -> list[Any]:
     """Return the state of the handlers that store the run's log records."""
     return [
-        (type(each), {name: held for name, held in vars(each).items() if name not in _UNTOLD})
-        for each in around.listeners
+        (type(each), {name: held for name, held in vars(each).items() if name not in _UNHASHED})
+        for each in sandbox.listeners
     ]
 
 
-def _own(around: Around, owner: Any, *names: str) -> None:
+def _copy_attributes(sandbox: ProgramSandbox, owner: Any, *names: str) -> None:
     for name in names:
-        if around.patches.follow(owner, name):
+        if sandbox.patches.follow(owner, name):
             setattr(owner, name, copy.copy(getattr(owner, name)))
 
 
-def _listen(around: Around, handler: logging.Handler) -> None:
-    if handler not in around.listeners:
-        around.listeners.append(handler)
-        around.loop.note(
+def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
+    if handler not in sandbox.listeners:
+        sandbox.listeners.append(handler)
+        sandbox.loop.note(
             assumption("all captured log records have the same timestamp", "one timestamp in logs")
         )
 
 
-def _is_called_by_author() -> bool:
+def _is_called_by_user() -> bool:
     """Return whether the user or `caplog` is calling. Other logging setup is meant to persist."""
     # Skip the frames of the shim and its wrapper.
     module = sys._getframe(3).f_globals.get("__name__")
     return (is_isolated(module) or module == "_pytest.logging") and not is_aside()
 
 
-def _log(around: Around, real: Any, logger: Any, record: Any) -> None:
+def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
     """Log `record`, unless the run is discarded, or is a replay that captures no logs."""
-    if around.loop.aborted_by or around.loop.is_over:  # Its threads end by an exception of ours.
+    if sandbox.loop.aborted_by or sandbox.loop.is_over:  # Its threads end by an exception of ours.
         return
     error = record.exc_info and record.exc_info[1]
     if error and record.levelno >= logging.ERROR and logger.name != "asyncio":
-        around.loop.logged.append(logged_stack(str(record.msg), error, around.loop))
-    if around.listeners:
+        sandbox.loop.logged.append(logged_stack(str(record.msg), error, sandbox.loop))
+    if sandbox.listeners:
         vars(record).update(_STAMP)
     elif logger.name == "asyncio":  # A counterexample shows these; see `Loop.logged`.
         return
-    if around.listeners or not around.is_replayed:
+    if sandbox.listeners or not sandbox.is_replayed:
         real(logger, record)
 
 
-def _handle(around: Around, real: Any, handler: Any, record: Any) -> Any:
-    if handler not in around.listeners and around.output.takes(handler, record):
+def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
+    if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
         return True
-    if not around.listeners or handler in around.listeners:
+    if not sandbox.listeners or handler in sandbox.listeners:
         return real(handler, record)
     # Pass a copy, because formatting modifies the record.
-    return not around.is_replayed and real(handler, copy.copy(record))
+    return not sandbox.is_replayed and real(handler, copy.copy(record))
 
 
-def _set_level(around: Around, real: Any, logger: Any, level: Any) -> None:
-    if _is_called_by_author():
-        around.patches.follow(logger, "level")
+def _set_level(sandbox: ProgramSandbox, real: Any, logger: Any, level: Any) -> None:
+    if _is_called_by_user():
+        sandbox.patches.follow(logger, "level")
     real(logger, level)
 
 
-def _add_handler(around: Around, real: Any, logger: Any, hdlr: Any) -> None:
-    if _is_called_by_author():
-        _own(around, logger, "handlers")
+def _add_handler(sandbox: ProgramSandbox, real: Any, logger: Any, hdlr: Any) -> None:
+    if _is_called_by_user():
+        _copy_attributes(sandbox, logger, "handlers")
         kind, stream = type(hdlr), getattr(hdlr, "stream", None)
         is_own = is_isolated(kind.__module__) and stream is None
         if is_own or isinstance(stream, io.StringIO) or vars(hdlr).keys() & {"buffer", "queue"}:
-            _listen(around, hdlr)
+            _add_listener(sandbox, hdlr)
     real(logger, hdlr)
 
 
-def _redirect(around: Around, real: Any, redirection: Any) -> Any:
-    around.patches.follow(sys, redirection._stream)
+def _redirect(sandbox: ProgramSandbox, real: Any, redirection: Any) -> Any:
+    sandbox.patches.follow(sys, redirection._stream)
     return real(redirection)
 
 
-def _catch_warnings(around: Around, real: Any, catcher: Any) -> Any:
+def _catch_warnings(sandbox: ProgramSandbox, real: Any, catcher: Any) -> Any:
     for name in ("filters", "showwarning", "_showwarnmsg_impl"):
-        around.patches.follow(warnings, name)
+        sandbox.patches.follow(warnings, name)
     return real(catcher)
 
 

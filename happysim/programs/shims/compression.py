@@ -7,12 +7,12 @@ from hashlib import blake2b
 from typing import Any
 
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 
 
-def _digest(before: bytes, name: str, args: tuple[Any, ...], how: dict[str, Any]) -> bytes:
-    made = blake2b(before + f"{name} {sorted(how)}".encode(), digest_size=16)
-    for each in (*args, *(how[key] for key in sorted(how))):
+def _digest(before: bytes, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+    made = blake2b(before + f"{name} {sorted(kwargs)}".encode(), digest_size=16)
+    for each in (*args, *(kwargs[key] for key in sorted(kwargs))):
         data = repr(each).encode() if isinstance(each, int | None) else bytes(each)
         made.update(len(data).to_bytes(8) + data)
     return made.digest()
@@ -24,14 +24,14 @@ class _Stream:
     def __init__(self, real: Any, history: bytes) -> None:
         self._real, self._history = real, history
 
-    def _call(self, name: str, args: tuple[Any, ...], how: dict[str, Any]) -> Any:
+    def _call(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         try:
-            return getattr(self._real, name)(*args, **how)
+            return getattr(self._real, name)(*args, **kwargs)
         except TypeError:
-            args, how = (), {}
+            args, kwargs = (), {}
             raise
         finally:
-            self._history = _digest(self._history, name, args, how)
+            self._history = _digest(self._history, name, args, kwargs)
 
     def flush(self, *args: Any) -> Any:
         return self._call("flush", args, {})
@@ -52,14 +52,14 @@ class _Decompressor(_Stream):
     unused_data = property(lambda self: self._real.unused_data)
     unconsumed_tail = property(lambda self: self._real.unconsumed_tail)
 
-    def decompress(self, *args: Any, **how: Any) -> Any:
-        return self._call("decompress", args, how)
+    def decompress(self, *args: Any, **kwargs: Any) -> Any:
+        return self._call("decompress", args, kwargs)
 
 
 def _shim_of(kind: type[_Stream]) -> Callable[..., Any]:
-    def create(around: Around, real: Any, *args: Any, **how: Any) -> Any:
-        made = real(*args, **how)
-        return made if is_aside() else kind(made, _digest(b"", "", args, how))
+    def create(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
+        made = real(*args, **kwargs)
+        return made if is_aside() else kind(made, _digest(b"", "", args, kwargs))
 
     return create
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.model.note import assumption
 from happysim.programs.frames import is_aside
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.strand import Gone
 from happysim.sandbox.finalizers import FINALIZERS, CutOff
 
@@ -17,37 +17,41 @@ from happysim.sandbox.finalizers import FINALIZERS, CutOff
 class _Callback:
     """The function of a `weakref.finalize` that a run has made. Calling it cuts the network off."""
 
-    def __init__(self, around: Around, function: Callable[..., Any]) -> None:
-        self.run, self.function = weakref.ref(around), function
+    def __init__(self, sandbox: ProgramSandbox, function: Callable[..., Any]) -> None:
+        self.run, self.function = weakref.ref(sandbox), function
 
-    def __call__(self, /, *args: Any, **how: Any) -> Any:
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         with FINALIZERS.discarding(), suppress(CutOff, Gone):
-            return self.function(*args, **how)
+            return self.function(*args, **kwargs)
 
 
-def _register(around: Around, real: Any, function: Any, /, *args: Any, **how: Any) -> Any:
+def _register(
+    sandbox: ProgramSandbox, real: Any, function: Any, /, *args: Any, **kwargs: Any
+) -> Any:
     if is_aside():
-        return real(function, *args, **how)
-    around.loop.note(
+        return real(function, *args, **kwargs)
+    sandbox.loop.note(
         assumption(
-            f"the atexit functions of program {around.loop.config.name} were not run", "no atexit"
+            f"the atexit functions of program {sandbox.loop.config.name} were not run", "no atexit"
         )
     )
     return function
 
 
-def _new_finalizer(around: Around, real: Any, finalizer: Any, /, *args: Any, **how: Any) -> None:
+def _new_finalizer(
+    sandbox: ProgramSandbox, real: Any, finalizer: Any, /, *args: Any, **kwargs: Any
+) -> None:
     # The first one registers the exit function that serves all of them.
-    real(finalizer, *args, **how)
-    if not is_aside() and "network" not in around.loop.config.allows:
+    real(finalizer, *args, **kwargs)
+    if not is_aside() and "network" not in sandbox.loop.config.allows:
         entry = finalizer._registry[finalizer]
-        entry.func = _Callback(around, entry.func)
+        entry.func = _Callback(sandbox, entry.func)
 
 
-def _finalize(around: Around, real: Any, finalizer: Any, *args: Any) -> Any:
+def _finalize(sandbox: ProgramSandbox, real: Any, finalizer: Any, *args: Any) -> Any:
     """Call back as part of the run. Below a frame of `weakref`, nothing would be emulated."""
     entry = finalizer._registry.get(finalizer)
-    if entry is None or type(entry.func) is not _Callback or entry.func.run() is not around:
+    if entry is None or type(entry.func) is not _Callback or entry.func.run() is not sandbox:
         return real(finalizer, *args)
     del finalizer._registry[finalizer]
     return entry.func.function(*entry.args, **(entry.kwargs or {}))

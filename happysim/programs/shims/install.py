@@ -18,18 +18,18 @@ def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     """Patch `owner.name` so that a program calls `instead(sandbox, real, *args)`."""
     real = getattr(owner, name)
 
-    def call(*args: Any, **how: Any) -> Any:
-        around = here.sandbox
-        if type(around) is not ProgramSandbox:
-            return real(*args, **how)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        sandbox = here.sandbox
+        if type(sandbox) is not ProgramSandbox:
+            return real(*args, **kwargs)
         try:
-            return instead(around, real, *args, **how)
+            return instead(sandbox, real, *args, **kwargs)
         except Exception as error:
-            reject_if_accident(around.loop, error)
+            reject_if_accident(sandbox.loop, error)
             has_entered = bool(error.__traceback__ and error.__traceback__.tb_next)
-            if type(error) is TypeError and not has_entered and _accepts(real, args, how):
+            if type(error) is TypeError and not has_entered and _accepts(real, args, kwargs):
                 what = f"calls {name}() with arguments that are not emulated"
-                around.loop.reject(what, "omit them, or report this as a happysim issue")
+                sandbox.loop.reject(what, "omit them, or report this as a happysim issue")
             raise
 
     made = update_wrapper(call if isinstance(owner, type) else _Function(call), real, updated=())
@@ -48,10 +48,10 @@ def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
             REPLACED[id(real)] = made
 
 
-def _accepts(function: Any, args: tuple[Any, ...], how: dict[str, Any]) -> bool:
+def _accepts(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
     """Return False if the signature of `function` is known to reject these arguments."""
     try:
-        inspect.signature(function).bind(*args, **how)
+        inspect.signature(function).bind(*args, **kwargs)
     except TypeError:
         return False
     except ValueError:  # It is written in C, and has no signature.

@@ -10,17 +10,17 @@ from typing import Any
 
 from happysim.programs.library import LIBRARIES, Shim
 from happysim.programs.shims.install import install_shim
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import ATOMS
 
 
-def _as_completed(around: Around, real: Any, awaitables: Any, **how: Any) -> Any:
+def _as_completed(sandbox: ProgramSandbox, real: Any, awaitables: Any, **kwargs: Any) -> Any:
     """Start coroutines in the order given: asyncio starts them in the order of their addresses."""
     if asyncio.isfuture(awaitables) or asyncio.iscoroutine(awaitables):
-        return real(awaitables, **how)  # It raises.
+        return real(awaitables, **kwargs)  # It raises.
 
     def started() -> Any:
-        return real([*map(asyncio.ensure_future, dict.fromkeys(awaitables))], **how)
+        return real([*map(asyncio.ensure_future, dict.fromkeys(awaitables))], **kwargs)
 
     def lazily() -> Iterator[Any]:
         yield from started()
@@ -28,16 +28,16 @@ def _as_completed(around: Around, real: Any, awaitables: Any, **how: Any) -> Any
     return started() if sys.version_info >= (3, 13) else lazily()
 
 
-def memoized(around: Around, real: Any, *args: Any, **how: Any) -> Any:
+def memoized(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
     """Hash each password once. That is slow on purpose, and every replay would do it again."""
-    if ATOMS.issuperset(map(type, (*args, *how.values()))):
-        return _call_once(real, *args, **how)
-    return real(*args, **how)
+    if ATOMS.issuperset(map(type, (*args, *kwargs.values()))):
+        return _call_once(real, *args, **kwargs)
+    return real(*args, **kwargs)
 
 
 @lru_cache(maxsize=256, typed=True)
-def _call_once(function: Any, /, *args: Any, **how: Any) -> Any:
-    return function(*args, **how)
+def _call_once(function: Any, /, *args: Any, **kwargs: Any) -> Any:
+    return function(*args, **kwargs)
 
 
 # By `module:attribute`.

@@ -22,13 +22,13 @@ from happysim.programs.net.network_loop import SocketMethods
 from happysim.programs.net.socket_api import Socket, socket_pair
 from happysim.programs.net.tls_terms import LACKS_FILES
 from happysim.programs.net.transports import Wire
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.intercept import here, sandboxed
 
 _PUBLIC_BUNDLE_BYTES = 50_000
 
 
-def _socket(around: Around, real: Any, kind: type, *args: Any, **how: Any) -> Any:
+def _socket(sandbox: ProgramSandbox, real: Any, kind: type, *args: Any, **kwargs: Any) -> Any:
     return real(kind) if is_aside() else Socket.__new__(_emulated(kind))
 
 
@@ -41,33 +41,42 @@ def _emulated(kind: type) -> type[Socket]:
 
 
 def _emulate(
-    function: Callable[..., Any], around: Around, real: Any, *args: Any, **how: Any
+    function: Callable[..., Any], sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any
 ) -> Any:
-    return real(*args, **how) if is_aside() else function(around.loop.network, *args, **how)
+    return real(*args, **kwargs) if is_aside() else function(sandbox.loop.network, *args, **kwargs)
 
 
-def _of_real_socket(name: str, around: Around, real: Any, sock: Any, *args: Any, **how: Any) -> Any:
+def _call_on_copy(
+    name: str, sandbox: ProgramSandbox, real: Any, sock: Any, *args: Any, **kwargs: Any
+) -> Any:
     """Call the method `name` of the copy of `sock`. Without a copy, the sandbox decides."""
-    network = around.loop.network
+    network = sandbox.loop.network
     made = None if isinstance(sock, Socket) or is_aside() else Socket.copy_of(network, sock)
-    return real(sock, *args, **how) if made is None else getattr(made, name)(*args, **how)
+    return real(sock, *args, **kwargs) if made is None else getattr(made, name)(*args, **kwargs)
 
 
-def _no_authorities(around: Around, real: Any, *args: Any, **how: Any) -> None:
+def _skip_default_certificates(
+    sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any
+) -> None:
     # What a module makes when it is imported may serve real connections later.
     if is_aside():
-        real(*args, **how)
+        real(*args, **kwargs)
 
 
-def _load(
-    files: tuple[str, ...], around: Around, real: Any, context: Any, *args: Any, **how: Any
+def _load_certificates(
+    files: tuple[str, ...],
+    sandbox: ProgramSandbox,
+    real: Any,
+    context: Any,
+    *args: Any,
+    **kwargs: Any,
 ) -> None:
     """Load real copies of the certificate `files`: OpenSSL does not see the virtual disk."""
     if is_aside():
-        real(context, *args, **how)
+        real(context, *args, **kwargs)
         return
     given = dict(zip(files, args, strict=False)) | {
-        name: how.pop(name) for name in files if name in how
+        name: kwargs.pop(name) for name in files if name in kwargs
     }
     try:
         data = {name: Path(os.fsdecode(path)).read_bytes() for name, path in given.items() if path}
@@ -76,24 +85,28 @@ def _load(
         return
     # No emulated server has a certificate of the public authorities, which are slow to load.
     if len(data.get("cafile", b"")) < _PUBLIC_BUNDLE_BYTES:
-        sandboxed(None, _load_copies, partial(real, context), files, data, args[len(files) :], how)
+        sandboxed(
+            None, _load_copies, partial(real, context), files, data, args[len(files) :], kwargs
+        )
 
 
-def _load_copies(load: Any, files: Any, data: dict[str, bytes], more: Any, how: Any) -> None:
+def _load_copies(load: Any, files: Any, data: dict[str, bytes], more: Any, kwargs: Any) -> None:
     with tempfile.TemporaryDirectory() as folder:
         for name, content in data.items():
             Path(folder, name).write_bytes(content)
-        load(*(Path(folder, name) if name in data else None for name in files), *more, **how)
+        load(*(Path(folder, name) if name in data else None for name in files), *more, **kwargs)
 
 
-def _wrap_bio(around: Around, real: Any, *args: Any, **how: Any) -> Any:
-    return tls.PlainTls(around.loop.network, *args, **how)
+def _wrap_bio(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
+    return tls.PlainTls(sandbox.loop.network, *args, **kwargs)
 
 
-def _wrap_socket(around: Around, real: Any, context: Any, sock: Any, *args: Any, **how: Any) -> Any:
+def _wrap_socket(
+    sandbox: ProgramSandbox, real: Any, context: Any, sock: Any, *args: Any, **kwargs: Any
+) -> Any:
     if not isinstance(sock, Socket) and is_aside():
-        return real(context, sock, *args, **how)
-    return tls.wrap_socket(context, around.loop._own(sock), *args, **how)
+        return real(context, sock, *args, **kwargs)
+    return tls.wrap_socket(context, sandbox.loop._own(sock), *args, **kwargs)
 
 
 def _no_kqueue(network: Any) -> None:
@@ -101,7 +114,7 @@ def _no_kqueue(network: Any) -> None:
 
 
 _EMULATED: dict[str, Callable[..., Any]] = {
-    "socket:socketpair": lambda network, *args, **how: socket_pair(*args, **how),
+    "socket:socketpair": lambda network, *args, **kwargs: socket_pair(*args, **kwargs),
     "socket:getaddrinfo": name_lookup.getaddrinfo,
     "socket:getnameinfo": name_lookup.getnameinfo,
     "socket:gethostbyname": name_lookup.gethostbyname,
@@ -112,20 +125,20 @@ _EMULATED: dict[str, Callable[..., Any]] = {
     "socket:setdefaulttimeout": lambda network, seconds: network.keep("timeout", seconds),
     "select:select": polling.select,
     "select:poll": polling.Poll,
-    "select:epoll": lambda network, *args, **how: polling.Epoll(network),
+    "select:epoll": lambda network, *args, **kwargs: polling.Epoll(network),
     "select:kqueue": _no_kqueue,
 }
 SHIMS: dict[str, Callable[..., Any]] = {
     "socket:socket.__new__": _socket,
     **{path: partial(_emulate, function) for path, function in _EMULATED.items()},
     **{
-        f"socket:socket.{name}": partial(_of_real_socket, name)
+        f"socket:socket.{name}": partial(_call_on_copy, name)
         for name in dir(socket.socket)
         if name[0] != "_" and callable(getattr(socket.socket, name))
     },
-    "ssl:SSLContext.load_cert_chain": partial(_load, ("certfile", "keyfile")),
-    "ssl:SSLContext.load_verify_locations": partial(_load, ("cafile",)),
-    "ssl:SSLContext.set_default_verify_paths": _no_authorities,
+    "ssl:SSLContext.load_cert_chain": partial(_load_certificates, ("certfile", "keyfile")),
+    "ssl:SSLContext.load_verify_locations": partial(_load_certificates, ("cafile",)),
+    "ssl:SSLContext.set_default_verify_paths": _skip_default_certificates,
     "ssl:SSLContext.wrap_bio": _wrap_bio,
     "ssl:SSLContext.wrap_socket": _wrap_socket,
 }
@@ -143,14 +156,14 @@ def _hash_of_writer(writer: Any) -> int:
     return int(writer._happysim_hash)
 
 
-def _new_selector_loop(kind: type, *args: Any, **how: Any) -> Any:
+def _new_selector_loop(kind: type, *args: Any, **kwargs: Any) -> Any:
     """Treat `asyncio.SelectorEventLoop()`, which uvicorn calls, as `new_event_loop()`."""
-    around = here.sandbox
-    if type(around) is not Around or is_aside():
+    sandbox = here.sandbox
+    if type(sandbox) is not ProgramSandbox or is_aside():
         return object.__new__(kind)
     if kind is not asyncio.SelectorEventLoop:
-        around.loop.reject(f"creates a {kind.__name__}", "call asyncio.new_event_loop() instead")
-    return around.loop.lend()
+        sandbox.loop.reject(f"creates a {kind.__name__}", "call asyncio.new_event_loop() instead")
+    return sandbox.loop.lend()
 
 
 def _without_buffer(protocol: Any) -> dict[str, Any]:

@@ -15,28 +15,28 @@ from happysim.programs.library import LIBRARIES, Shim, library_of
 from happysim.programs.loop import OWN_LOOP
 from happysim.programs.shims import captures, compression, exit_callbacks, sockets, threads
 from happysim.programs.shims.install import install_shim
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 
 
-def _of_processes(around: Around, *args: Any, **how: Any) -> None:
-    around.loop.reject("waits on a multiprocessing primitive", "use the equivalent from threading")
+def _reject_multiprocessing(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
+    sandbox.loop.reject("waits on a multiprocessing primitive", "use the equivalent from threading")
 
 
-def reject_own_loop(around: Around, *args: Any, **how: Any) -> None:
+def reject_own_loop(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
     """Reject a program that replaces its event loop. This is a shim."""
-    around.loop.reject(*OWN_LOOP)
+    sandbox.loop.reject(*OWN_LOOP)
 
 
-def _secret_draw(around: Around, real: Any, source: Any, outcomes: int) -> Any:
+def _randbelow(sandbox: ProgramSandbox, real: Any, source: Any, outcomes: int) -> Any:
     """A pick among a few is a choice. A digit or a letter is part of a token."""
     is_few = outcomes < 10 and not is_aside()
-    return around.below(outcomes) if is_few else real(source, outcomes)
+    return sandbox.below(outcomes) if is_few else real(source, outcomes)
 
 
-def _signal(around: Around, real: Any, number: int, handler: Any) -> Any:
+def _signal(sandbox: ProgramSandbox, real: Any, number: int, handler: Any) -> Any:
     # Skip the shim's frame. `asyncio.run` installs a handler only for Ctrl-C.
     if sys._getframe(2).f_globals.get("__name__") != "asyncio.runners":
-        around.loop.add_signal_handler()
+        sandbox.loop.add_signal_handler()
     return sys.modules["signal"].SIG_DFL
 
 
@@ -48,7 +48,7 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
         **exit_callbacks.SHIMS,
         "os:_Environ.__setitem__": patches.change_variable,
         "os:_Environ.__delitem__": patches.change_variable,
-        "random:SystemRandom._randbelow": _secret_draw,
+        "random:SystemRandom._randbelow": _randbelow,
         "signal:signal": _signal,
         **threads.SHIMS,
         "asyncio:set_event_loop_policy": reject_own_loop,
@@ -57,7 +57,9 @@ _SHIMS: dict[str, Mapping[str, Shim]] = {
         "unittest.mock:_patch.get_original": patches.mock_patch,
         "unittest.mock:_patch.start": patches.mock_start,
     },
-    "multiprocessing.synchronize": {"multiprocessing.synchronize:Condition.wait": _of_processes},
+    "multiprocessing.synchronize": {
+        "multiprocessing.synchronize:Condition.wait": _reject_multiprocessing
+    },
     "zlib": compression.SHIMS,
 }
 

@@ -51,7 +51,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         if loop.config.real_clocks is not None:
             self.wall_start_ns = loop.config.real_clocks.wall_ns
             self.has_local_zone = True
-        self.folder: VirtualDisk | None = None
+        self.disk: VirtualDisk | None = None
         self.is_replayed = False
         self.output = Output()
         self.patches = Patches()
@@ -168,15 +168,15 @@ class ProgramSandbox(VirtualSystem, Sandbox):
 
 def program_id(thing: object) -> int:
     """Replace `id` in the modules of a program. The result is the same in all equal runs."""
-    around = here.sandbox
+    sandbox = here.sandbox
     # These two have to agree with what was computed outside of the run.
     code = sys._getframe(1).f_code
     is_real = code.co_name in ("__hash__", "__deepcopy__")
     # An id in hexadecimal is usually compared with a `repr`, and Python's shows the real one.
     if "hex" in code.co_names:
         is_real |= not is_isolated(getattr(type(thing).__repr__, "__module__", "builtins"))
-    if is_real or not isinstance(around, ProgramSandbox) or id(thing) in around.stored_ids:
+    if is_real or not isinstance(sandbox, ProgramSandbox) or id(thing) in sandbox.stored_ids:
         return id(thing)
-    if not any(each is thing for each in around.identified):
-        around.identified.append(thing)
-    return next(at for at, each in enumerate(around.identified, 1) if each is thing)
+    if not any(each is thing for each in sandbox.identified):
+        sandbox.identified.append(thing)
+    return next(at for at, each in enumerate(sandbox.identified, 1) if each is thing)

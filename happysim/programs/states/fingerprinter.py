@@ -13,12 +13,12 @@ from happysim.model.note import assumption
 from happysim.programs.errors import StartAgain
 from happysim.programs.frames import logged_kinds
 from happysim.programs.heap.fingerprint import HeapEncoder, hashed, with_walk
-from happysim.programs.heap.fingerprint_rules import cancel_messages, kept_for
+from happysim.programs.heap.fingerprint_rules import cancel_messages, values_keyed_by
 from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connection_numbers import Numbering
 from happysim.programs.packets import End
-from happysim.programs.shims.captures import heard
+from happysim.programs.shims.captures import captured_logs
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.captions.details import details_of
 from happysim.programs.states.captions.task_text import (
@@ -50,9 +50,9 @@ class Fingerprinter:
 
     def __init__(self, instance: Instance, renumbers: bool) -> None:
         self.instance, self.renumbers = instance, renumbers
-        loop, folder = instance.loop, instance.sandbox.folder
+        loop, folder = instance.loop, instance.sandbox.disk
         self.keys = sorted(instance.keys, key=self._rank)
-        self.disk = () if folder is None else folder.disk()
+        self.disk = () if folder is None else folder.image()
         changed = instance.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
         instance.config.notes.changed.update(path for path, _ in self.changes)
@@ -98,12 +98,12 @@ class Fingerprinter:
             walk.all(
                 (network.gives_ports, network.late_ports, sorted(sandbox.calls), sandbox.seeded)
             )
-            walk.all((sandbox.folder and sandbox.folder.descriptors(), sandbox.identified))
+            walk.all((sandbox.disk and sandbox.disk.descriptors(), sandbox.identified))
             walk.add([network.bound[key] for key in sorted(network.bound, key=repr)])
             walk.all((*instance.stored_on_loop(), *sandbox.patches.parts()))
-            walk.all(walk.in_order(kept_for(loop)))
+            walk.all(walk.in_order(values_keyed_by(loop)))
             if sandbox.listeners:
-                walk.all(heard(sandbox))
+                walk.all(captured_logs(sandbox))
             if loop.mail is not None:
                 walk.add(loop.mail)
             numbering = self._hash_connections(walk) if network.ends else {}

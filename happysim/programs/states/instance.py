@@ -26,7 +26,7 @@ from happysim.programs.output import mute_streams
 from happysim.programs.pending import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
-from happysim.programs.shims.captures import take_over
+from happysim.programs.shims.captures import isolate_fixture
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.time_and_random import ProgramSandbox
@@ -38,7 +38,7 @@ from happysim.programs.states.teardown import (
     end_tasks_and_threads,
     mark_coroutines,
 )
-from happysim.programs.threads.executor import TELLS_WORKERS_APART, TransientWorkers
+from happysim.programs.threads.executor import WORKER_IDENTITY_WORDS, TransientWorkers
 from happysim.programs.threads.locks import SCHEDULED
 from happysim.programs.threads.switching import NeedsThread
 from happysim.sandbox.finalizers import FINALIZERS
@@ -73,7 +73,8 @@ class Instance:
         self.loop.lists_tasks = "all_tasks" in isolation.reachable.words or self.config.is_plain
         self.loop.words = isolation.reachable.words
         self.loop.keeps_workers = bool(
-            isolation.thread_locals or not TELLS_WORKERS_APART.isdisjoint(isolation.reachable.words)
+            isolation.thread_locals
+            or not WORKER_IDENTITY_WORDS.isdisjoint(isolation.reachable.words)
         )
         # The keys of the pending events, in the order of this run's local state.
         self.keys: list[int] = []
@@ -242,10 +243,10 @@ class Instance:
     def _begin(self, disk: Disk) -> None:
         config, loop, reachable = self.config, self.loop, self.isolation.reachable
         if config.folder:
-            self.sandbox.folder = sandboxed(None, VirtualDisk, loop, disk)
+            self.sandbox.disk = sandboxed(None, VirtualDisk, loop, disk)
         server_link.prepare(self.sandbox)
         for fixture in reachable.captures:
-            take_over(self.sandbox, fixture)
+            isolate_fixture(self.sandbox, fixture)
         has_real_clock = config.real_clocks and not CLOCK_WORDS.isdisjoint(reachable.words)
         if has_real_clock or self.isolation.holds_times:
             loop.scheduler.clock(False)  # The time counts from now, not from the first reading.
@@ -405,8 +406,8 @@ class Instance:
             end_tasks_and_threads(loop)
         for each in self.sandbox.at_end:
             each()
-        if self.sandbox.folder is not None:
-            sandboxed(None, self.sandbox.folder.close)
+        if self.sandbox.disk is not None:
+            sandboxed(None, self.sandbox.disk.close)
 
 
 def _swap_task(loop: Any, task: Any) -> Any:

@@ -36,14 +36,14 @@ from happysim.programs.heap.copies import (
     with_copies,
 )
 from happysim.programs.heap.fingerprint import Opaque, digest
-from happysim.programs.heap.fixture_patches import patched_in
+from happysim.programs.heap.fixture_patches import patched_values
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.places import Held, Place
 from happysim.programs.heap.reachable import Reachable
 from happysim.programs.heap.real_times import RealTimes
 from happysim.programs.net import hidden_mocks
 from happysim.programs.shims import repeatable
-from happysim.programs.shims.files.preopened import FILE_TYPES, Originals
+from happysim.programs.shims.files.preopened import FILE_TYPES, Preopened
 from happysim.programs.shims.time_and_random import program_id
 from happysim.programs.states import late_imports
 from happysim.programs.threads.thread import is_pooled
@@ -81,7 +81,7 @@ class Isolation:
         roots = {
             getattr(config.target, "__name__", "app"): config.target,
             "arguments": self.arguments,
-            "patches": tuple(patched_in()),
+            "patches": tuple(patched_values()),
         }
         repeatable.install()
         hidden_mocks.reveal_all(config.ownership)
@@ -130,7 +130,7 @@ class Isolation:
             for each in found.hiding
             if type(each) is not CACHED or is_isolated(each.__module__)
         ]
-        self._originals = Originals(found.objects, self.config.name)
+        self._originals = Preopened(found.objects, self.config.name)
         self._copied = {id(each): each for each in hiding if can_copy(each)}
         copied = {*self._copied, *self._originals.ids}
         if self.reads_sys_modules:  # as after `from sys import modules`

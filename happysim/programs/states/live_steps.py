@@ -191,7 +191,7 @@ class LiveSteps:
             instance.keys,
         )
         local.is_done, local.calls = instance.is_done, tuple(sorted(sandbox.calls))
-        local.disk = () if sandbox.folder is None else sandbox.folder.disk()
+        local.disk = () if sandbox.disk is None else sandbox.disk.image()
         if local.is_done:
             return
         local.is_up, local.is_busy, local.has_fired_timer = (

@@ -187,7 +187,7 @@ class TransitionCache:
             if threads := len(instance.loop.threads.all):
                 self.has_threads = True
                 self._paused.limit(max(1, _THREADS_MAX // threads))
-            if (folder := instance.sandbox.folder) and (most := folder.runs_max()):
+            if (folder := instance.sandbox.disk) and (most := folder.runs_max()):
                 self._paused.limit(most)
             self._named += name not in self.known
             after = self.known.get(name) or LocalState(name, may_pause=fingerprinter.may_pause)

@@ -48,7 +48,7 @@ def waits_of(loop: Any, keys: list[int]) -> Waits:
         ),
         sources == 1,
         len(loop.threads.all) > 1 or sum(not each.done() for each in loop.tasks) > 1,
-        loop.clock.looks == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
+        loop.clock.precision == EXACTLY or not CLOCK_WORDS.isdisjoint(loop.words),
         frozenset(each.far.other for each in links if each.is_spared or each.is_prompt),
         frozenset(each.far for each in links if each.is_prompt),
         peers_of(loop.network),

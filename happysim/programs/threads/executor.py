@@ -14,7 +14,7 @@ from happysim.programs.threads.strand import Gone
 # Python's default on a machine with four processors. A verdict must not depend on the machine.
 WORKERS = 8
 # With one of these names, code may notice which worker runs a job, or that one is idle.
-TELLS_WORKERS_APART = frozenset({"local", "current_thread", "active_count", "_default_executor"})
+WORKER_IDENTITY_WORDS = frozenset({"local", "current_thread", "active_count", "_default_executor"})
 
 
 class TransientWorkers(Executor):

@@ -226,11 +226,11 @@ _CONDITION_WAIT = threading.Condition.wait.__code__
 
 
 def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
-    def method(lock: Any, /, *args: Any, **how: Any) -> Any:
+    def method(lock: Any, /, *args: Any, **kwargs: Any) -> Any:
         locks = getattr(here.sandbox, "locks", None)
         if locks is None or sys._getframe(1).f_globals.get("__name__") in _REAL_IN:
-            return real(lock, *args, **how)
-        return instead(locks, lock, *args, **how)
+            return real(lock, *args, **kwargs)
+        return instead(locks, lock, *args, **kwargs)
 
     method.__name__, method.__qualname__ = real.__name__, real.__qualname__
     return method

@@ -95,10 +95,10 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
         caller = caller.f_back
     is_worker = me is not None and is_pooled(me.face)
     if is_worker and caller is not None and is_isolated(caller.f_globals.get("__name__")):
-        note_of_workers(loop.config, ASKED)
+        record_worker_fact(loop.config, ASKED)
 
 
-def note_of_workers(config: ProgramConfig, fact: str) -> None:
+def record_worker_fact(config: ProgramConfig, fact: str) -> None:
     """Rule out `Holds` if workers were merged as `twins` but the program distinguishes them."""
     known = config.notes.facts
     known.add((config.name, fact))

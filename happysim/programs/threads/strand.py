@@ -49,7 +49,7 @@ class Strand:
         _acquire(self._theirs)
         self._ident = self._pid = self._unwinds = 0
         self._is_running = self.is_gone = self.is_done = False
-        self._errand: Callable[[], None] | None = None
+        self._request: Callable[[], None] | None = None
         self._error: BaseException | None = None
         self._top: FrameType | None = None
         # What was read from the paused stack. It is dropped before the body goes on.
@@ -72,7 +72,7 @@ class Strand:
     def resume(self) -> None:
         """Run until the body pauses or ends. Raises what the body raises, or `Hangs`."""
         self._is_running = True
-        if self._errand is None:
+        if self._request is None:
             self.stack = None
         try:
             if self._ident:
@@ -91,7 +91,7 @@ class Strand:
     def ask(self, function: Callable[[], _T]) -> _T:
         """Return what `function` returns on this thread. The body stays paused."""
         found: list[_T] = []
-        self._errand = lambda: found.append(sandboxed(None, function))
+        self._request = lambda: found.append(sandboxed(None, function))
         self.resume()
         return found[0]
 
@@ -134,8 +134,8 @@ class Strand:
         if not self.is_gone:
             self._top = sys._getframe(1)
             self._hand_back()
-            while self._errand is not None:
-                self._run_errand()
+            while self._request is not None:
+                self._run_request()
                 self._hand_back()
             self._top = None
         if self.is_gone:
@@ -149,11 +149,11 @@ class Strand:
         _release(self._theirs)
         _acquire(self._mine)
 
-    def _run_errand(self) -> None:
-        errand: Any = self._errand
-        self._errand = None
+    def _run_request(self) -> None:
+        request: Any = self._request
+        self._request = None
         try:
-            errand()
+            request()
         except Exception as error:  # `resume` raises it.
             self._error = error
 

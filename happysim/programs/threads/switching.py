@@ -104,7 +104,7 @@ class ThreadScheduler:
         """Add a thread that calls `face.run()` when it is scheduled."""
         taken = {each.number for each in self.all}
         number = next(each for each in count(1) if each not in taken)
-        made = ProgramThread(number, face, partial(self._live, partial(self._run, face)))
+        made = ProgramThread(number, face, partial(self._thread_main, partial(self._run, face)))
         made.is_ready, made.why, made.text = _always, Wait.SIGNAL, f"{made.title} begins"
         self.all.append(made)
         self._note()
@@ -114,16 +114,18 @@ class ThreadScheduler:
         """Run `body` on the main thread until it pauses, with this thread's `known` locals."""
         values = local_values(known)
         face = threading.main_thread()
-        made = ProgramThread(0, face, partial(self._live, body, partial(_put, known, values)))
+        made = ProgramThread(
+            0, face, partial(self._thread_main, body, partial(_set_locals, known, values))
+        )
         self.all.append(made)
         self.resume(made)
 
     def copy_locals(self, known: list[threading.local]) -> None:
         """Copy the main thread's `known` locals to the checker's thread, where they are read."""
         if known and not self.all[0].number:
-            _put(known, self.all[0].strand.ask(partial(local_values, known)))
+            _set_locals(known, self.all[0].strand.ask(partial(local_values, known)))
 
-    def _live(self, body: Callable[[], None], first: Callable[[], object] = _always) -> None:
+    def _thread_main(self, body: Callable[[], None], first: Callable[[], object] = _always) -> None:
         assert self.prepare is not None
         first()
         del first
@@ -240,7 +242,7 @@ class ThreadScheduler:
         if timeout is not None and timeout != math.inf:
             least = self.loop.clock.delay_us(timeout)
             most = least + (self.loop.longer_sleep() if is_ready is _never else 0)
-            text = f"{seconds(least)} are over for {me.title}{self._inside()}"
+            text = f"{seconds(least)} are over for {me.title}{self._in_function()}"
             me.timer = self.loop.expect(Pending(text, least, most, False), me)
         me.preempted, me.is_fresh, me.owes_delay, me.has_timed_out = 0, False, False, False
         self._pause(me, is_ready, why)
@@ -266,7 +268,7 @@ class ThreadScheduler:
 
     def switch(self, why: Wait = Wait.TURN) -> None:
         """Let other threads run, and other events happen, if there are any."""
-        if self.all and self._has_rivals() and not is_aside():
+        if self.all and self._has_other_work() and not is_aside():
             self._preempt(why)
 
     def _preempt(self, why: Wait) -> None:
@@ -297,7 +299,7 @@ class ThreadScheduler:
             self.switch()
             return
         me.owes_delay = False
-        if (self._has_rivals() or self.loop.clock.is_read) and not is_aside():
+        if (self._has_other_work() or self.loop.clock.is_read) and not is_aside():
             name = "" if self._is_in_own_code() else job_name([*callers()])
             self._pause(
                 self._pausable(), _always, Wait.SIGNAL, name and f"{name} ends in its thread"
@@ -319,7 +321,7 @@ class ThreadScheduler:
         if does_more or (is_own(loop.config.ownership, caller) and not awaits_next(caller)):
             self.switch()
 
-    def _has_rivals(self) -> bool:
+    def _has_other_work(self) -> bool:
         """Return whether anything could happen if the running thread paused."""
         loop, me = self.loop, self.current
         if loop.scheduler is UNSCHEDULED or loop.aborted_by:
@@ -350,17 +352,17 @@ class ThreadScheduler:
         if is_aside():
             loop.reject("blocks in an import or a log handler", "move the blocking call elsewhere")
         if me is None:
-            self._give_up_inline()
+            self._restart_with_loop_thread()
         return me
 
-    def _give_up_inline(self) -> NoReturn:
+    def _restart_with_loop_thread(self) -> NoReturn:
         self.loop.aborted_by = NeedsThread()
         raise Gone
 
     def _is_in_own_code(self) -> bool:
         return any(is_own(self.loop.config.ownership, each) for each in callers())
 
-    def _inside(self) -> str:
+    def _in_function(self) -> str:
         frame = own_caller(self.loop.config.ownership)
         is_shown = frame is not None and is_own(self.loop.config.ownership, frame)
         return f", in {frame.f_code.co_name}" if frame and is_shown else ""
@@ -369,7 +371,7 @@ class ThreadScheduler:
         self, me: ProgramThread, is_ready: Callable[[], object], why: Wait, text: str = ""
     ) -> None:
         me.is_ready, me.why = is_ready, why
-        me.text = text or f"{me.title} goes on{self._inside()}"
+        me.text = text or f"{me.title} goes on{self._in_function()}"
         me.context, me.handled = copy_context(), sys.exception()
         self.loop.rest()
         me.strand.pause()
@@ -392,7 +394,7 @@ class ThreadScheduler:
 
     def _preemption(self, frame: FrameType) -> Wait | None:
         """Decide whether the running thread is preempted before its next line."""
-        if self.loop.is_over or not self._has_rivals():
+        if self.loop.is_over or not self._has_other_work():
             return None
         if any(is_free(each) and not _is_container_method(each) for each in callers()):
             return None
@@ -428,7 +430,7 @@ class ThreadScheduler:
         )
 
 
-def _put(objects: list[threading.local], values: list[dict[str, Any]]) -> None:
+def _set_locals(objects: list[threading.local], values: list[dict[str, Any]]) -> None:
     for each, held in zip(objects, values, strict=True):
         if held or local_values([each])[0]:
             space = threading.local.__getattribute__(each, "__dict__")

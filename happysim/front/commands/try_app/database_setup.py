@@ -187,7 +187,7 @@ def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> l
                 raise
             except Exception as error:
                 raise _failure(error) from error
-            return sandboxed(None, _copies, instance.sandbox.folder)
+            return sandboxed(None, _copies, instance.sandbox.disk)
 
 
 def databases_in(folder: Any) -> list[str]:

@@ -110,7 +110,7 @@ class Sampler:
                 result, raised, failure = None, raised_by(f"program {APP}", error), error
             finally:
                 with closing(run):
-                    folder = run.app.sandbox.folder if records else None
+                    folder = run.app.sandbox.disk if records else None
                     databases = sandboxed(None, databases_in, folder)
             return Sample(result, raised, run.steps, run.was_interrupted, failure, databases)
 
@@ -223,8 +223,8 @@ class _RandomRun(ServerRun):
         return move
 
     def _disk(self) -> Disk:
-        folder = self.app.sandbox.folder
-        return () if folder is None else sandboxed(None, folder.disk)
+        folder = self.app.sandbox.disk
+        return () if folder is None else sandboxed(None, folder.image)
 
     def _is_due(self) -> bool:
         """Count an opportunity to interrupt the request. Return True if it is the chosen one."""
@@ -234,10 +234,10 @@ class _RandomRun(ServerRun):
 
     def _perhaps_crash(self) -> None:
         """Offer two crash points after a write or a response: keeping and losing unsynced data."""
-        folder = self.app.sandbox.folder
+        folder = self.app.sandbox.disk
         if folder is None or self.app.is_busy:
             return
-        before, self.disk = self.disk, sandboxed(None, folder.disk)
+        before, self.disk = self.disk, sandboxed(None, folder.image)
         if self.disk == before and not self.app.loop.network.sent:
             return
         if self._is_due():

@@ -12,11 +12,11 @@ from functools import partial, partialmethod
 from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
-from happysim.programs.libraries.postgres.link import Link, served, server_at
-from happysim.programs.libraries.postgres.versions import check_version, is_known
+from happysim.programs.libraries.postgres.link import Link, install_postgres_shim, server_at
+from happysim.programs.libraries.postgres.versions import check_version, is_tested_version
 from happysim.programs.library import Library
 from happysim.programs.net.server_link import ServerEndpoint
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import attributes_of
 
 # A pool that replaces its connections only after this many queries is assumed never to do so.
@@ -24,15 +24,15 @@ _QUERIES_MAX = 10_000
 _PROTOCOL = "asyncpg.protocol.protocol"
 
 
-def _arguments(around: Around, real: Any, **given: Any) -> Any:
+def _arguments(sandbox: ProgramSandbox, real: Any, **given: Any) -> Any:
     """Redirect the connection to the world's server, without TLS."""
-    check_version(around.loop, "asyncpg")
+    check_version(sandbox.loop, "asyncpg")
     addresses, parameters, config = real(**given | {"ssl": False, "direct_tls": False})
     host = addresses[0][0] if isinstance(addresses[0], tuple) else None
-    return [(server_at(around.loop, host), 5432)], parameters, config
+    return [(server_at(sandbox.loop, host), 5432)], parameters, config
 
 
-def _connection_made(around: Around, real: Any, protocol: Any, transport: Any) -> None:
+def _connection_made(sandbox: ProgramSandbox, real: Any, protocol: Any, transport: Any) -> None:
     endpoint = getattr(getattr(transport, "_sock", None), "endpoint", None)
     if isinstance(endpoint, ServerEndpoint):
         Link.of(endpoint)
@@ -47,7 +47,7 @@ def _finalize(connection: Any, real: Any) -> None:
         real(connection)
 
 
-def _unique_name(around: Around, real: Any, connection: Any, prefix: str) -> str:
+def _unique_name(sandbox: ProgramSandbox, real: Any, connection: Any, prefix: str) -> str:
     """asyncpg counts for the whole process, but a name has to be unique only in its session."""
     holder = vars(connection._protocol)
     holder["happysim_names"] = number = holder.get("happysim_names", 0) + 1
@@ -57,7 +57,7 @@ def _unique_name(around: Around, real: Any, connection: Any, prefix: str) -> str
 # -- fingerprints --------------------------------------------------------------------------------
 
 
-def _held(value: Any) -> list[Any]:
+def _referents(value: Any) -> list[Any]:
     return [each for each in gc.get_referents(value) if each is not type(value)]
 
 
@@ -67,19 +67,19 @@ def _of_protocol(protocol: Any) -> Any:
         raise Opaque("a connection of asyncpg to something other than a postgres_server")
     # Whether the collector shows attributes one by one depends on the Python version.
     skipped = {id(own), *(id(each) for each in own.values() if each is not None)}
-    held = [each for each in _held(protocol) if id(each) not in skipped]
+    held = [each for each in _referents(protocol) if id(each) not in skipped]
     return held, sorted(own.items()), protocol.is_closed(), protocol.is_connected()
 
 
 def _of_coroutine(coroutine: Any) -> Any:
     if not coroutine.__qualname__.startswith("BaseProtocol."):
         raise Opaque(f"the compiled coroutine {coroutine.__qualname__}")
-    return coroutine.__qualname__, [each for each in _held(coroutine) if each is not None]
+    return coroutine.__qualname__, [each for each in _referents(coroutine) if each is not None]
 
 
 def _of_statement(statement: Any) -> Any:
     flags = statement.closed, statement.prepared, statement.refs, statement.ignore_custom_codec
-    descriptions = [each for each in _held(statement) if type(each) is list]
+    descriptions = [each for each in _referents(statement) if type(each) is list]
     return statement.name, statement.query, statement.record_class, flags, repr(descriptions)
 
 
@@ -117,19 +117,23 @@ def _install() -> None:
     """Install the shims. An unknown version is rejected when it connects to a real server."""
     utilities = sys.modules["asyncpg.connect_utils"]
     if hasattr(utilities, "_parse_connect_arguments"):
-        served(utilities, "_parse_connect_arguments", _arguments)
-    if not is_known("asyncpg"):
+        install_postgres_shim(utilities, "_parse_connect_arguments", _arguments)
+    if not is_tested_version("asyncpg"):
         return
     module, connection = sys.modules[_PROTOCOL], sys.modules["asyncpg.connection"].Connection
-    served(module.Protocol, "connection_made", _connection_made)
+    install_postgres_shim(module.Protocol, "connection_made", _connection_made)
     connection.__del__ = partialmethod(_finalize, connection.__del__)
-    served(connection, "_get_unique_id", _unique_name)
+    install_postgres_shim(connection, "_get_unique_id", _unique_name)
     kinds = {f"{x.__module__}.{x.__name__}": x for x in object.__subclasses__()}
     # Each coroutine keeps its variables in an object of a class of its own.
-    rules: dict[str, Any] = {name: _held for name in kinds if name.startswith(f"{_PROTOCOL}.__pyx")}
+    rules: dict[str, Any] = {
+        name: _referents for name in kinds if name.startswith(f"{_PROTOCOL}.__pyx")
+    }
     for cython in {each.partition(".")[0] for each in kinds if each.startswith("_cython")}:
-        rules |= {f"{cython}.coroutine": _of_coroutine, f"{cython}.coroutine_wrapper": _held}
-    rules |= {f"{_PROTOCOL}.{x}": _held for x in ("ConnectionSettings", "DataCodecConfig", "Codec")}
+        rules |= {f"{cython}.coroutine": _of_coroutine, f"{cython}.coroutine_wrapper": _referents}
+    rules |= {
+        f"{_PROTOCOL}.{x}": _referents for x in ("ConnectionSettings", "DataCodecConfig", "Codec")
+    }
     rules |= {f"asyncpg.pgproto.pgproto.{each}": _nothing for each in ("ReadBuffer", "WriteBuffer")}
     rules["builtins.iterable_coroutine"] = _of_coroutine  # as Cython 0.29 names it
     record = sys.modules["asyncpg"].Record

@@ -22,7 +22,7 @@ _NO_KEY = wire.message(wire.KEY, bytes(8))
 # Not 0, because a fingerprint leaves out attributes that are false.
 _OVER = -1
 _VERSION = b"select pg_catalog.version()"
-_INTRODUCTION = re.compile(
+_SETUP_QUERY = re.compile(
     rb"select (pg_catalog.version|current_schema)\(\)|show [a-z_ ]+|(BEGIN|ROLLBACK);?"
     rb'|(SAVEPOINT|RELEASE) "_pg3_1"'
     rb"|\s*SELECT\s+(typname AS name|t.oid, typarray)[^;]+pg_type[^;]+;?\s*"
@@ -40,13 +40,13 @@ def server_at(loop: Any, host: object) -> str:
     return str(loop.network.one_of(servers_of(loop), host))
 
 
-def served(owner: Any, name: str, instead: Callable[..., Any]) -> None:
+def install_postgres_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
     """Install a shim, as `install_shim` does, for the programs whose world has PostgreSQL."""
 
-    def call(around: Any, real: Any, /, *args: Any, **how: Any) -> Any:
-        if not servers_of(around.loop):
-            return real(*args, **how)
-        return instead(around, real, *args, **how)
+    def call(sandbox: Any, real: Any, /, *args: Any, **kwargs: Any) -> Any:
+        if not servers_of(sandbox.loop):
+            return real(*args, **kwargs)
+        return instead(sandbox, real, *args, **kwargs)
 
     install_shim(owner, name, call)
 
@@ -65,7 +65,7 @@ class Link(ServerEndpoint):
     notifications = earlier_notifications = ()  # type: tuple[bytes, ...]
     is_ready = False
     # How many more requests may belong to SQLAlchemy's introduction.
-    introductions = 16
+    setup_requests_left = 16
     # Whether the next request is the driver's own BEGIN, and that BEGIN until a statement follows.
     begins, deferred = False, b""
     # For the drivers' shims: steps since the last request, requests in this call, and so on.
@@ -124,17 +124,17 @@ class Link(ServerEndpoint):
             self.deferred = wire.DEFERRED + data[1:]
             self.hear(packets.DATA, _BEGUN)
         elif found:
-            self._follow_introduction(found)
+            self._follow_setup_queries(found)
             deferred, self.deferred = self.deferred, b""
             super()._put(deferred + wire.joined(self._with_reminders(found)))
         return len(data)
 
-    def _follow_introduction(self, found: list[wire.Message]) -> None:
+    def _follow_setup_queries(self, found: list[wire.Message]) -> None:
         """Notice the queries by which SQLAlchemy gets to know a server. They read no user table."""
-        texts = self._statements_in(found) if self.introductions > 0 else []
-        is_known = bool(texts) and all(map(_INTRODUCTION.fullmatch, texts))
+        texts = self._statements_in(found) if self.setup_requests_left > 0 else []
+        is_known = bool(texts) and all(map(_SETUP_QUERY.fullmatch, texts))
         self.is_prompt = is_known and (self.is_prompt or texts == [_VERSION])
-        self.introductions = self.introductions - 1 if is_known else _OVER
+        self.setup_requests_left = self.setup_requests_left - 1 if is_known else _OVER
 
     def _statements_in(self, found: list[wire.Message]) -> list[bytes]:
         texts = [body[:-1] for kind, body in found if kind == wire.QUERY]

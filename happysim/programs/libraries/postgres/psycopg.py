@@ -15,11 +15,11 @@ from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
-from happysim.programs.libraries.postgres.link import served
-from happysim.programs.libraries.postgres.versions import is_known
+from happysim.programs.libraries.postgres.link import install_postgres_shim
+from happysim.programs.libraries.postgres.versions import is_tested_version
 from happysim.programs.library import Library
 from happysim.programs.loop import settle
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
 
 _READ, _WRITE = 1, 2
@@ -31,7 +31,9 @@ _BAD, _FIRST_ERROR = 1, 5
 # -- waiting -------------------------------------------------------------------------------------
 
 
-def _steps(around: Around, steps: Any, descriptor: int | None) -> Generator[Any, None, Any]:
+def _steps(
+    sandbox: ProgramSandbox, steps: Any, descriptor: int | None
+) -> Generator[Any, None, Any]:
     """Drive the generator `steps`, and yield each link on which it has to wait for data."""
     ready = None
     try:
@@ -41,13 +43,13 @@ def _steps(around: Around, steps: Any, descriptor: int | None) -> Generator[Any,
             finally:
                 libpq.raise_caught()
             number, wish = (descriptor, wish) if descriptor else wish
-            if (link := libpq.link_at(around.loop, number)) is None:
+            if (link := libpq.link_at(sandbox.loop, number)) is None:
                 raise sys.modules["psycopg"].OperationalError("connection socket closed")
             if wish == _READ and not link.is_readable():
                 yield link
             ready = (_READ * link.is_readable() | _WRITE) & int(wish)
     except StopIteration as end:
-        if link := libpq.link_at(around.loop, descriptor or 0):
+        if link := libpq.link_at(sandbox.loop, descriptor or 0):
             link.steps += _has_more(steps)
         return end.value
 
@@ -57,12 +59,12 @@ def _has_more(steps: Any) -> bool:
     return not steps.__name__.startswith(("_exec", "_commit", "_rollback", "notifies"))
 
 
-def _seconds(steps: Any, how: dict[str, Any]) -> float | None:
+def _seconds(steps: Any, kwargs: dict[str, Any]) -> float | None:
     """Return the timeout. Before version 3.3, `notifies` has to wake up to look at the clock."""
     has_timeout = hasattr(sys.modules["psycopg.errors"], "_WaitTimeout")
     is_polled = not has_timeout and steps.__name__ == "notifies"
     # It ends only once its deadline has passed, so virtual time has to move.
-    return max(how["interval"], 1e-6) if is_polled else how.get("timeout")
+    return max(kwargs["interval"], 1e-6) if is_polled else kwargs.get("timeout")
 
 
 def _time_out() -> None:
@@ -70,9 +72,11 @@ def _time_out() -> None:
         raise error("wait timeout expired")
 
 
-def _wait(around: Around, real: Any, steps: Any, descriptor: Any = None, **how: Any) -> Any:
-    threads, seconds = around.loop.threads, _seconds(steps, how)
-    links = _steps(around, steps, descriptor)
+def _wait(
+    sandbox: ProgramSandbox, real: Any, steps: Any, descriptor: Any = None, **kwargs: Any
+) -> Any:
+    threads, seconds = sandbox.loop.threads, _seconds(steps, kwargs)
+    links = _steps(sandbox, steps, descriptor)
     try:
         while True:
             link = next(links)
@@ -84,9 +88,11 @@ def _wait(around: Around, real: Any, steps: Any, descriptor: Any = None, **how: 
         return end.value
 
 
-async def _wait_async(around: Around, real: Any, steps: Any, fd: Any = None, **how: Any) -> Any:
+async def _wait_async(
+    sandbox: ProgramSandbox, real: Any, steps: Any, fd: Any = None, **kwargs: Any
+) -> Any:
     loop: Any = asyncio.get_running_loop()
-    seconds, links = _seconds(steps, how), _steps(around, steps, fd)
+    seconds, links = _seconds(steps, kwargs), _steps(sandbox, steps, fd)
     try:
         while True:
             link, woken = next(links), loop.create_future()
@@ -104,25 +110,25 @@ async def _wait_async(around: Around, real: Any, steps: Any, fd: Any = None, **h
         return end.value
 
 
-def _wait_connect(wait: Any, around: Around, real: Any, pgconn: Any, **how: Any) -> Any:
+def _wait_connect(wait: Any, sandbox: ProgramSandbox, real: Any, pgconn: Any, **kwargs: Any) -> Any:
     """The handshake takes no time, so it needs no timeout."""
     generators = sys.modules["psycopg.generators"]
-    return wait(around, real, generators._connect_poll(pgconn, how.get("encoding", "utf-8")))
+    return wait(sandbox, real, generators._connect_poll(pgconn, kwargs.get("encoding", "utf-8")))
 
 
-def _in_python(name: str, around: Around, real: Any, *args: Any, **how: Any) -> Any:
-    return vars(sys.modules["psycopg.generators"])[f"_{name}"](*args, **how)
+def _in_python(name: str, sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
+    return vars(sys.modules["psycopg.generators"])[f"_{name}"](*args, **kwargs)
 
 
-def _flushed(around: Around, real: Any, pgconn: Any, data: Any, flush: bool = True) -> Any:
+def _flushed(sandbox: ProgramSandbox, real: Any, pgconn: Any, data: Any, flush: bool = True) -> Any:
     """COPY data that stayed in libpq's buffer would be missing from the state."""
     return real(pgconn, data, flush=True)
 
 
-def _start_query(around: Around, real: Any, connection: Any) -> Any:
+def _start_query(sandbox: ProgramSandbox, real: Any, connection: Any) -> Any:
     pgconn = connection.pgconn
     begins = not (connection._autocommit or pgconn.transaction_status or pgconn.pipeline_status)
-    if begins and (link := libpq.link_at(around.loop, pgconn.socket)):
+    if begins and (link := libpq.link_at(sandbox.loop, pgconn.socket)):
         link.expect_begin()
     return real(connection)
 
@@ -130,19 +136,21 @@ def _start_query(around: Around, real: Any, connection: Any) -> Any:
 # -- connecting ----------------------------------------------------------------------------------
 
 
-def _attempts(around: Around, real: Any, parameters: dict[str, Any]) -> list[dict[str, Any]]:
+def _attempts(
+    sandbox: ProgramSandbox, real: Any, parameters: dict[str, Any]
+) -> list[dict[str, Any]]:
     """Make one attempt, with no name lookup."""
     (first, *_) = sys.modules["psycopg._conninfo_utils"].split_attempts(parameters)
     return [{**first, **libpq.overrides(first)}]
 
 
-async def _attempts_async(around: Around, real: Any, parameters: dict[str, Any]) -> Any:
-    return _attempts(around, real, parameters)
+async def _attempts_async(sandbox: ProgramSandbox, real: Any, parameters: dict[str, Any]) -> Any:
+    return _attempts(sandbox, real, parameters)
 
 
-def _connected(around: Around, real: Any, connection: Any, pgconn: Any) -> None:
+def _connected(sandbox: ProgramSandbox, real: Any, connection: Any, pgconn: Any) -> None:
     real(connection, pgconn)
-    around.at_end.append(partial(_finish, weakref.ref(pgconn)))
+    sandbox.at_end.append(partial(_finish, weakref.ref(pgconn)))
 
 
 def _finish(reference: Callable[[], Any]) -> None:
@@ -151,9 +159,9 @@ def _finish(reference: Callable[[], Any]) -> None:
         pgconn.finish()
 
 
-def _declared(around: Around, real: Any, cursor: Any, *args: Any, **how: Any) -> None:
-    real(cursor, *args, **how)
-    around.at_end.append(partial(_abandon, weakref.ref(cursor)))
+def _declared(sandbox: ProgramSandbox, real: Any, cursor: Any, *args: Any, **kwargs: Any) -> None:
+    real(cursor, *args, **kwargs)
+    sandbox.at_end.append(partial(_abandon, weakref.ref(cursor)))
 
 
 def _abandon(reference: Callable[[], Any]) -> None:
@@ -218,7 +226,7 @@ def _nothing(value: Any) -> None:
 
 def _install_shims() -> None:
     """Install the shims. An unknown version gets none, and is rejected when it connects."""
-    if not is_known("psycopg"):
+    if not is_tested_version("psycopg"):
         return
     modules = {name: each for name, each in sys.modules.items() if name.startswith("psycopg.")}
     generators = vars(modules["psycopg.generators"])
@@ -229,7 +237,7 @@ def _install_shims() -> None:
         "wait_connect_async": partial(_wait_connect, _wait_async),
     }
     for name in by_name.keys() & vars(modules["psycopg.waiting"]).keys():
-        served(modules["psycopg.waiting"], name, by_name[name])
+        install_postgres_shim(modules["psycopg.waiting"], name, by_name[name])
     shims = {id(generators.get("copy_to")): _flushed}
     for name in _GENERATORS.split():
         if generators.get(f"_{name}", generators.get(name)) is not generators.get(name):
@@ -237,13 +245,19 @@ def _install_shims() -> None:
     for module in modules.values():
         for name, each in list(vars(module).items()):
             if each is not None and id(each) in shims:
-                served(module, name, shims[id(each)])
-    served(modules["psycopg._connection_base"].BaseConnection, "__init__", _connected)
-    served(modules["psycopg._connection_base"].BaseConnection, "_start_query", _start_query)
+                install_postgres_shim(module, name, shims[id(each)])
+    install_postgres_shim(
+        modules["psycopg._connection_base"].BaseConnection, "__init__", _connected
+    )
+    install_postgres_shim(
+        modules["psycopg._connection_base"].BaseConnection, "_start_query", _start_query
+    )
     for each in sys.modules["psycopg"].ServerCursor, sys.modules["psycopg"].AsyncServerCursor:
-        served(each, "__init__", _declared)
-    served(modules["psycopg.connection"], "conninfo_attempts", _attempts)
-    served(modules["psycopg.connection_async"], "conninfo_attempts_async", _attempts_async)
+        install_postgres_shim(each, "__init__", _declared)
+    install_postgres_shim(modules["psycopg.connection"], "conninfo_attempts", _attempts)
+    install_postgres_shim(
+        modules["psycopg.connection_async"], "conninfo_attempts_async", _attempts_async
+    )
     rules: dict[str, Any] = {
         "psycopg.adapt.AdaptersMap": _of_adapters,
         "psycopg.types.TypesRegistry": _of_types,
@@ -268,9 +282,9 @@ def _install() -> None:
     module: Any = sys.modules["psycopg.connection"]
     if (real := getattr(module, "conninfo_attempts", None)) is not None:
 
-        def attempts(*args: Any, **how: Any) -> Any:
+        def attempts(*args: Any, **kwargs: Any) -> Any:
             libpq.check_outside_program("psycopg")
-            return real(*args, **how)
+            return real(*args, **kwargs)
 
         module.conninfo_attempts = update_wrapper(attempts, real)
     _install_shims()

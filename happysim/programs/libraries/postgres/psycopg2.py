@@ -14,10 +14,10 @@ from typing import Any, cast
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
-from happysim.programs.libraries.postgres.link import Link, served, servers_of
-from happysim.programs.libraries.postgres.versions import is_known
+from happysim.programs.libraries.postgres.link import Link, install_postgres_shim, servers_of
+from happysim.programs.libraries.postgres.versions import is_tested_version
 from happysim.programs.library import Library
-from happysim.programs.shims.time_and_random import ProgramSandbox as Around
+from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import attributes_of, mutable
 from happysim.sandbox.intercept import here
@@ -52,20 +52,22 @@ def _is_free(link: Link) -> bool:
 def _locking(real: Any) -> Any:
     """Wrap a method. Its `self` has to be a named parameter, or a paused stack cannot be read."""
 
-    def method(owner: Any, /, *args: Any, **how: Any) -> Any:
-        around: Any = here.sandbox
-        if type(around) is not Around or not servers_of(around.loop):
-            return real(owner, *args, **how)
-        return _locked(around, real, owner, args, how)
+    def method(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
+        sandbox: Any = here.sandbox
+        if type(sandbox) is not ProgramSandbox or not servers_of(sandbox.loop):
+            return real(owner, *args, **kwargs)
+        return _locked(sandbox, real, owner, args, kwargs)
 
     return update_wrapper(method, real)
 
 
-def _locked(around: Around, real: Any, owner: Any, args: Any, how: dict[str, Any]) -> Any:
+def _locked(
+    sandbox: ProgramSandbox, real: Any, owner: Any, args: Any, kwargs: dict[str, Any]
+) -> Any:
     """Hold the link during a method: a thread must not block on the real mutex of a paused one."""
     connection = owner.connection if isinstance(owner, _base("cursor")) else owner
-    threads = around.loop.threads
-    link = connection and libpq.link_at(around.loop, _descriptor(connection))
+    threads = sandbox.loop.threads
+    link = connection and libpq.link_at(sandbox.loop, _descriptor(connection))
     is_outermost = link is not None and link.owner != threads.number
     if is_outermost:
         threads.wait(partial(_is_free, link), None, Wait.LOCK)
@@ -73,7 +75,7 @@ def _locked(around: Around, real: Any, owner: Any, args: Any, how: dict[str, Any
         if owner is not connection and not _base("connection").autocommit.__get__(connection):
             link.expect_begin()
     try:
-        return real(owner, *args, **how)
+        return real(owner, *args, **kwargs)
     finally:
         if is_outermost and not link.is_closed:
             link.owner, link.requests, link.begins = None, 0, False
@@ -94,16 +96,16 @@ def _closing_itself(kind: type) -> type:
 
 
 def _connect(
-    around: Around, real: Any, dsn: str, connection_factory: Any = None, **how: Any
+    sandbox: ProgramSandbox, real: Any, dsn: str, connection_factory: Any = None, **kwargs: Any
 ) -> Any:
     extensions = sys.modules["psycopg2.extensions"]
     dsn = extensions.make_dsn(dsn, **libpq.overrides(extensions.parse_dsn(dsn)))
     kind = connection_factory or _base("connection")
     try:
-        made = real(dsn, _closing_itself(kind) if isinstance(kind, type) else kind, **how)
+        made = real(dsn, _closing_itself(kind) if isinstance(kind, type) else kind, **kwargs)
     finally:
         libpq.raise_caught()
-    around.at_end.append(partial(_close, weakref.ref(made)))
+    sandbox.at_end.append(partial(_close, weakref.ref(made)))
     return made
 
 
@@ -157,9 +159,9 @@ def _of_error(error: Any) -> Any:
 
 def _install() -> None:
     """Install the shims. An unknown version gets none, and is rejected when it connects."""
-    if not is_known("psycopg2"):
+    if not is_tested_version("psycopg2"):
         return
-    served(sys.modules["psycopg2"], "_connect", _connect)
+    install_postgres_shim(sys.modules["psycopg2"], "_connect", _connect)
     for name, methods in _LOCKING.items():
         with mutable(_base(name)):
             for each in methods.split():

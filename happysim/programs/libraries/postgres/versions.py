@@ -22,7 +22,7 @@ def has_tested_versions(package: str) -> bool:
     return bool(_tested_series(package))
 
 
-def is_known(package: str) -> bool:
+def is_tested_version(package: str) -> bool:
     """Return whether the shims know the imported version of `package`."""
     oldest, newest = _tested_series(package)
     return oldest <= tuple(map(int, re.findall(r"\d+", _version(package))[:2])) <= newest
@@ -30,7 +30,7 @@ def is_known(package: str) -> bool:
 
 def check_version(loop: Any, package: str) -> None:
     """Reject the program of `loop`, which is about to connect, unless `package` is known."""
-    if not is_known(package):
+    if not is_tested_version(package):
         series = " to ".join(
             dict.fromkeys("{}.{}".format(*each) for each in _tested_series(package))
         )

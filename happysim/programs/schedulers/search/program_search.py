@@ -25,7 +25,7 @@ from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, T
 from happysim.programs.shims.files.virtual_disk import first_disk
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
-from happysim.programs.threads.reductions import SKIPPED, note_of_workers
+from happysim.programs.threads.reductions import SKIPPED, record_worker_fact
 
 BEGINS, GOES_ON, ENDS = "it begins", "it goes on", "no more faults"
 # The text of a choice, the method of `Transition` that applies it, and that method's arguments.
@@ -208,7 +208,7 @@ class ProgramSearch(Control):
                 older, younger = (places.get((name, each)) for each in pair)
                 if older and younger and _may_swap(timeline, older, younger):
                     skipped.add(younger)
-                    note_of_workers(self._config(name), SKIPPED)
+                    record_worker_fact(self._config(name), SKIPPED)
         return [
             each for each in options if each[1] is not Transition.happen or each[2] not in skipped
         ]

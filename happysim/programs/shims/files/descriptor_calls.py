@@ -119,8 +119,8 @@ def _sendfile(disk: VirtualDisk, out_fd: int, in_fd: int, offset: Any, count: in
     return _between(disk, in_fd, out_fd, lambda old, new: system.sendfile(new, old, offset, count))
 
 
-def _copy_file_range(disk: VirtualDisk, src: int, dst: int, *args: Any, **how: Any) -> Any:
-    return _between(disk, src, dst, lambda *both: system.copy_file_range(*both, *args, **how))
+def _copy_file_range(disk: VirtualDisk, src: int, dst: int, *args: Any, **kwargs: Any) -> Any:
+    return _between(disk, src, dst, lambda *both: system.copy_file_range(*both, *args, **kwargs))
 
 
 def _close(disk: VirtualDisk, fd: int) -> None:

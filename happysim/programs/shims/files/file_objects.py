@@ -43,14 +43,14 @@ class _BufferLock:
 
 def _finalize(file: Any) -> None:
     """Close a file that its run has dropped. The collector runs at arbitrary moments outside."""
-    folder = getattr(here.sandbox, "folder", None)
-    if folder is not None and file in folder.files:
-        was_finalizing, folder.is_finalizing = folder.is_finalizing, True
+    disk = getattr(here.sandbox, "disk", None)
+    if disk is not None and file in disk.files:
+        was_finalizing, disk.is_finalizing = disk.is_finalizing, True
         try:
             with suppress(OSError, ValueError):  # The real finalizer ignores them too.
                 file.close()
         finally:
-            folder.is_finalizing = was_finalizing
+            disk.is_finalizing = was_finalizing
 
 
 def _like_real(name: str) -> type:
@@ -65,11 +65,11 @@ LIKE_REAL: dict[type, Any] = {getattr(io, name): _like_real(name) for name in _N
 _CLASSES = {each.__base__: each for each in LIKE_REAL.values()}
 
 
-def _is_virtual(folder: VirtualDisk, file: Any) -> bool:
+def _is_virtual(disk: VirtualDisk, file: Any) -> bool:
     if isinstance(file, int):
         return file >= DESCRIPTORS.start
     try:
-        folder.resolve(file)
+        disk.resolve(file)
     except IsReal:
         return os.fsdecode(file) == os.devnull and not is_aside()
     except (OSError, TypeError, ValueError):
@@ -77,33 +77,33 @@ def _is_virtual(folder: VirtualDisk, file: Any) -> bool:
     return True
 
 
-def open_file(around: ProgramSandbox, real: Any, file: Any, *args: Any, **how: Any) -> Any:
+def open_file(sandbox: ProgramSandbox, real: Any, file: Any, *args: Any, **kwargs: Any) -> Any:
     """Emulate `open`."""
-    folder = sandboxed(None, disk_of, around)
-    if not sandboxed(None, _is_virtual, folder, file):
-        return real(file, *args, **how)
-    made = layer = _pyio.open(file, *args, **how)
+    disk = sandboxed(None, disk_of, sandbox)
+    if not sandboxed(None, _is_virtual, disk, file):
+        return real(file, *args, **kwargs)
+    made = layer = _pyio.open(file, *args, **kwargs)
     while type(layer) in _CLASSES:
         layer.__class__ = _CLASSES[type(layer)]
-        folder.files.add(layer)
+        disk.files.add(layer)
         state = vars(layer)
         state.update({name: _BufferLock() for name in state if name.endswith("_lock")})
         layer = state.get("_buffer", state.get("_raw"))
     return made
 
 
-def temporary_names(around: ProgramSandbox, real: Any) -> Iterator[str]:
+def temporary_names(sandbox: ProgramSandbox, real: Any) -> Iterator[str]:
     """Emulate `tempfile._get_candidate_names`."""
     return real() if is_aside() else _Names()
 
 
 class _Names(Iterator[str]):
     def __next__(self) -> str:
-        around: Any = here.sandbox
-        return str(around.entropy(4).hex())
+        sandbox: Any = here.sandbox
+        return str(sandbox.entropy(4).hex())
 
 
-def temporary_folder(around: ProgramSandbox, real: Any, *args: Any) -> Any:
+def temporary_folder(sandbox: ProgramSandbox, real: Any, *args: Any) -> Any:
     """Look for the temporary folder outside the run, because Python caches the result."""
     return sandboxed(None, real, *args)
 
@@ -114,10 +114,10 @@ def forgetting(forget: Callable[[Any], object]) -> Callable[..., None]:
     Otherwise its finalizer would look for a virtual file on the real disk.
     """
 
-    def init(around: ProgramSandbox, real: Any, made: Any, *args: Any, **how: Any) -> None:
-        real(made, *args, **how)
+    def init(sandbox: ProgramSandbox, real: Any, made: Any, *args: Any, **kwargs: Any) -> None:
+        real(made, *args, **kwargs)
         if not is_aside():
-            around.at_end.append(partial(_if_alive, forget, weakref.ref(made)))
+            sandbox.at_end.append(partial(_if_alive, forget, weakref.ref(made)))
 
     return init
 

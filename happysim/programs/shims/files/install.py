@@ -38,16 +38,16 @@ _Shim = tuple[Any, str, Callable[..., Any]]
 _OPEN_ALIASES = {"bz2": "_builtin_open", "tarfile": "bltn_open"}
 
 
-def lead_files() -> None:
+def install_file_shims() -> None:
     """Install the shims permanently. A function that is mocked now waits for the next call."""
-    waiting = _waiting()
-    if not waiting:
+    pending = _pending()
+    if not pending:
         return
-    for shim in list(waiting):
+    for shim in list(pending):
         owner, name, instead = shim
         real = inspect.unwrap(getattr(owner, name), stop=_is_mock)
         if inspect.isbuiltin(real) or getattr(real, "__module__", "") == "tempfile":
-            waiting.remove(shim)
+            pending.remove(shim)
             install_shim(owner, name, instead)
     for module, name in _OPEN_ALIASES.items():
         if module in sys.modules:
@@ -70,12 +70,12 @@ def _closer() -> Any:
 
 
 @cache
-def _waiting() -> list[_Shim]:
+def _pending() -> list[_Shim]:
     """Return the list of the shims that are not installed yet."""
     register_rules(
         {
             # `VirtualDisk.descriptors` has their state.
-            "happysim.programs.shims.files.virtual_disk.VirtualDisk": lambda folder: None,
+            "happysim.programs.shims.files.virtual_disk.VirtualDisk": lambda disk: None,
             "happysim.programs.shims.files.inodes.OpenFile": lambda file: (
                 file.node or file.path,
                 file.flags,
@@ -94,7 +94,9 @@ def _waiting() -> list[_Shim]:
     if importlib.util.find_spec("fcntl"):
         fcntl = importlib.import_module("fcntl")
         calls += [(fcntl, name, each, ()) for name, each in FCNTL_CALLS.items()]
-    calls = [(owner, name, _classified(name, each), paths) for owner, name, each, paths in calls]
+    calls = [
+        (owner, name, _with_fidelity_note(name, each), paths) for owner, name, each, paths in calls
+    ]
     forget_file = file_objects.forgetting(
         lambda closer: vars(closer).update(close_called=True, cleanup_called=True)
     )
@@ -116,11 +118,11 @@ def _waiting() -> list[_Shim]:
     return [each for each in shims if hasattr(*each[:2])]
 
 
-def _classified(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
+def _with_fidelity_note(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
     """Return `emulate`, which adds a note unless the call `name` is known to be exact."""
 
-    def noting(disk: VirtualDisk, *args: Any, **how: Any) -> Any:
-        found = emulate(disk, *args, **how)
+    def noting(disk: VirtualDisk, *args: Any, **kwargs: Any) -> Any:
+        found = emulate(disk, *args, **kwargs)
         disk.loop.note(CALL.note(name))
         return found
 
@@ -130,35 +132,37 @@ def _classified(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
 def _call(
     emulate: Callable[..., Any],
     paths: tuple[str, ...],
-    around: ProgramSandbox,
+    sandbox: ProgramSandbox,
     real: Any,
     /,
     *args: Any,
-    **how: Any,
+    **kwargs: Any,
 ) -> Any:
     """Call `emulate` on the disk of the run. `paths` are the parameters that an error names."""
     try:
-        return sandboxed(None, lambda: emulate(disk_of(around), *args, **how))
+        return sandboxed(None, lambda: emulate(disk_of(sandbox), *args, **kwargs))
     except IsReal:
         error: Exception | None = None
     except (OSError, NotEmulated) as raised:
         # A copy, because its traceback would make a cycle that delays the callers' finalizers.
         error = copy.copy(raised)
     if isinstance(error, NotEmulated):
-        around.loop.reject(*error.args)
+        sandbox.loop.reject(*error.args)
     if isinstance(error, OSError):
-        given = [*args, *(how[each] for each in paths[len(args) :] if each in how)][: len(paths)]
+        given = [*args, *(kwargs[each] for each in paths[len(args) :] if each in kwargs)][
+            : len(paths)
+        ]
         names = [each if each is None or type(each) is int else os.fspath(each) for each in given]
         raise OSError(error.errno, error.strerror, *names[:1], *(names[1:] and (None, names[1])))
-    if cwd := around.folder and around.folder.cwd:
+    if cwd := sandbox.disk and sandbox.disk.cwd:
         args = (*(_inside(cwd, each) for each in args[: len(paths)]), *args[len(paths) :])
-    return real(*args, **how)
+    return real(*args, **kwargs)
 
 
-def _open_dbm(around: ProgramSandbox, real: Any, *args: Any, **how: Any) -> Any:
-    if "files" not in around.loop.config.allows and not is_aside():
-        around.loop.reject("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
-    return real(*args, **how)
+def _open_dbm(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
+    if "files" not in sandbox.loop.config.allows and not is_aside():
+        sandbox.loop.reject("opens a real file with a dbm library in C", "use dbm.dumb or sqlite3")
+    return real(*args, **kwargs)
 
 
 def _inside(folder: str, path: Any) -> Any:
@@ -166,26 +170,26 @@ def _inside(folder: str, path: Any) -> Any:
     return os.path.join(folder, os.fsdecode(path)) if is_path else path  # noqa: PTH118
 
 
-def _check_open(around: Sandbox, args: tuple[Any, ...]) -> None:
+def _check_open(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
     """Reject a read that bypasses the shims, if it would not find what the program wrote."""
-    if not isinstance(around, ProgramSandbox) or around.folder is None or is_aside():
+    if not isinstance(sandbox, ProgramSandbox) or sandbox.disk is None or is_aside():
         return
-    if sandboxed(None, _differs, around.folder, args[0]):
-        around.loop.reject(
+    if sandboxed(None, _differs, sandbox.disk, args[0]):
+        sandbox.loop.reject(
             "opens a virtual file with io.FileIO() or in an extension module", "use open()"
         )
 
 
-def _differs(folder: VirtualDisk, file: Any) -> bool:
+def _differs(disk: VirtualDisk, file: Any) -> bool:
     if isinstance(file, int):
         return file in DESCRIPTORS
     try:
-        path = folder.resolve(file)
+        path = disk.resolve(file)
     except (IsReal, OSError):
         return False
-    if not folder.overlay.owns(path):
+    if not disk.overlay.owns(path):
         return False
-    return _content(path) != _content(folder.overlay.locate(path))
+    return _content(path) != _content(disk.overlay.locate(path))
 
 
 def _content(real: str) -> bytes | None:
@@ -193,6 +197,6 @@ def _content(real: str) -> bytes | None:
     return read_file(real) if status is not None and stat.S_ISREG(status.st_mode) else None
 
 
-def _check_mmap(around: Sandbox, args: tuple[Any, ...]) -> None:
-    if isinstance(around, ProgramSandbox) and args[0] in DESCRIPTORS:
-        around.loop.reject("maps a file into memory", "read and write the file instead")
+def _check_mmap(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
+    if isinstance(sandbox, ProgramSandbox) and args[0] in DESCRIPTORS:
+        sandbox.loop.reject("maps a file into memory", "read and write the file instead")

@@ -24,7 +24,7 @@ _CHANGES = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 _Fd = int | None
 
 
-def _slash(path: Any) -> str:
+def _trailing_slash(path: Any) -> str:
     """Return the end of `path` if that asks for a folder."""
     text = os.fsdecode(path)
     return "/." if text.endswith("/.") else "/" * text.endswith("/")
@@ -35,7 +35,7 @@ def _entry(path: Any) -> Any:
     return os.fsdecode(path).rstrip("/") or path
 
 
-def _spelt(like: Any, text: str) -> Any:
+def _same_type_as(like: Any, text: str) -> Any:
     return (
         os.fsencode(text) if not isinstance(like, int) and type(os.fspath(like)) is bytes else text
     )
@@ -50,7 +50,7 @@ def _existing(
             raise failure(errno.ENOENT)
         return found
     found = disk.reach(path, dir_fd, follows, changes)
-    system.lstat(disk.overlay.locate(found) + _slash(path))
+    system.lstat(disk.overlay.locate(found) + _trailing_slash(path))
     return found
 
 
@@ -77,11 +77,11 @@ def _open(
         return disk.add(OpenFile(system.open(path, flags), flags, os.devnull, None))
     is_exclusive = flags & os.O_CREAT and flags & os.O_EXCL
     follows = not is_exclusive and not flags & os.O_NOFOLLOW
-    if flags & os.O_CREAT and _slash(path) == "/":
+    if flags & os.O_CREAT and _trailing_slash(path) == "/":
         disk.resolve(_entry(path), dir_fd, False)
         raise failure(errno.EISDIR)
     found = disk.reach(path, dir_fd, follows, bool(flags & _CHANGES))
-    status, slash = disk.overlay.status(found), _slash(path)
+    status, slash = disk.overlay.status(found), _trailing_slash(path)
     if status is None:
         if not flags & os.O_CREAT or slash:
             raise failure(errno.ENOENT)
@@ -106,7 +106,7 @@ def _open(
 def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: bool = True) -> Any:
     if isinstance(path, int):
         file = disk.file(path)
-        return disk.shown(system.fstat(file.real), file.node)
+        return disk.virtual_stat(system.fstat(file.real), file.node)
     return disk.status(_existing(disk, path, dir_fd, follow_symlinks))
 
 
@@ -114,23 +114,23 @@ def _lstat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> Any:
     return _stat(disk, os.fspath(path), dir_fd=dir_fd, follow_symlinks=False)
 
 
-def _access(disk: VirtualDisk, path: Any, mode: int, *, dir_fd: _Fd = None, **how: Any) -> Any:
+def _access(disk: VirtualDisk, path: Any, mode: int, *, dir_fd: _Fd = None, **kwargs: Any) -> Any:
     try:
-        found = _existing(disk, path, dir_fd, how.get("follow_symlinks", True))
+        found = _existing(disk, path, dir_fd, kwargs.get("follow_symlinks", True))
     except OSError:
         return False
     real = found if found in disk.overlay.merged else disk.overlay.locate(found)
-    return system.access(real, mode, **how)
+    return system.access(real, mode, **kwargs)
 
 
 def _readlink(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> Any:
     found = _existing(disk, path, dir_fd, False)
-    return _spelt(path, system.readlink(disk.overlay.locate(found)))
+    return _same_type_as(path, system.readlink(disk.overlay.locate(found)))
 
 
 def _listdir(disk: VirtualDisk, path: Any = None) -> list[Any]:
     path = "." if path is None else path
-    return [_spelt(path, each) for each in disk.names(_existing(disk, path, None, True))]
+    return [_same_type_as(path, each) for each in disk.names(_existing(disk, path, None, True))]
 
 
 def _scandir(disk: VirtualDisk, path: Any = None) -> Entries:
@@ -140,9 +140,9 @@ def _scandir(disk: VirtualDisk, path: Any = None) -> Entries:
     for name in disk.names(found):
         inside = f"{found.rstrip('/')}/{name}"
         if (status := disk.overlay.status(inside)) is not None:
-            spelt = _spelt(path, name)
-            whole = spelt if isinstance(path, int) else os.path.join(path, spelt)
-            entries.append(Entry(spelt, whole, inside, stat.S_IFMT(status.st_mode)))
+            typed = _same_type_as(path, name)
+            whole = typed if isinstance(path, int) else os.path.join(path, typed)
+            entries.append(Entry(typed, whole, inside, stat.S_IFMT(status.st_mode)))
     return Entries(entries)
 
 
@@ -170,14 +170,14 @@ def _unlink(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> None:
     system.unlink(disk.writable(found, is_entry=True))
 
 
-def _both(
-    disk: VirtualDisk, src: Any, dst: Any, how: dict[str, Any], follows: bool
+def _resolve_pair(
+    disk: VirtualDisk, src: Any, dst: Any, kwargs: dict[str, Any], follows: bool
 ) -> tuple[str, str]:
     """Resolve the two paths of `rename` or `link`."""
     found: list[str] = []
     for resolve in (
-        partial(disk.reach, src, how.get("src_dir_fd"), follows, True),
-        partial(disk.resolve, dst, how.get("dst_dir_fd"), False),
+        partial(disk.reach, src, kwargs.get("src_dir_fd"), follows, True),
+        partial(disk.resolve, dst, kwargs.get("dst_dir_fd"), False),
     ):
         try:
             found.append(resolve())
@@ -185,36 +185,36 @@ def _both(
             found.append("")
     if not all(found):
         raise failure(errno.EXDEV) if any(found) else IsReal
-    system.lstat(disk.overlay.locate(found[0]) + _slash(src))
+    system.lstat(disk.overlay.locate(found[0]) + _trailing_slash(src))
     return found[0], found[1]
 
 
-def _rename(disk: VirtualDisk, src: Any, dst: Any, **how: Any) -> None:
+def _rename(disk: VirtualDisk, src: Any, dst: Any, **kwargs: Any) -> None:
     if any(os.path.basename(_entry(each)) in (".", "..") for each in (src, dst)):
-        disk.resolve(src, how.get("src_dir_fd"), False)
-        disk.resolve(dst, how.get("dst_dir_fd"), False)
+        disk.resolve(src, kwargs.get("src_dir_fd"), False)
+        disk.resolve(dst, kwargs.get("dst_dir_fd"), False)
         raise failure(errno.EBUSY)
-    old, new = _both(disk, _entry(src), _entry(dst), how, False)
-    real = disk.writable(old, is_entry=True) + _slash(src)
-    system.rename(real, disk.writable(new, is_entry=True) + _slash(dst))
+    old, new = _resolve_pair(disk, _entry(src), _entry(dst), kwargs, False)
+    real = disk.writable(old, is_entry=True) + _trailing_slash(src)
+    system.rename(real, disk.writable(new, is_entry=True) + _trailing_slash(dst))
 
 
-def _link(disk: VirtualDisk, src: Any, dst: Any, **how: Any) -> None:
+def _link(disk: VirtualDisk, src: Any, dst: Any, **kwargs: Any) -> None:
     # Without a `dir_fd`, Python before 3.13 calls link(2), which on Linux follows no link.
-    has_fd = how.get("src_dir_fd") is not None or how.get("dst_dir_fd") is not None
-    follows = how.get("follow_symlinks", has_fd)
+    has_fd = kwargs.get("src_dir_fd") is not None or kwargs.get("dst_dir_fd") is not None
+    follows = kwargs.get("follow_symlinks", has_fd)
     with suppress(IsReal):  # An error of `src` goes before one of `dst`.
-        system.lstat(disk.overlay.locate(disk.resolve(src, how.get("src_dir_fd"), follows)))
-    old, new = _both(disk, src, dst, how, follows)
+        system.lstat(disk.overlay.locate(disk.resolve(src, kwargs.get("src_dir_fd"), follows)))
+    old, new = _resolve_pair(disk, src, dst, kwargs, follows)
     real = _vacant(disk, new)
-    system.link(disk.writable(old), real + _slash(dst), follow_symlinks=False)
+    system.link(disk.writable(old), real + _trailing_slash(dst), follow_symlinks=False)
 
 
 def _symlink(
     disk: VirtualDisk, src: Any, dst: Any, target_is_directory: bool = False, *, dir_fd: _Fd = None
 ) -> None:
     found = disk.reach(_entry(dst), dir_fd, False, True)
-    system.symlink(src, _vacant(disk, found) + _slash(dst))
+    system.symlink(src, _vacant(disk, found) + _trailing_slash(dst))
     disk.created(found)
 
 
@@ -259,12 +259,12 @@ def _chown(
     system.chown(real, uid, gid, follow_symlinks=isinstance(real, int))
 
 
-def _utime(disk: VirtualDisk, path: Any, times: Any = None, **how: Any) -> None:
-    dir_fd, follows = how.pop("dir_fd", None), how.pop("follow_symlinks", True)
+def _utime(disk: VirtualDisk, path: Any, times: Any = None, **kwargs: Any) -> None:
+    dir_fd, follows = kwargs.pop("dir_fd", None), kwargs.pop("follow_symlinks", True)
     real, node = _changed(disk, path, dir_fd, follows)
-    system.utime(real, times, **how, follow_symlinks=isinstance(real, int))
+    system.utime(real, times, **kwargs, follow_symlinks=isinstance(real, int))
     now_ns = disk.now_ns()
-    given = how.get("ns") or [round(each * 1e9) for each in times or ()] or (now_ns, now_ns)
+    given = kwargs.get("ns") or [round(each * 1e9) for each in times or ()] or (now_ns, now_ns)
     node.times = given[0], given[1], now_ns
     disk.changed()
 
@@ -295,8 +295,8 @@ def _listxattr(disk: VirtualDisk, path: Any = None, *, follow_symlinks: bool = T
 
 
 def _rejected(name: str) -> Callable[..., None]:
-    def reject(disk: VirtualDisk, path: Any, *args: Any, **how: Any) -> None:
-        _ = disk.file(path) if isinstance(path, int) else disk.resolve(path, how.get("dir_fd"))
+    def reject(disk: VirtualDisk, path: Any, *args: Any, **kwargs: Any) -> None:
+        _ = disk.file(path) if isinstance(path, int) else disk.resolve(path, kwargs.get("dir_fd"))
         raise NotEmulated(f"calls os.{name}(), which its virtual disk lacks", "mock that call")
 
     return reject

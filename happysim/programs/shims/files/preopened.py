@@ -21,7 +21,7 @@ FILE_TYPES = tuple(LIKE_REAL)
 _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
 
 
-class Originals:
+class Preopened:
     """The real files and databases among `objects`. Raises `ProgramError`.
 
     `ids` are theirs, and those of their bound methods. `name` is the program's.
@@ -30,7 +30,7 @@ class Originals:
     def __init__(self, objects: Iterable[Any], name: str) -> None:
         objects = list(objects)
         databases = [each for each in objects if issubclass(type(each), _OF_SQLITE)]
-        self._databases = sqlite_preopened.Originals(databases, name)
+        self._databases = sqlite_preopened.Preopened(databases, name)
         files = {id(each): _File.of(each) for each in objects if type(each) in LIKE_REAL}
         self._files = {key: each for key, each in files.items() if each is not None}
         self.ids = {*map(id, databases), *self._files}
@@ -97,7 +97,7 @@ class _File:
 
     def open(self, made: Any) -> None:
         """Turn the copy `made` into an open file, inside its run."""
-        real, around = self.real, vars(here)["sandbox"]
+        real, sandbox = self.real, vars(here)["sandbox"]
         buffering = -1 if type(getattr(real, "buffer", real)) is not io.FileIO else 0
         file: Any = open(self._descriptor(), self.raw.mode, buffering)  # noqa: PTH123, SIM115
         getattr(file, "raw", file).name = self.path or file.fileno()
@@ -109,8 +109,8 @@ class _File:
         object.__dict__["__class__"].__set__(made, type(file))
         vars(made).clear()
         vars(made).update(vars(file))
-        around.folder.files.discard(file)
-        around.folder.files.add(made)
+        sandbox.disk.files.discard(file)
+        sandbox.disk.files.add(made)
 
 
 def _unopened(like_real: type) -> type:

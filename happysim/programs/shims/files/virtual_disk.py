@@ -66,12 +66,12 @@ class IsReal(Exception):
     """The call is not about the virtual disk. It goes to the system, if the sandbox permits."""
 
 
-def disk_of(around: Any) -> VirtualDisk:
-    """Return the disk of the run with the sandbox `around`. It is created on first use."""
-    if around.folder is None:
-        around.folder = VirtualDisk(around.loop, ())
-    folder: VirtualDisk = around.folder
-    return folder
+def disk_of(sandbox: Any) -> VirtualDisk:
+    """Return the disk of the run with the sandbox `sandbox`. It is created on first use."""
+    if sandbox.disk is None:
+        sandbox.disk = VirtualDisk(sandbox.loop, ())
+    disk: VirtualDisk = sandbox.disk
+    return disk
 
 
 class VirtualDisk:
@@ -278,7 +278,7 @@ class VirtualDisk:
         """Record that a mode, an owner or a time changes."""
         self._scanned = None
 
-    def shown(self, status: os.stat_result, node: Node | None) -> os.stat_result:
+    def virtual_stat(self, status: os.stat_result, node: Node | None) -> os.stat_result:
         """Return the real `status` of `node`, or of a real file, as the program sees it."""
         for field in rows.LAYOUT.names:
             if field in self.loop.words and (field != "st_nlink" or stat.S_ISDIR(status.st_mode)):
@@ -288,7 +288,9 @@ class VirtualDisk:
     def status(self, path: str) -> os.stat_result:
         """Emulate `os.lstat` of a resolved path."""
         status = system.lstat(self.overlay.locate(path))
-        return self.shown(status, self._node(path, status) if self.overlay.has_copy(path) else None)
+        return self.virtual_stat(
+            status, self._node(path, status) if self.overlay.has_copy(path) else None
+        )
 
     def content(self, path: str, node: Node) -> tuple[bytes, str]:
         """Return the content of a copied file and its hash. A database shows its last commit."""
@@ -380,11 +382,21 @@ class VirtualDisk:
         for path, status, node in self._entries():
             if path in overlay.merged and node.first == (node.times, node.mode):
                 continue
-            data, told = self.content(path, node) if stat.S_ISREG(status.st_mode) else (None, "")
+            data, content_hash = (
+                self.content(path, node) if stat.S_ISREG(status.st_mode) else (None, "")
+            )
             link = system.readlink(overlay.root + path) if stat.S_ISLNK(status.st_mode) else ""
             owner = status.st_uid, status.st_gid
             rest.append(
-                (path, told, link, node.mode or status.st_mode, node.number, node.times, owner)
+                (
+                    path,
+                    content_hash,
+                    link,
+                    node.mode or status.st_mode,
+                    node.number,
+                    node.times,
+                    owner,
+                )
             )
             if self._is_declared(path):
                 name = os.path.basename(self.loop.config.folder) + path[len(self.declared) :]
@@ -394,7 +406,7 @@ class VirtualDisk:
         self._scanned = tuple(sorted(disk)), rest + sorted(deleted)
         return self._scanned
 
-    def disk(self) -> Disk:
+    def image(self) -> Disk:
         """Return the files of the declared folder."""
         return self._scan()[0]
 

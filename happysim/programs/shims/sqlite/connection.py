@@ -18,11 +18,11 @@ from happysim.programs.shims.sqlite.databases import Database, FileDatabase, loc
 from happysim.programs.shims.sqlite.session import (
     PRAGMA,
     Session,
-    noted,
     reject,
     threads_here,
+    track,
 )
-from happysim.programs.shims.sqlite.sql_functions import lead_functions
+from happysim.programs.shims.sqlite.sql_functions import install_sql_functions
 from happysim.sandbox.intercept import here, sandboxed
 
 _REAL = sqlite3.Connection
@@ -43,17 +43,17 @@ _CALLBACKS = {
 }
 
 
-def connect(around: Any, real: Any, database: Any, *args: Any, **how: Any) -> Any:
+def connect(sandbox: Any, real: Any, database: Any, *args: Any, **kwargs: Any) -> Any:
     """Emulate `sqlite3.connect`."""
     if database == ":memory:" and is_aside():  # What a module makes outlives the run.
-        return real(database, *args, **how)
-    factory = (dict(zip(_OPTIONS, args, strict=False)) | how).get("factory", _REAL)
+        return real(database, *args, **kwargs)
+    factory = (dict(zip(_OPTIONS, args, strict=False)) | kwargs).get("factory", _REAL)
     try:
-        made = shimmed(factory, Connection)(database, *args, **how)
+        made = shimmed(factory, Connection)(database, *args, **kwargs)
     except IsReal:
-        return real(database, *args, **how)
+        return real(database, *args, **kwargs)
     if not isinstance(made, Connection):
-        around.loop.reject(
+        sandbox.loop.reject(
             "gives sqlite3.connect() a factory that is not a class",
             "pass a subclass of sqlite3.Connection",
         )
@@ -72,12 +72,12 @@ def shimmed(factory: Any, shim: type) -> Any:
 
 
 def _located(name: str, is_uri: bool) -> tuple[Database, str]:
-    around: Any = here.sandbox
+    sandbox: Any = here.sandbox
     try:
-        return sandboxed(None, lambda: locate(disk_of(around), name, is_uri))
+        return sandboxed(None, lambda: locate(disk_of(sandbox), name, is_uri))
     except NotEmulated as error:
         what = error.args
-    return around.loop.reject(*what)  # type: ignore[no-any-return]
+    return sandbox.loop.reject(*what)  # type: ignore[no-any-return]
 
 
 class Connection(sqlite3.Connection):
@@ -86,11 +86,11 @@ class Connection(sqlite3.Connection):
     # For a copy of a connection from before the run: what opens it when it is first used.
     _opener: Any = None
 
-    def __init__(self, database: Any, *args: Any, **how: Any) -> None:
-        how |= zip(_OPTIONS, args, strict=False)
-        how.pop("factory", None)
-        timeout, checks = how.pop("timeout", 5.0), how.pop("check_same_thread", True)
-        self._session = Session(Database(), timeout, how)
+    def __init__(self, database: Any, *args: Any, **kwargs: Any) -> None:
+        kwargs |= zip(_OPTIONS, args, strict=False)
+        kwargs.pop("factory", None)
+        timeout, checks = kwargs.pop("timeout", 5.0), kwargs.pop("check_same_thread", True)
+        self._session = Session(Database(), timeout, kwargs)
         threads = threads_here()
         if threads is None:
             self._connect(Database(), ":memory:")
@@ -107,12 +107,12 @@ class Connection(sqlite3.Connection):
             vars(self).update(kept)  # A second `__init__` clears them.
         sandboxed(None, database.opened)
         self._session.databases = [database]
-        lead_functions(super())  # type: ignore[arg-type]
+        install_sql_functions(super())  # type: ignore[arg-type]
 
     def _join(self, name: str) -> None:
         """Open the database that the running program calls `name`."""
         self._connect(*_located(name, self._session.options.get("uri", False)))
-        disk_of(here.sandbox).connections[noted(self)] = self.happysim_database.descriptors
+        disk_of(here.sandbox).connections[track(self)] = self.happysim_database.descriptors
 
     def _open(self) -> None:
         if self._opener is not None and not self._session.is_closed:
@@ -227,12 +227,14 @@ class Connection(sqlite3.Connection):
     def executescript(self, *args: Any) -> Any:
         return Connection.cursor(self).executescript(*args)
 
-    def backup(self, target: Any, **how: Any) -> None:
+    def backup(self, target: Any, **kwargs: Any) -> None:
         if not isinstance(target, Connection):
             reject("backs up into a connection of its own class", "use sqlite3.connect()")
         self._open()
         target._open()
-        copy = partial(super().backup, target, **how | {"progress": _progress(how.get("progress"))})
+        copy = partial(
+            super().backup, target, **kwargs | {"progress": _progress(kwargs.get("progress"))}
+        )
         target._session.may_have_committed(self._session.run(self, "backup", (), copy))
 
     def serialize(self, *, name: str = "main") -> bytes:
@@ -246,7 +248,7 @@ class Connection(sqlite3.Connection):
         if name == "main":
             self._session.databases[0] = Database()
 
-    def blobopen(self, *args: Any, **how: Any) -> Any:
+    def blobopen(self, *args: Any, **kwargs: Any) -> Any:
         reject("opens a SQLite blob as a file", "read and write it with SQL statements")
 
     def close(self) -> None:
@@ -296,11 +298,11 @@ def _progress(given: Any) -> Callable[[int, int, int], None]:
 
 
 def _registering(name: str, naming: int) -> Callable[..., Any]:
-    def register(self: Connection, *args: Any, **how: Any) -> Any:
+    def register(self: Connection, *args: Any, **kwargs: Any) -> Any:
         self._session.check_thread()
-        found = getattr(_REAL, name)(self, *args, **how)
-        key = (*args, *how.values())[:naming]
-        self._session.callbacks[name, *key] = args, how
+        found = getattr(_REAL, name)(self, *args, **kwargs)
+        key = (*args, *kwargs.values())[:naming]
+        self._session.callbacks[name, *key] = args, kwargs
         return found
 
     return register

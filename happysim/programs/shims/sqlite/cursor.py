@@ -14,9 +14,9 @@ from happysim.programs.shims.sqlite.session import (
     has_rows_left,
     is_busy,
     is_write,
-    noted,
     reject,
     threads_here,
+    track,
 )
 
 
@@ -42,7 +42,7 @@ class Cursor(sqlite3.Cursor):
     def __init__(self, connection: Any) -> None:
         super().__init__(connection)
         self._session: Session = connection._session
-        self._session.cursors.add(noted(self))
+        self._session.cursors.add(track(self))
         self._maker = getattr(threads_here(), "number", None)
 
     @property

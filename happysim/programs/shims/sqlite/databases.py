@@ -75,41 +75,41 @@ class FileDatabase(Database):
 
     descriptors = len(BESIDE)
 
-    def __init__(self, folder: VirtualDisk, place: str) -> None:
+    def __init__(self, disk: VirtualDisk, place: str) -> None:
         super().__init__(place)
-        self._folder, self.is_stale = folder, False
-        self.name = place.removeprefix(folder.declared)
+        self._disk, self.is_stale = disk, False
+        self.name = place.removeprefix(disk.declared)
 
     def opened(self) -> None:
-        self._node = self._folder.node_at(self.place)
+        self._node = self._disk.node_at(self.place)
         self._node.is_database = True
         self.changed("")
 
     def changed(self, inputs: str) -> None:
         self._version, self._node.cached = inputs, None
-        self._folder.changed()
+        self._disk.changed()
 
     def version(self, read: Callable[[], bytes]) -> str:
-        folder, node = self._folder, self._node
+        disk, node = self._disk, self._node
         if node.cached is None and not (
-            folder.overlay.status(self.place) and folder.node_at(self.place) is node
+            disk.overlay.status(self.place) and disk.node_at(self.place) is node
         ):
             return self._version  # Its file was deleted or moved, so only its history is known.
-        return folder.content(self.place, node)[1]
+        return disk.content(self.place, node)[1]
 
 
-def locate(folder: VirtualDisk, name: str, is_uri: bool) -> tuple[Database, str]:
+def locate(disk: VirtualDisk, name: str, is_uri: bool) -> tuple[Database, str]:
     """Return the database that a program calls `name`, and the name to give to SQLite.
 
     Raises `IsReal` if the program may use the real file.
     """
     if not (name.startswith("file:") and (is_uri or _takes_uris())):
-        return (Database(), name) if name in ("", ":memory:") else _on_disk(folder, name, False)
+        return (Database(), name) if name in ("", ":memory:") else _on_disk(disk, name, False)
     parts = urlsplit(name)
     path, options = unquote(parts.path), dict(parse_qsl(parts.query))
     is_memdb = options.get("vfs") == "memdb"
     if path not in ("", ":memory:") and options.get("mode") != "memory" and not is_memdb:
-        database, real = _on_disk(folder, path, options.get("mode") == "ro")
+        database, real = _on_disk(disk, path, options.get("mode") == "ro")
         return database, f"file:{quote(real)}?{parts.query}"
     if not (path.startswith("/") if is_memdb else path and options.get("cache") == "shared"):
         return Database(), name
@@ -121,27 +121,27 @@ def locate(folder: VirtualDisk, name: str, is_uri: bool) -> tuple[Database, str]
                 "fill it inside the program, or use a file",
             )
     place = f"memory:{path}"
-    shared = (each.happysim_database for each in folder.connections if each.is_open_at({place}))
+    shared = (each.happysim_database for each in disk.connections if each.is_open_at({place}))
     mode = "" if is_memdb else "&mode=memory"
-    real = f"file:/{id(folder)}{quote(path)}?{parts.query}{mode}"
+    real = f"file:/{id(disk)}{quote(path)}?{parts.query}{mode}"
     return next(shared, SharedDatabase(place, real)), real
 
 
-def _on_disk(folder: VirtualDisk, name: str, only_reads: bool) -> tuple[Database, str]:
-    overlay = folder.overlay
+def _on_disk(disk: VirtualDisk, name: str, only_reads: bool) -> tuple[Database, str]:
+    overlay = disk.overlay
     try:
-        path = folder.resolve(name)
+        path = disk.resolve(name)
         if overlay.status(path) is None:
-            real = folder.writable(path, is_entry=True)
+            real = disk.writable(path, is_entry=True)
         else:
-            real = overlay.own(path) if only_reads else folder.writable(path)
+            real = overlay.own(path) if only_reads else disk.writable(path)
     except OSError:
         return Database(), _NOWHERE
     # SQLite rebuilds the index of the log.
     overlay.claim(f"{path}-shm")
     for suffix in BESIDE:
         overlay.own(path + suffix)
-    return FileDatabase(folder, path), real
+    return FileDatabase(disk, path), real
 
 
 @cache

@@ -37,7 +37,7 @@ _READS = (
 )
 
 
-class Originals:
+class Preopened:
     """The connections and cursors that the program `name` can reach. Raises `ProgramError`."""
 
     def __init__(self, found: Iterable[Any], name: str) -> None:
@@ -196,8 +196,8 @@ class _Original:
         if was_open or self.real.in_transaction:
             _rows(made, "begin")
         self._forward(made)
-        for (name, *_), (args, how) in session.callbacks.items():
-            getattr(sqlite3.Connection, name)(made, *args, **how)
+        for (name, *_), (args, kwargs) in session.callbacks.items():
+            getattr(sqlite3.Connection, name)(made, *args, **kwargs)
 
     def _forward(self, made: Any) -> None:
         plain: Any = super(Connection, made)

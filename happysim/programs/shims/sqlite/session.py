@@ -66,12 +66,12 @@ def threads_here() -> Any:
     return getattr(getattr(here.sandbox, "loop", None), "threads", None)
 
 
-def noted(made: Any) -> Any:
+def track(made: Any) -> Any:
     """Register a connection or cursor with the running program: garbage may hold a lock."""
-    around: Any = here.sandbox
-    if hasattr(around, "of_sqlite"):
-        around.of_sqlite = around.of_sqlite or weakref.WeakSet()
-        around.of_sqlite.add(made)
+    sandbox: Any = here.sandbox
+    if hasattr(sandbox, "of_sqlite"):
+        sandbox.of_sqlite = sandbox.of_sqlite or weakref.WeakSet()
+        sandbox.of_sqlite.add(made)
     return made
 
 
@@ -143,7 +143,7 @@ class Session:
         finally:
             self.user = outer
 
-    def _unseen(self, connection: Any, function: Callable[[], Any]) -> Any:
+    def _without_hooks(self, connection: Any, function: Callable[[], Any]) -> Any:
         """Call `function`, which runs statements of our own, without the program's hooks."""
         hooks = [name for name in _HOOKS if (name,) in self.callbacks]
         for name in hooks:
@@ -152,13 +152,15 @@ class Session:
             return function()
         finally:
             for name in hooks:
-                args, how = self.callbacks[name,]
-                getattr(_REAL, name)(connection, *args, **how)
+                args, kwargs = self.callbacks[name,]
+                getattr(_REAL, name)(connection, *args, **kwargs)
 
     def ask(self, connection: Any, sql: str) -> Any:
         """Return the rows of a statement of our own."""
         sql += " -- happysim"  # The program must not find it in the cache of statements.
-        return self._unseen(connection, lambda: sqlite3.Cursor(connection).execute(sql).fetchall())
+        return self._without_hooks(
+            connection, lambda: sqlite3.Cursor(connection).execute(sql).fetchall()
+        )
 
     def may_lock(self, connection: Any) -> bool:
         """Return whether `connection` may hold a lock."""
@@ -175,7 +177,7 @@ class Session:
         if connection.total_changes != self.counters[2]:  # by a cursor that bypasses the shim
             self.count_changes(connection)
             self.may_have_committed(self.history)
-        read = partial(self._unseen, connection, partial(image, connection))
+        read = partial(self._without_hooks, connection, partial(image, connection))
         return self.history, self.counters, [each.version(read) for each in self.databases]
 
     # -- statements ------------------------------------------------------------------------------
@@ -190,13 +192,13 @@ class Session:
         word = first_word(sql)
         with self.mutex():
             try:
-                return self._recorded(connection, word, sql, parameters, attempt)
+                return self._run_recorded(connection, word, sql, parameters, attempt)
             except sqlite3.OperationalError as error:
                 if threads is None or self.timeout <= 0 or not is_busy(error):
                     raise
-            return self._contended(connection, word, sql, parameters, attempt)
+            return self._run_contended(connection, word, sql, parameters, attempt)
 
-    def _recorded(
+    def _run_recorded(
         self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
     ) -> str:
         inputs = _hashed(self.view(connection), sql, _text_of(parameters))
@@ -233,33 +235,33 @@ class Session:
         for each in self.databases:
             each.changed(inputs)
 
-    def _contended(
+    def _run_contended(
         self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
     ) -> str:
         """Run a statement that was locked out. SQLite does not wait if that could deadlock."""
-        again = partial(self._recorded, connection, word, sql, parameters, attempt)
+        again = partial(self._run_recorded, connection, word, sql, parameters, attempt)
         is_exclusive = is_write(word, sql) or (word == "begin" and "exclusive" in sql.lower())
         if is_exclusive and not connection.in_transaction:
-            return self._exclusively(connection, again)
+            return self._run_exclusively(connection, again)
         if word not in _COMMITS and self._holds_lock(connection):
             return again()
-        return self._patiently(connection, again)
+        return self._retry_while_busy(connection, again)
 
-    def _exclusively(self, connection: Any, statement: Callable[[], str]) -> str:
+    def _run_exclusively(self, connection: Any, statement: Callable[[], str]) -> str:
         """Run a statement that waits first for writers and then, keeping its lock, for readers.
 
         SQLite gives that lock up with the error, so a write that changes nothing waits for it.
         """
 
         def control(sql: str) -> str:
-            return self._recorded(connection, sql, sql, (), partial(self.ask, connection, sql))
+            return self._run_recorded(connection, sql, sql, (), partial(self.ask, connection, sql))
 
         begin = partial(control, "begin immediate")
-        _ = begin() if self._holds_lock(connection) else self._patiently(connection, begin)
+        _ = begin() if self._holds_lock(connection) else self._retry_while_busy(connection, begin)
         try:
             ((version,),) = self.ask(connection, "pragma user_version")
             self.ask(connection, f"pragma user_version = {int(version)}")
-            self._patiently(connection, partial(control, "commit"))
+            self._retry_while_busy(connection, partial(control, "commit"))
         except sqlite3.OperationalError:
             has_timed_out = True
         else:
@@ -267,7 +269,7 @@ class Session:
         if connection.in_transaction:
             control("rollback")
         # An attached database may still be locked.
-        return statement() if has_timed_out else self._patiently(connection, statement)
+        return statement() if has_timed_out else self._retry_while_busy(connection, statement)
 
     def _holds_lock(self, connection: Any) -> bool:
         """Ask SQLite, which rejects a checkpoint exactly if the connection has read or written."""
@@ -277,7 +279,7 @@ class Session:
             return not is_busy(error)
         return False
 
-    def _patiently(self, connection: Any, attempt: Callable[[], str]) -> str:
+    def _retry_while_busy(self, connection: Any, attempt: Callable[[], str]) -> str:
         """Call `attempt` again whenever a connection that may be in its way has let go."""
         has_timed_out = False
         while True:
@@ -286,20 +288,20 @@ class Session:
             except sqlite3.OperationalError as error:
                 if has_timed_out or not is_busy(error):
                     raise
-            is_free = partial(_has_let_go, self._holders(connection))
+            is_free = partial(_has_released, self._holders(connection))
             has_timed_out = not threads_here().wait(is_free, self.timeout)
 
     def _holders(self, connection: Any) -> list[Any]:
         places = {each.place for each in self.databases}
-        around: Any = here.sandbox
+        sandbox: Any = here.sandbox
         return [
             (weakref.ref(each), each.in_transaction)
-            for each in around.folder.connections
+            for each in sandbox.disk.connections
             if each is not connection and each.may_lock and each.is_open_at(places)
         ]
 
 
-def _has_let_go(holders: list[Any]) -> bool:
+def _has_released(holders: list[Any]) -> bool:
     for reference, was_in_transaction in holders:
         each = reference()
         if each is None or not each.may_lock or each.in_transaction < was_in_transaction:

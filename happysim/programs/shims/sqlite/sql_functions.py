@@ -18,7 +18,7 @@ _NOW = {"current_timestamp": "%Y-%m-%d %H:%M:%S", "current_date": "%Y-%m-%d", "c
 _OF_TIMES = {"date": 0, "time": 0, "datetime": 0, "julianday": 0, "unixepoch": 0, "strftime": 1}
 
 
-def lead_functions(connection: sqlite3.Connection) -> None:
+def install_sql_functions(connection: sqlite3.Connection) -> None:
     """Replace SQLite's time and random functions on `connection`."""
     for name, form in _NOW.items():
         connection.create_function(name, 0, partial(time.strftime, form))
