@@ -98,7 +98,7 @@ _MOVES = {
     ("front", "front.commands"): (
         "mutation>mutate "
         "check_command>check diff_command>diff explore_command>explore realise_command>realise "
-        "trace_commands>traces doctor hazards"
+        "trace_commands>show doctor hazards"
     ),
     ("front", "front.commands.history"): (
         "history_command>command history_contracts>consistency history_transactions>transactions"

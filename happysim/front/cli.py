@@ -28,7 +28,9 @@ from happysim.front.commands.hazards import hazards_in, show_hazards
 from happysim.front.commands.history.command import add_history
 from happysim.front.commands.mutate.command import add_mutate
 from happysim.front.commands.realise import add_realise
-from happysim.front.commands.traces import add_traces
+from happysim.front.commands.replay import add_replay
+from happysim.front.commands.show import add_show
+from happysim.front.commands.shrink import add_shrink
 from happysim.front.commands.try_app.options import add_try
 from happysim.front.discovery.property_files import collect_properties, import_file, parse_target
 from happysim.front.discovery.source_files import FOLDER, files_of
@@ -163,7 +165,9 @@ def parser() -> argparse.ArgumentParser:
     commands = top.add_subparsers(metavar="COMMAND")
 
     add_check(commands)
-    add_traces(commands)
+    add_replay(commands)
+    add_shrink(commands)
+    add_show(commands)
     add_realise(commands)
     add_explore(commands)
     add_diff(commands)

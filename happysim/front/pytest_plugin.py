@@ -30,6 +30,7 @@ import pytest
 from happysim.front.discovery.source_files import (
     DECORATORS,
     FOLDER,
+    TRACE_FOLDER,
     files_of,
     has_name_for_properties,
     may_be_trace,
@@ -47,8 +48,6 @@ FAILURE = pytest.StashKey[Any]()
 # verdict.
 ROW = pytest.StashKey[str]()
 _SERVERS = frozenset({"redis", "postgres"})
-# The folder for the counterexamples of failing tests, relative to pytest's root directory.
-_KEPT = ".happysim"
 # If searches take more seconds than this, a slow kernel is mentioned.
 _LONG = 5.0
 # The search options of `happysim check`. Each is also a setting, such as `happysim_seconds`.
@@ -103,9 +102,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     group.addoption(
         "--happysim-save",
-        default=_KEPT,
+        default=TRACE_FOLDER,
         metavar="FOLDER",
-        help=f"save traces of counterexamples in this folder (default: {_KEPT})",
+        help=f"save traces of counterexamples in this folder (default: {TRACE_FOLDER})",
     )
     group.addoption(
         "--happysim-witnesses",

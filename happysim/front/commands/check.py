@@ -12,7 +12,7 @@ from happysim.content.plain_text import plain
 from happysim.front.commands.check_results import CheckResults
 from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
-from happysim.front.discovery.source_files import FOLDER
+from happysim.front.discovery.source_files import FOLDER, TRACE_FOLDER
 from happysim.front.options import EXIT_CODES
 from happysim.front.other_scenarios import UnusedCodeWarnings
 from happysim.front.policies import (
@@ -24,7 +24,7 @@ from happysim.front.policies import (
 )
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import add_json
-from happysim.front.reporting.reporter import TRACES, Reporter
+from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
 from happysim.front.turns import interleave
 
@@ -55,8 +55,8 @@ def add_check(commands: Any) -> None:
         "--save",
         type=Path,
         metavar="FOLDER",
-        help=f"save the traces of failures in FOLDER instead of {TRACES}, and also print and save "
-        "expected failures and witnesses",
+        help=f"save the traces of failures in FOLDER instead of {TRACE_FOLDER}, and also print and "
+        "save expected failures and witnesses",
     )
     add(
         "--summary",
@@ -102,7 +102,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
     groups = group_by_policy(wanted, chosen.applied)
     check_shared(options, len(groups))
     homes = {prop: path for path, prop in found}
-    reporter = Reporter(Screen.of(console), options.save or Path(TRACES), options.verbose)
+    reporter = Reporter(Screen.of(console), options.save or Path(TRACE_FOLDER), options.verbose)
     results = CheckResults(options, reporter, homes, expected, errors)
     searches = [
         ScenarioSearch(results, number, scenario, group, homes[group[0]], budgets, policy)

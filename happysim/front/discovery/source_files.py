@@ -1,4 +1,4 @@
-"""Finds the files that may define properties, by name and text, without importing them."""
+"""Finds property files and traces by their names and text, without importing anything."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 FOLDER = "properties"
+# Where the traces of failures are saved by default.
+TRACE_FOLDER = ".happysim"
 # The modules whose functions return the decorators of properties.
 DECORATORS = ("happysim.spec.property", "happysim.spec.liveness")
 # The names of the functions that define a property.

@@ -19,8 +19,6 @@ from happysim.search.shrinking.deadline import heartbeat
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.minimize import shrink_and_prove
 
-# Where the traces of failures are saved by default.
-TRACES = ".happysim"
 _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counterexample so far")
 
 

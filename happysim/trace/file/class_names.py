@@ -17,9 +17,9 @@ from happysim.model.node import Node
 from happysim.trace.file.format import ClassName, TraceError
 from happysim.trace.file.imports import import_below
 from happysim.trace.file.project import RENAME_ADVICE
+from happysim.trace.file.project_text import FOLDER
 
 _PROTOCOLS = "happysim.protocols"
-_FOLDER = "properties"
 
 
 def name_of(key: str, kind: type) -> ClassName:
@@ -43,12 +43,12 @@ def class_of(key: str, name: ClassName, root: Path, where: str) -> type:
     if _is_ours(name.module):
         with suppress(ImportError):
             importlib.import_module(name.module)
-    elif _FOLDER in name.module.split(".")[:-1]:
+    elif FOLDER in name.module.split(".")[:-1]:
         import_below(root, name.module, where)
     elif name.module not in sys.modules:
         raise TraceError(
             f"{where}: {name.module} was not imported, because it is not in {_PROTOCOLS} "
-            f"and not in a folder named `{_FOLDER}`"
+            f"and not in a folder named `{FOLDER}`"
         )
     found = _found(name)
     if found is None:

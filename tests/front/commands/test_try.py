@@ -8,7 +8,8 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.front.commands.try_app import budget
-from happysim.front.commands.try_app.requests import requests_of
+from happysim.front.commands.try_app.examples import Style
+from happysim.front.commands.try_app.requests import routes_of
 
 fastapi, pydantic = map(pytest.importorskip, ("fastapi", "pydantic"))
 
@@ -93,4 +94,5 @@ def test_requests_are_made_up_from_the_schema() -> None:
     def put(number: int, who: str, order: Order):
         pass
 
-    assert [*map(str, requests_of(app))] == ['PUT /orders/1?who=a {"items": ["a"], "count": 3}']
+    requests = [each.request(Style(), 0, lambda *_: None) for each in routes_of(app)]
+    assert [*map(str, requests)] == ['PUT /orders/1?who=a {"items": ["a"], "count": 3}']

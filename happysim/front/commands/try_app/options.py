@@ -6,9 +6,9 @@ import importlib
 from pathlib import Path
 from typing import Any
 
+from happysim.front.discovery.source_files import TRACE_FOLDER
 from happysim.front.options import EXIT_CODES
 from happysim.front.reporting.json_output import add_json
-from happysim.front.reporting.reporter import TRACES
 
 
 def add_try(commands: Any) -> None:
@@ -86,7 +86,7 @@ def add_try(commands: Any) -> None:
     add(
         "--save",
         type=Path,
-        default=Path(TRACES),
+        default=Path(TRACE_FOLDER),
         metavar="FOLDER",
         help="save the traces of failures in FOLDER (default: %(default)s)",
     )

@@ -131,11 +131,6 @@ def routes_of(app: Any) -> list[Route]:
     ]
 
 
-def requests_of(app: Any) -> list[Request]:
-    """Return a request for each route, without references to other items."""
-    return [each.request(Style(), 0, lambda *_: None) for each in routes_of(app)]
-
-
 def _of_router(router: Any, prefix: str) -> Iterator[Route]:
     for route in getattr(router, "routes", ()):
         path = prefix + getattr(route, "path", "")

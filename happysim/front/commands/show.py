@@ -1,9 +1,8 @@
-"""`happysim shrink` and `show`, which read a saved trace."""
+"""`happysim show`: draws a saved trace as a diagram, table, plot or page, or exports it."""
 
 from __future__ import annotations
 
 import argparse
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -11,23 +10,18 @@ from typing import Any
 from rich.console import Console
 
 from happysim.front.commands.hosted import add_host_options, in_host
-from happysim.front.commands.replay import add_replay
 from happysim.front.debugging.output_tap import muted
-from happysim.front.options import BAD_INPUT
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replays import summary_of, verdict_of
-from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
 from happysim.front.web.html_page import save_page
 from happysim.spec.property import Sort
-from happysim.spec.verdict import Broken
 from happysim.trace.changes import table
 from happysim.trace.export.itf import itf
 from happysim.trace.export.mermaid import mermaid
 from happysim.trace.file.format import Trace
-from happysim.trace.file.record import trace_of
-from happysim.trace.file.storage import read, save
+from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.plot import plot
 from happysim.trace.replay import replay
@@ -35,21 +29,8 @@ from happysim.trace.replay import replay
 _FORMATS = {"itf": itf, "mermaid": mermaid}
 
 
-def add_traces(commands: Any) -> None:
-    """Add the commands `replay`, `shrink` and `show`."""
-    add_replay(commands)
-
-    text = "shrink a saved counterexample, and save the result as a new trace"
-    shrink = commands.add_parser("shrink", help=text, description=f"{text.capitalize()}.")
-    shrink.add_argument("trace", type=Path, metavar="TRACE", help="a .trace file")
-    shrink.add_argument(
-        "--save",
-        type=Path,
-        metavar="FOLDER",
-        help="save the new trace in this folder (default: next to the old one)",
-    )
-    shrink.set_defaults(run=_shrink)
-
+def add_show(commands: Any) -> None:
+    """Add the command `show`."""
     text = "show a saved trace as a diagram, or export it"
     drawing = commands.add_parser("show", help=text, description=f"{text.capitalize()}.")
     drawing.add_argument("trace", type=Path, metavar="TRACE", help="a .trace file")
@@ -73,32 +54,6 @@ def add_traces(commands: Any) -> None:
     )
     add_host_options(drawing)
     drawing.set_defaults(run=_show)
-
-
-@muted()
-def _shrink(options: argparse.Namespace, console: Console) -> int:
-    path = options.trace
-    trace = read(path)
-    replayed = replay(trace, Path.cwd())
-    verdict = verdict_of(replayed)
-    if not replayed.broken or not isinstance(verdict, Broken):
-        console.out(f"{path}: {summary_of(replayed)}; there is nothing to shrink", highlight=False)
-        return BAD_INPUT
-    reporter = Reporter(Screen.of(console))
-    best = reporter.shrunk(replace(verdict, shortest=False, minimal=False))
-    reporter.write([reporter.shown(best, fold=False).text])
-    saved = save(trace_of(best), options.save or _folder_of(path, trace))
-    before, after = len(trace.steps), len(best.schedule or ())
-    why = ", with fewer faults" if after > before else ""
-    sizes = f"{before} step{'s' * (before != 1)} before, {after} now{why}"
-    console.out(f"\n{sizes}; saved: {short_path(saved)}", highlight=False)
-    return 0
-
-
-def _folder_of(path: Path, trace: Trace) -> Path:
-    """Return the root folder of a trace that is saved as <folder>/<protocol>/<name>.trace."""
-    folder = path.resolve().parent
-    return folder.parent if folder.name == Path(trace.name).parent.name else folder
 
 
 def _show(options: argparse.Namespace, console: Console) -> int:
