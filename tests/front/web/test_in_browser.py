@@ -20,7 +20,7 @@ from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
 from happysim.trace.file.storage import read
 from tests.front.web.test_explorer import gets_to_three
-from tests.front.web.test_html_page import HOSTILE, elected
+from tests.front.web.test_run_page import HOSTILE, elected
 from tests.support.project import LOCK, Project
 
 pytestmark = pytest.mark.slow

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.front.commands.test_history_readings import table
+from tests.front.commands.history.test_ambiguities import table
 from tests.support.project import Project
 
 PUT, EXISTED = "put,1,True", "--delete-results existed"

@@ -203,7 +203,7 @@ def test_a_transaction_is_shown_whole_with_the_library_s_function_and_its_reply_
     assert "cache.query('GET', 'last') = None" in show(verdict)
     text = " ".join(re.sub(r"[│┊]", "", steps_in(verdict, width=80)).split())
     assert "11' 11; DEL decisive; EXEC" in text
-    assert "by app in narrated_ledger.restore (test_narration.py:" in text
+    assert "by app in narrated_ledger.restore (test_narrator.py:" in text
     assert text.count("it is done'") == 1
     assert "crash app was " in text
 

@@ -12,8 +12,8 @@ from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import shortest
 from happysim.search.shrinking import shrink as shrinking
 from happysim.trace import minimize
+from tests.front.commands.test_check_early_output import AFTER, ENDLESS
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
-from tests.front.test_counterexample_at_once import AFTER, ENDLESS
 
 AT_RANDOM = "check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3"
 

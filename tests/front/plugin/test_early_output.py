@@ -7,9 +7,9 @@ import pytest
 from happysim.front import turns
 from happysim.front.reporting import search_listener
 from happysim.trace import minimize
+from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.front.plugin.conftest import Runner
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
-from tests.front.test_counterexample_at_once import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.support.project import Project
 
 

@@ -79,7 +79,7 @@ def test_a_fixed_property_passes_although_the_file_was_edited(
     lines: tuple[Path, list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path, text = lines
-    monkeypatch.setattr("tests.trace.file.test_lines_taken_out.LIMIT", [7])
+    monkeypatch.setattr("tests.trace.file.test_deleted_lines.LIMIT", [7])
     path.write_text("".join([*text[:1], "# a comment\n", *text[1:]]))
     for name in (path, path.with_name("renamed.trace")):
         path = path.rename(name)

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.front.commands.test_history_readings import table
+from tests.front.commands.history.test_ambiguities import table
 from tests.support.project import Project
 
 

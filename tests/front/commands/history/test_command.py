@@ -15,7 +15,7 @@ from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.objects import Register
 from happysim.worlds.client_history.history import History
-from tests.front.web.test_html_page import HOSTILE
+from tests.front.web.test_run_page import HOSTILE
 from tests.support.project import Project
 
 TOP = "client,op,value,start (s),end (s),result\n"
