@@ -163,9 +163,8 @@ from happysim.spec.objects import (
     Write,
 )
 from happysim.spec.policy import Policy, register_policy
-from happysim.spec.property import (
-    Property,
-    PropertyError,
+from happysim.spec.property import Property, PropertyError
+from happysim.spec.property_decorators import (
     always,
     eventually,
     monitor,

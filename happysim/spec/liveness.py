@@ -8,7 +8,8 @@ from functools import wraps
 from typing import Any
 
 from happysim.spec.fairness import Fair, Liveness, View
-from happysim.spec.property import Answer, Property, PropertyError, always, eventually
+from happysim.spec.property import Answer, Property, PropertyError
+from happysim.spec.property_decorators import always, eventually
 from happysim.spec.recovery_search import RecoverySearch
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World

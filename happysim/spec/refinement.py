@@ -17,7 +17,8 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.spec.property import Property, PropertyError, step_always
+from happysim.spec.property import Property, PropertyError
+from happysim.spec.property_decorators import step_always
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
 from happysim.step.local_step import UP, NodeState

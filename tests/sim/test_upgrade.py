@@ -18,7 +18,7 @@ from happysim.sim.faults.node import Upgrade
 from happysim.sim.nemesis import at, randomly
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulation import Simulation
-from happysim.spec.property import always
+from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken
 from happysim.worlds.world import World
 

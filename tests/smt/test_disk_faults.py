@@ -10,7 +10,8 @@ from happysim.model.node import Node, durable, on
 from happysim.search.check import check
 from happysim.search.strategies.bfs import bfs
 from happysim.smt.prove import smt
-from happysim.spec.property import Property, Sort, always
+from happysim.spec.property import Property, Sort
+from happysim.spec.property_decorators import always
 from happysim.worlds.world import World
 from properties.support.sizes import thinned
 from tests.models import faults

@@ -9,7 +9,7 @@ from typing import Any, Literal
 from happysim.errors import ScenarioError
 from happysim.model.adopted import Saved
 from happysim.search.strategies.bfs import bfs
-from happysim.spec.property import always, step_always
+from happysim.spec.property_decorators import always, step_always
 from happysim.suites.crdts import arguments, laws
 from happysim.suites.crdts.arguments import Accessor, Updates
 from happysim.suites.crdts.data_type import Definition

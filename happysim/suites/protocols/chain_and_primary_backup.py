@@ -14,7 +14,7 @@ from happysim.sim.nemesis import at
 from happysim.sim.swarm import Menu, usual_faults
 from happysim.spec.objects import SequentialObject
 from happysim.spec.policy import Policy
-from happysim.spec.property import eventually
+from happysim.spec.property_decorators import eventually
 from happysim.suites import leader_churn
 from happysim.suites.clients import is_linearizable
 from happysim.suites.counters import Wrap, all_clients_finished, counter_clients

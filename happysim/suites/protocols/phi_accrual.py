@@ -20,7 +20,7 @@ from happysim.model.node import Node, action, on
 from happysim.protocols.phi_accrual import PhiAccrualDetector, Time
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.property import always, step_always
+from happysim.spec.property_decorators import always, step_always
 from happysim.suites.counters import faults_and_clocks
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options

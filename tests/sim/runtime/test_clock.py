@@ -17,7 +17,7 @@ from happysim.sim.runtime.clock import Clock
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
-from happysim.spec.property import always
+from happysim.spec.property_decorators import always
 from happysim.worlds.world import World
 from tests.support.watch import Watch, beats
 

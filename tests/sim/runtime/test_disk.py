@@ -40,7 +40,7 @@ from happysim.sim.policy import simulated
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulate import simulate
 from happysim.sim.simulation import Simulation
-from happysim.spec.property import always
+from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken
 from happysim.worlds.tables.renumber import loosened, renumber
 from happysim.worlds.world import World

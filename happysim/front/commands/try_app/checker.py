@@ -27,7 +27,7 @@ from happysim.programs.program import Program, program
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
-from happysim.spec.property import always
+from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.trace.divergence.nearby import violation_along
 from happysim.trace.file.format import Trace

@@ -15,7 +15,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Jump
 from happysim.sim.nemesis import at
-from happysim.spec.property import always, eventually, monitor, step_always
+from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants, monitors
 from happysim.suites.protocols.chain.scenarios import ChainScenarios, FailureReporter, client

@@ -26,7 +26,7 @@ from happysim.protocols.crdt.messages import (
 from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
-from happysim.spec.property import always, eventually, step_always
+from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.crdts.suite import state_crdt
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options

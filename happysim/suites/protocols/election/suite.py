@@ -20,7 +20,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import at
 from happysim.sim.policy import simulated
-from happysim.spec.property import always, eventually, step_always
+from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.election import invariants as rules

@@ -20,7 +20,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs
-from happysim.spec.property import always, eventually, monitor, step_always
+from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.lock import client_invariants, server_invariants, table_invariants

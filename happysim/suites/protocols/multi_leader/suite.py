@@ -30,7 +30,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import at
-from happysim.spec.property import always, eventually, step_always
+from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment

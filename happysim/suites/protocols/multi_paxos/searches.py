@@ -11,7 +11,7 @@ from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.protocols.requests import ClientRequest
 from happysim.search.strategies.bfs import bfs
 from happysim.spec.linearizable import linearizable
-from happysim.spec.property import always, step_always
+from happysim.spec.property_decorators import always, step_always
 from happysim.suites.clients import send_requests
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.multi_paxos import invariants as rules

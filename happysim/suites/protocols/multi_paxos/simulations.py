@@ -12,7 +12,7 @@ from happysim.protocols.requests import ClientRequest
 from happysim.sim.faults.network import Partition
 from happysim.sim.nemesis import at
 from happysim.spec.linearizable import linearizable
-from happysim.spec.property import eventually, step_always
+from happysim.spec.property_decorators import eventually, step_always
 from happysim.suites.protocols.multi_paxos import invariants as rules
 from happysim.suites.protocols.multi_paxos.clusters import Cluster
 from happysim.suites.protocols.multi_paxos.searches import with_clients

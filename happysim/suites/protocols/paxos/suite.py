@@ -12,7 +12,7 @@ from happysim.model.script import Script, TimedOut, call, sleep
 from happysim.protocols.paxos import PaxosNode, Propose
 from happysim.search.strategies.bfs import bfs
 from happysim.spec.linearizable import linearizable
-from happysim.spec.property import always, eventually, step_always
+from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.clients import send_requests
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of

@@ -13,7 +13,7 @@ from happysim.protocols.primary_backup import Mode, PrimaryBackupServer, ViewSer
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.sim.faults.node import Drift, Skew
-from happysim.spec.property import always, eventually, monitor, step_always
+from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.leader_churn import TextIsLinearizable
 from happysim.suites.protocols.chain_and_primary_backup import (
     Timing,

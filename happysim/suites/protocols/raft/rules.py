@@ -15,7 +15,8 @@ from typing import Any, TypeAlias
 
 from happysim.protocols.raft import Log, RaftNode
 from happysim.sim.runtime.view import LiveView
-from happysim.spec.property import Property, always, monitor, step_always
+from happysim.spec.property import Property
+from happysim.spec.property_decorators import always, monitor, step_always
 from happysim.spec.scenario import ScenarioLike
 from happysim.step.local_step import UP
 from happysim.worlds.world import World

@@ -17,7 +17,7 @@ from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.search.strategies.bfs import bfs
 from happysim.search.strategies.guided import guided
 from happysim.smt.prove import smt
-from happysim.spec.property import always
+from happysim.spec.property_decorators import always
 from happysim.suites.clients import is_linearizable, send_requests, try_servers
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of

@@ -22,7 +22,7 @@ from happysim.sim.faults.node import Crash, Jump
 from happysim.sim.nemesis import at, randomly
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs
-from happysim.spec.property import eventually, monitor
+from happysim.spec.property_decorators import eventually, monitor
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.raft import (

@@ -17,7 +17,7 @@ from happysim.sim.faults.network import Bridge, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import at, randomly
 from happysim.sim.swarm import usual_faults
-from happysim.spec.property import always, eventually, monitor, step_always
+from happysim.spec.property_decorators import always, eventually, monitor, step_always
 from happysim.suites.clients import send_requests
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
