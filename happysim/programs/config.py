@@ -14,7 +14,7 @@ from happysim.sandbox.ownership import Ownership
 
 # Times are whole microseconds, because equal sums of floats can differ in their last digits.
 US_PER_S = 1_000_000
-# In `ProgramConfig.slow`: the sleeps of all functions.
+# The key in `ProgramConfig.slow` that stands for all functions.
 EVERYWHERE = "*"
 # The default of `ProgramConfig.window`, in bytes.
 WINDOW = 256 * 1024
@@ -29,7 +29,7 @@ class VerdictNotes:
 
     assumptions: set[str] = field(default_factory=set)
     gaps: set[str] = field(default_factory=set)
-    # Pairs of a program and a fact about it. Some facts make a gap only together.
+    # Pairs of a program and a fact about it. Some facts are a gap only in combination.
     facts: set[tuple[str, str]] = field(default_factory=set)
     # The paths of the globals, and of their parts, that some run has changed.
     changed: set[str] = field(default_factory=set)
@@ -44,7 +44,10 @@ class RealClocks(NamedTuple):
 
 @dataclass(frozen=True)
 class ProgramConfig:
-    """A program's configuration. It runs `main(*arguments)`; `target` is what `program` got."""
+    """The options of one program, and facts about its world.
+
+    The program runs `main(*arguments)`. `target` is the object that was passed to `program`.
+    """
 
     name: str
     target: Any
@@ -76,15 +79,15 @@ class ProgramConfig:
     may_crash: bool = False
     allows: frozenset[str] = frozenset()
     notes: VerdictNotes = field(default_factory=VerdictNotes)
-    # Its nodes and scripts, and its scripts alone.
+    # The names of the world's nodes and scripts, and of its scripts alone.
     others: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
-    # The machines of its real servers, which are also among `names`.
+    # The `Machine` of each real server of the world. They are also among `names`.
     servers: Mapping[str, Any] = field(default_factory=dict)
 
 
 def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[ProgramConfig]:
-    """Return `configs` as programs of one world, with its other fields given by name."""
+    """Return copies of `configs` that share one world. `world` sets further fields of each."""
     names = tuple(each.name for each in configs)
     ownership = reduce(or_, (each.ownership for each in configs))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
@@ -98,15 +101,22 @@ def seconds(time_us: float) -> str:
 
 
 def microseconds(delay: float) -> int:
-    """Round a positive `delay` in seconds up, but not for an error in its last digits."""
+    """Convert a positive `delay` in seconds to microseconds, rounding up beyond float error."""
     return max(1, math.ceil(delay * US_PER_S - 0.01))
 
 
 def whole_milliseconds(delay_us: int) -> int:
-    """Round a delay up, so that two which were computed from successive readings stay equal."""
+    """Round `delay_us` up to whole milliseconds.
+
+    Each clock reading takes a microsecond, and two delays that were computed from successive
+    readings should stay equal.
+    """
     return delay_us + -delay_us % 1000
 
 
 def without_ticks(time_us: int) -> int:
-    """Round a rough reading down, so that the number of exact ones keeps no states apart."""
+    """Round `time_us` down to whole milliseconds, for an approximate clock reading.
+
+    Each exact reading takes a microsecond, and their count should not keep states from merging.
+    """
     return time_us - time_us % 1000

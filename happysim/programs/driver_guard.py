@@ -1,7 +1,7 @@
-"""Rejects a driver that a property or a scenario calls, if their world has a server for it.
+"""Rejects a database driver that a property or a scenario calls, outside any program.
 
-Only programs are redirected to that server. Anywhere else the driver would reach the one in its
-URL.
+Only programs are redirected to the world's private server. Anywhere else the driver would reach the
+real server in its URL. This applies only if the world has a server for that driver.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ _NOT_SENT = "it would reach the server in its URL, so nothing was sent"
 
 
 class ScenarioGuard:
-    """Decides for one call of a scenario function which drivers of `kinds` must not connect.
+    """Keeps database drivers from connecting during one call of a scenario function.
 
-    `may_declare` says whether the scenario may go on to declare a server of some kind.
+    `kinds` are the kinds of server whose drivers it watches. `may_declare` says whether the
+    scenario may go on to declare a server of some kind.
     """
 
     def __init__(
@@ -36,7 +37,7 @@ class ScenarioGuard:
         self.error: ServerError | None = None
 
     def adopt(self, thread: threading.Thread) -> None:
-        """Guard `thread` for as long as it lives: a pool keeps trying to connect."""
+        """Guard `thread` for as long as it lives, because a connection pool keeps retrying."""
         _OF_THREADS[thread] = self
 
     def forbids(self, package: str) -> bool:
@@ -66,14 +67,14 @@ def declare(kind: type[Engine]) -> None:
 
 
 def scenario_guard() -> ScenarioGuard | None:
-    """Return the guard of the scenario on whose behalf this thread runs, unless it is a program."""
+    """Return the guard of the scenario that this thread runs for, or None, as in a program."""
     if not (RUNNING or _OF_THREADS) or hasattr(here.sandbox, "loop"):
         return None
     return _OF_THREADS.get(threading.current_thread()) or next(reversed(RUNNING), None)
 
 
 def driver_in_scenario() -> str:
-    """Return the driver on this stack, if a scenario has called one, or else an empty string."""
+    """Return the name of the driver package on this stack if a scenario called it, else ""."""
     guard = scenario_guard()
     packages = map(package_of, callers()) if guard else ()
     return next((each for each in packages if guard and each in guard.kinds), "")

@@ -27,15 +27,15 @@ class ServerError(ProgramError):
 
 
 class Effect(NamedTuple):
-    """The result of one input.
+    """The result of one input to a server: a request, a closed connection or an event.
 
     Attributes:
-        replies: The bytes for each connection, without process ids and other accidents. Empty
-            bytes mean that the server has closed the connection.
+        replies: The bytes for each connection, without process ids and other values that differ
+            between runs. Empty bytes mean that the server has closed the connection.
         reads_clock: Whether the result may depend on the time. An input first runs at the time of
             the previous one, and is repeated at the exact time only if this is true.
-        draws: How many outcomes the input has. It is repeated with each `pick` below that.
-        notes: What the verdict has to say, such as a source of randomness that was fixed.
+        draws: The number of its random outcomes. It is repeated with each `pick` below that.
+        notes: Notes for the verdict, such as a source of randomness that was fixed.
         ticks: Whether it may have shown or stored the time to the microsecond. The next reading of
             any clock is then later. It implies `reads_clock`.
         variants: Its other outcomes. It is repeated with each as `Request.variant`.
@@ -83,13 +83,13 @@ class Event(NamedTuple):
 
 
 class Survey(NamedTuple):
-    """The state of an idle server.
+    """A summary of an idle server's state: its identity, sessions and upcoming events.
 
     Attributes:
-        identity: Equal for states with the same future at the same time, on every start. With
-            None, the state is identified by its input history.
+        identity: Equal for states with the same future at the same time, on every start. With None,
+            the state is identified by its input history.
         sessions: The connections for which the server holds state. Closing another is not an event.
-        events: What is due if no request comes.
+        events: The events that are due if no request comes.
         leases: Future times in its data. Like those of `events`, they set the length of a pause.
         lines: Short facts, such as `total = 1`. A counterexample shows those that are new.
     """
@@ -102,9 +102,13 @@ class Survey(NamedTuple):
 
 
 class Engine(ABC):
-    """One private server. The constructor starts it, checks its clock, and raises `ServerError`."""
+    """The interface to one private server process, such as Redis.
 
-    # As "Redis", and the function that declares it, as "redis_server".
+    The constructor starts the server and checks its virtual clock. It raises `ServerError` if
+    either fails.
+    """
+
+    # The server's name, such as "Redis", and the function that declares it, such as "redis_server".
     title: ClassVar[str]
     function: ClassVar[str]
     # The environment variable with its URL, and that URL with `{name}` for the host.
@@ -116,7 +120,8 @@ class Engine(ABC):
     # Class attributes in which a driver keeps a connection, as "module:Class.name". Each run has
     # its own, although the rest of the driver's modules is not isolated.
     cached: ClassVar[tuple[str, ...]] = ()
-    # How many connections a plain server accepts, and the approximation beyond that.
+    # How many connections a server with default settings accepts, and the approximation to note
+    # beyond that.
     connection_limit: ClassVar[tuple[int, Behavior] | None] = None
     # How to install it, as a sentence.
     advice: ClassVar[str]
@@ -182,7 +187,7 @@ class Engine(ABC):
 
     @abstractmethod
     def send(self, now: int, request: Request) -> Effect:
-        """Run `request`."""
+        """Run `request` at the time `now`, and return its effect once the server is idle."""
 
     @abstractmethod
     def close(self, now: int, end: End) -> Effect:
@@ -190,7 +195,7 @@ class Engine(ABC):
 
     @abstractmethod
     def fire(self, now: int, event: Event) -> Effect:
-        """Let one of `Survey.events` happen. It must be gone afterwards."""
+        """Trigger `event`, one of `Survey.events`. It must not be listed afterwards."""
 
     @abstractmethod
     def survey(self) -> Survey:
@@ -200,8 +205,8 @@ class Engine(ABC):
     def save(self, is_initial: bool) -> object | None:
         """Return a snapshot of the current state, or None if it has to be rebuilt by a replay.
 
-        It is called after each `survey` of a new state, and with `is_initial` after a setup, when
-        a slow snapshot pays. Only this instance is given the snapshot again.
+        It is called after each `survey` of a new state. `is_initial` is set after a setup, when
+        even a slow snapshot is worth taking. Only this instance is given the snapshot again.
         """
 
     @abstractmethod

@@ -13,7 +13,7 @@ class ProgramError(HappysimError):
 
 
 class StartAgain(HappysimError):
-    """The run has to be discarded, and repeated from its start. No user sees this."""
+    """Internal signal that a run has to be discarded, and repeated from its start."""
 
 
 class Stuck(Exception):

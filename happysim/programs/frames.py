@@ -1,4 +1,4 @@
-"""Finds the line of the user's code at which a task, an error or a call is."""
+"""Finds the line of the user's code for a task, an exception or the current call."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def package_of(frame: FrameType) -> str:
 
 
 def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
-    """Return the innermost of some frames that is the user's, or else a library's."""
+    """Return the first frame of `inner_first` that is the user's, or else a library's."""
     found, known = None, ownership.by_file
     for frame in inner_first:
         owner = known.get(frame.f_code.co_filename) or ownership.of_frame(frame)
@@ -43,7 +43,7 @@ def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> Frame
 
 
 def ownership_in(task: asyncio.Task[Any]) -> Ownership:
-    """Return the ownership of the program that runs `task`."""
+    """Return the `Ownership` of the program that runs `task`, which says whose code is whose."""
     loop: Any = task.get_loop()
     ownership: Ownership = loop.config.ownership
     return ownership
@@ -67,7 +67,7 @@ def frames_of(task: asyncio.Task[Any]) -> list[FrameType]:
 
 
 def _awaited_by(awaitable: Any) -> Any:
-    """Return what a generator, or a compiled coroutine, is waiting for."""
+    """Return the object that `awaitable`, a generator or compiled coroutine, is waiting for."""
     if getattr(awaitable, "cr_running", False) or getattr(awaitable, "gi_running", False):
         return None
     return getattr(awaitable, "cr_await", None) or getattr(awaitable, "gi_yieldfrom", None)
@@ -109,7 +109,10 @@ def _runs_a_file(frame: FrameType) -> bool:
 
 
 def driver_calling() -> str:
-    """Return the package that makes this call, not counting those between a driver and a socket."""
+    """Return the nearest calling package other than the standard library, anyio and happysim.
+
+    Those only lie between a database driver and its socket.
+    """
     packages = (each for each in map(package_of, callers()) if each not in _BELOW_DRIVERS)
     return next((each for each in packages if not library_of(each).is_below_drivers), "")
 
@@ -135,7 +138,7 @@ def place_of_error(error: BaseException, ownership: Ownership) -> str:
 
 
 def lines_of(outer_first: Iterable[tuple[FrameType, int]], owners: Ownership) -> tuple[Line, ...]:
-    """Return frames with their line numbers as plain data, without happysim's own frames."""
+    """Convert the frames `outer_first` and their line numbers to plain data, without ours."""
     return tuple(
         Line(frame.f_code.co_filename, number, frame.f_code.co_qualname, owner is _USER)
         for frame, number in outer_first
@@ -182,14 +185,18 @@ def logged_stack(message: str, error: BaseException, loop: Any, task: object = N
 
 
 def logged_kinds(loop: Any) -> list[str]:
-    """Return the classes of the logged errors.
+    """Return the class names of the errors that `loop` has logged.
 
-    They keep states apart, or a counterexample could show the errors of another way to its state.
+    They are part of the fingerprint, or a counterexample could show the errors of another path to
+    its state.
     """
     return sorted({each.ending.partition(":")[0] for each in loop.logged}) if loop.logged else []
 
 
 def with_traceback(at: str, error: BaseException, loop: Any, name: str = "") -> Place:
-    """Add the traceback of `error` and the logged errors to `at`. `name` is that of its task."""
+    """Return the location `at` with the traceback of `error` and the errors `loop` logged.
+
+    `name` is the name of the task that raised it.
+    """
     title = f"traceback{name and f' of task {name!r}'}"
     return Place.of(at, [error_stack(title, error, loop.config.ownership), *loop.logged])

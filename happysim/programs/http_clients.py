@@ -53,7 +53,7 @@ class Request(NamedTuple):
         return " ".join(self.resolved({})[:3]).strip()
 
     def resolved(self, values: dict[int, Any]) -> Request:
-        """Replace the references by their `values`, which are given by label."""
+        """Return this request with its references filled in from `values`, the answers by label."""
 
         def replacement(match: re.Match[str]) -> str:
             reference = self.references[int(match[1] or match[2])]
@@ -76,7 +76,10 @@ class Request(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """`text` is the status and the body. `created` is the last part of a `Location` header."""
+    """An HTTP response. `text` is the status and the body.
+
+    `created` is the last path segment of its `Location` header.
+    """
 
     text: str
     created: str = ""
@@ -87,7 +90,7 @@ class Answer(NamedTuple):
 
     @property
     def values(self) -> dict[str, Any]:
-        """What a `Reference` can refer to."""
+        """The parsed body and the created id, which a later request's `Reference` can select."""
         try:
             body = json.loads(self.text[4:])
         except ValueError:
@@ -98,7 +101,10 @@ class Answer(NamedTuple):
 async def clients(
     rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...], pause: float = 1
 ) -> tuple[str, ...]:
-    """Send `rounds` as `send_rounds` does. Volatile values in the answers are numbered: `…1…`."""
+    """Send `rounds` as `send_rounds` does, and return the texts of the answers.
+
+    Values that differ between runs, such as UUIDs and times, are replaced by numbers: `…1…`.
+    """
     numbers: dict[str, int] = {}
 
     def numbered(match: re.Match[str]) -> str:
@@ -111,7 +117,11 @@ async def clients(
 async def send_rounds(
     rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...], pause: float = 1
 ) -> list[Answer]:
-    """Send the requests of each round at once, each on its own connection, and then `pause`."""
+    """Send the requests of each round concurrently, and return all answers.
+
+    Each request has its own connection, and the extra `headers`. The client sleeps for `pause`
+    seconds after each of the `rounds`.
+    """
     answers: list[Answer] = []
     values: dict[int, Any] = {}
     streams: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
@@ -164,7 +174,7 @@ async def _ask(
 
 
 def _answer(data: bytes) -> Answer | None:
-    """Parse a response. Return None until all of it is there."""
+    """Parse the HTTP response in `data`. Return None if it is incomplete."""
     h11 = parser()
     http = h11.Connection(h11.CLIENT)
     http.receive_data(data)

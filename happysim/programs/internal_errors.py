@@ -1,7 +1,8 @@
 """Distinguishes a bug of happysim from a bug of the program that it checks.
 
 A shim raises on purpose by a `raise` statement, or by passing the program's arguments on to the
-real function. Any other `TypeError`, `KeyError` or the like from its own frames is an accident.
+real function. Any other `TypeError`, `KeyError` or the like from its own frames is an internal
+error.
 """
 
 from __future__ import annotations
@@ -20,14 +21,15 @@ _FOLDERS = tuple(f"{_PACKAGE / each}{Path('/')}" for each in ("programs", "sandb
 INTERNAL_ERROR_TYPES = frozenset(
     {TypeError, AttributeError, KeyError, IndexError, NameError, UnboundLocalError, AssertionError}
 )
-# These raise on purpose, pass arguments on, or receive an exception from a future.
+# Bytecode instructions that raise on purpose, pass arguments on, or receive an exception from a
+# future.
 _DELIBERATE = frozenset(
     {"RAISE_VARARGS", "RERAISE", "CALL_FUNCTION_EX"}
     | {"SEND", "YIELD_VALUE", "RESUME", "CLEANUP_THROW"}
 )
 # A function with one of these names may call a base class, or ask a future for its exception.
 _DELEGATING = frozenset({"super", "result", "real"})
-# Python asks these for what may be missing.
+# These methods raise to say that an attribute or a key is missing.
 _PROBES = frozenset({"__getattr__", "__getattribute__", "__getitem__", "__delitem__", "__get__"})
 
 
@@ -37,7 +39,10 @@ def is_ours(code: CodeType) -> bool:
 
 
 def own_error(error: BaseException | None) -> BaseException | None:
-    """Return the accident of happysim that is `error`, caused it, or is in its group; or None."""
+    """Return the internal error of happysim that is `error`, caused it, or is in its group.
+
+    Return None if there is none.
+    """
     found = [error]
     for each in found:
         if each is None:
@@ -58,7 +63,7 @@ def _seen(error: BaseException) -> BaseException | None:
 
 
 def is_internal_error(error: BaseException) -> bool:
-    """Return whether the emulation has raised `error` without meaning to."""
+    """Return whether happysim's emulation has raised `error` unintentionally."""
     trace = _innermost(error)
     if (
         type(error) not in INTERNAL_ERROR_TYPES
@@ -111,7 +116,10 @@ def rejection(name: str, error: BaseException) -> ProgramError:
 
 
 class own_errors_rejected:
-    """Around a scheduler: turn each exception that no program has raised into a `ProgramError`."""
+    """A context that turns each exception that no program has raised into a `ProgramError`.
+
+    It surrounds a scheduler, whose own bugs must not be reported as bugs of the program `name`.
+    """
 
     def __init__(self, name: str) -> None:
         self._name = name

@@ -1,8 +1,8 @@
 """An event loop that runs only when its scheduler delivers an event.
 
-It is asyncio's own loop with its order of callbacks. As in a real one, a turn runs the callbacks
-that are ready, then those of arrivals, then those of timers. Other threads may run between two
-callbacks.
+It is asyncio's own loop with its order of callbacks. A turn is one iteration. As in a real loop, it
+runs the callbacks that are ready, then those for arrived data, then those of timers. Other threads
+may run between two callbacks.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ _SEES_ENDED_JOBS = "_get_running_loop" in names_in(vars(asyncio.futures)["_chain
 
 
 class Loop(TimedLoop):
-    """The callbacks and tasks of one program."""
+    """The event loop of one program: its callbacks and tasks, run one iteration at a time."""
 
     _stopping: bool
 
@@ -65,11 +65,12 @@ class Loop(TimedLoop):
         self.lists_tasks = False
         # The names that the program's code uses.
         self.words: Collection[str] = ()
-        # Whether it may notice the idle workers of the default executor.
+        # Whether the program may notice the idle workers of the default executor.
         self.keeps_workers = True
-        # If a real loop would already have checked its timers, an arrival waits for the next turn.
+        # Whether a timer has fired for the coming turn. A real loop would have polled its sockets
+        # before that, so an arrival waits for the next turn.
         self.has_fired_timer = False
-        # The callbacks that are left of a turn, if it has stopped to let a thread run.
+        # How many callbacks are left of a turn that has stopped to let a thread run.
         self.left = 0
         # Whether a turn stops for a thread that can run.
         self.yields = False
@@ -82,6 +83,8 @@ class Loop(TimedLoop):
         # `is_entered` is False between steps, when garbage may be collected. `is_over` is True once
         # the run is discarded.
         self.is_entered = self.is_over = False
+        # The error that ends this step even if the program catches it: a call that cannot be
+        # checked, a diverging replay, or `StartAgain`.
         self.aborted_by: HappysimError | None = None
         # An error that ends the program although its main task has not raised it.
         self.failure: BaseException | None = None
@@ -90,7 +93,10 @@ class Loop(TimedLoop):
         self.set_task_factory(Task)
 
     def reject(self, what: str, instead: str) -> NoReturn:
-        """Raise `ProgramError` with the calling line. The step fails even if it is caught."""
+        """Raise `ProgramError`, because the program does `what`, which cannot be checked.
+
+        `instead` is the advice. The step fails even if the program catches the error.
+        """
         at = place(own_caller(self.config.ownership))
         error = ProgramError(f"program {self.config.name} {what}{at and f' ({at})'}: {instead}")
         self.aborted_by = self.aborted_by or error
@@ -126,7 +132,7 @@ class Loop(TimedLoop):
         return handle
 
     def set_debug(self, enabled: bool) -> None:
-        """Debug mode records tracebacks and real durations, which would be part of the state."""
+        """Ignore `enabled`: debug mode would put tracebacks and real durations into the state."""
         self._debug = False
 
     # Each new future calls this. `bool()` returns False without the cost of a Python call.
@@ -187,13 +193,16 @@ class Loop(TimedLoop):
     # -- errors that asyncio only logs -----------------------------------------------------------
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """`Instance` reports tasks when they end, because the collector may get to them late."""
+        """Report `context`, unless it comes from the finalizer of one of our tasks.
+
+        `Instance` reports those when they end, because the collector may get to them late.
+        """
         is_ours = self._is_collecting or type(context.get("future")) is not Task
         if self.is_entered and not self.is_over and is_ours:
             self.report(context)
 
     def collect(self, real: Callable[..., int], *args: Any, **how: Any) -> int:
-        """Emulate `gc.collect`: the checker's references keep no task alive that has ended."""
+        """Call `real`, which is `gc.collect`, while happysim holds no finished task strongly."""
         lists = self.tasks, self.failed
         held = [[ref(each) if each.done() else each for each in tasks] for tasks in lists]
         self._is_collecting = True
@@ -280,7 +289,7 @@ class Loop(TimedLoop):
         state.update(_default_executor=None, _executor_shutdown_called=False, is_lent=False)
 
     def serve(self) -> None:
-        """Run the turns on the calling thread of the program, until the loop is stopped."""
+        """Run the event loop on the calling thread of the program, until it is stopped."""
         threads = self.threads
         me: Any = threads.current
         threads.host = me
@@ -301,11 +310,11 @@ class Loop(TimedLoop):
 
     @property
     def has_work(self) -> bool:
-        """True if a turn would run something now."""
+        """True if an iteration of the loop would run a callback now."""
         return bool(self._ready or self.due) and not (self.is_blocked or self.is_asleep)
 
     def happen(self, key: int) -> bool:
-        """Deliver a pending event. Return True if that has run a thread."""
+        """Deliver the pending event `key`. Return True if that has run a thread."""
         what, payload = self.take(key)
         if type(payload) is ProgramThread:
             self._run_thread(payload)
@@ -320,7 +329,10 @@ class Loop(TimedLoop):
         return False
 
     def _run_thread(self, thread: ProgramThread) -> None:
-        """Resume `thread`. An idle loop is in its selector until `call_soon_threadsafe`."""
+        """Resume `thread`, and log an error if it schedules a callback without waking the loop.
+
+        An idle loop stays in its selector until `call_soon_threadsafe`.
+        """
         was_asleep, self.is_asleep = self.is_asleep, not (self.has_work or self.is_blocked)
         self.threads.resume(thread)
         self.is_asleep &= bool(self._ready or self.due)
@@ -330,7 +342,7 @@ class Loop(TimedLoop):
             self.log_error(error, message, is_noted=False)
 
     def between_turns(self, arrival: Callable[[Any], None], what: Any) -> None:
-        """Call `arrival(what)`. What it schedules during a turn waits for the next one."""
+        """Call `arrival(what)`. During a loop iteration, its callbacks wait for the next one."""
         count = len(self._ready)
         arrival(what)
         self.is_asleep &= len(self._ready) == count
@@ -339,7 +351,7 @@ class Loop(TimedLoop):
             self.due += [(_ARRIVED, each) for each in reversed(late)]
 
     def turn(self) -> None:
-        """Run one turn, or what is left of one."""
+        """Run one iteration of the loop, or the rest of one that a thread has interrupted."""
         host = self.threads.host
         if host is None:
             self._turn()

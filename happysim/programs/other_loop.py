@@ -1,4 +1,4 @@
-"""A further event loop of a program, such as `asyncio.run` creates in a worker thread.
+"""An additional event loop of a program, such as `asyncio.run` creates in a worker thread.
 
 It is asyncio's own loop, which blocks its thread where it would call the selector. Its
 timers have one order. `net/network_loop.py` adds the sockets.
@@ -23,7 +23,7 @@ def _of_main(name: str) -> property:
 
 
 class OtherLoop(asyncio.BaseEventLoop):
-    """Its tasks are listed, numbered and reported with those of the `main` loop."""
+    """An additional event loop. Its tasks are numbered and reported with those of `main`."""
 
     _ready: Any
     _scheduled: Any
@@ -39,10 +39,10 @@ class OtherLoop(asyncio.BaseEventLoop):
         self.set_task_factory(Task)
 
     def __del__(self) -> None:
-        """A run that is discarded leaves it open."""
+        """Do not warn that the loop is unclosed, because a discarded run leaves it open."""
 
     def parts(self) -> Any:
-        """Return its part of the state."""
+        """Return the objects of this loop that a state's fingerprint includes."""
         timers = [(each.when(), each) for each in self._scheduled]
         names = "_stopping", "_closed", "_default_executor", "_exception_handler", "_task_factory"
         return self._ready, timers, self.is_running(), [vars(self)[name] for name in names]
@@ -55,7 +55,7 @@ class OtherLoop(asyncio.BaseEventLoop):
         self._debug = False
 
     def _set_coroutine_origin_tracking(self, enabled: bool) -> None:
-        """The checker has set it."""
+        """Do nothing: happysim uses origin tracking to mark the coroutines of its runs."""
 
     def create_future(self) -> asyncio.Future[Any]:
         return Future(loop=self)
@@ -93,10 +93,10 @@ class OtherLoop(asyncio.BaseEventLoop):
         return bool(self._ready)
 
     def _process_events(self, events: Any) -> None:
-        """There are none."""
+        """Do nothing: `select` never returns I/O events."""
 
     def _write_to_self(self) -> None:
-        """Its thread wakes as soon as a callback is ready."""
+        """Do nothing: the loop's thread wakes as soon as a callback is ready."""
 
 
 register_rules({f"{__name__}.OtherLoop": OtherLoop.parts})

@@ -22,7 +22,7 @@ _STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__s
 
 
 class Output:
-    """The destination of one run's output. It is discarded unless one of these is set."""
+    """The destination of one run's output: discarded, unless `is_shown` or `collect` is set."""
 
     is_shown = False
     # Is called with the name of a stream, or "log", and a text.
@@ -77,14 +77,14 @@ def _muted() -> Output | None:
 
 
 def _is_debugged() -> bool:
-    """Return whether someone steps through this code, or pdb announces a stop."""
+    """Return whether a debugger is stepping through this code, or pdb is printing a stop."""
     if getattr(sys.gettrace(), "__qualname__", "") == "Bdb.trace_dispatch":
         return True
     return sys._getframe(3).f_globals.get("__name__") == "pdb"
 
 
 def _writes_out(handler: logging.Handler) -> bool:
-    """Return False for a handler that may keep records for the program to read."""
+    """Return whether `handler` writes records out, rather than keeping them for the program."""
     if not isinstance(handler, logging.StreamHandler):
         is_known = type(handler).__module__ in ("logging.handlers", "rich.logging")
         return is_known and not hasattr(handler, "queue")

@@ -14,7 +14,7 @@ CONNECT, ACCEPT, REFUSE, DATA, DATAGRAM = "connect", "accept", "refuse", "data",
 EOF, CLOSE, RESET = "eof", "close", "reset"
 # A sender whose window is full asks for a notification when all is read; and that notification.
 FULL, ROOM = "full", "room"
-# A message from or to a node or a script; see `mail`.
+# A message from or to a node or a script; see `net/node_messages.py`.
 LETTER = "letter"
 
 
@@ -36,7 +36,7 @@ class End(NamedTuple):
         return self.server if self.serves else self.client
 
 
-# Connections to a real server: its end of each, and the requests that set the connection up.
+# The connections to a real server: its end of each, and the requests that set the connection up.
 Peers = tuple[tuple[End, tuple[bytes, ...]], ...]
 
 
@@ -53,7 +53,10 @@ class Packet(NamedTuple):
     host: str = ""
 
     def text(self, is_alone: bool) -> str:
-        """Return the name of its arrival. `is_alone` is True if there is only one program."""
+        """Return the text of this packet's arrival in traces.
+
+        `is_alone` is True if the world has only one program.
+        """
         end, port = self.end, _port(self.end)
         if not is_alone:
             return f"{end.other.owner} -> {end.owner}: {self.content()}"
@@ -62,7 +65,7 @@ class Packet(NamedTuple):
         return f"{port if end.serves else f'a client of {port}'} hears {self.content(is_alone)}"
 
     def content(self, is_alone: bool = False) -> str:
-        """Return what it carries, without its sender and its receiver."""
+        """Describe this packet's payload or signal, without its sender and its receiver."""
         if self.kind == CONNECT:
             return f"connects to {_port(self.end)}"
         if self.kind == DATAGRAM and not self.host:
@@ -70,7 +73,7 @@ class Packet(NamedTuple):
         return _WORDS.get(self.kind) or _short(self.data, is_alone)
 
     def readable(self, caption: str) -> str:
-        """Return `caption` with the whole payload as text in place of its bytes, if it is text."""
+        """Return `caption` with the payload's bytes replaced by its text, if it is printable."""
         try:
             text = self.data.decode().rstrip("\r\n") if self.kind in (DATA, DATAGRAM) else ""
         except UnicodeDecodeError:

@@ -3,8 +3,9 @@
 A program's loop, sockets and shims call these methods in the middle of a step. There are three
 implementations in `schedulers/`: the search, the simulation, and a single random run.
 
-To add a method, declare it here and implement it in each subclass, `states/questions.py` included.
-Arguments and results must be hashable plain data, because steps are cached by them.
+To add a method, declare it here and implement it in each subclass, including that in
+`states/recording_scheduler.py`. Arguments and results must be hashable plain data, because steps
+are cached by them.
 """
 
 from __future__ import annotations
@@ -16,14 +17,14 @@ from typing import NamedTuple, Protocol, TypeVar
 from happysim.programs.packets import End, Peers, Port
 
 _T = TypeVar("_T")
-# Whether the callbacks that an event triggers run without interruption. This makes a run without
-# overlaps the shorter one.
+# The options for whether the callbacks that an event triggers run without interruption, or one loop
+# iteration per step. This makes a run without overlaps the shorter one.
 TO_ITS_END, STEPWISE = "to its end", "turn by turn"
 PACES = TO_ITS_END, STEPWISE
 
 
 class Variant(NamedTuple):
-    """Another way in which a server may handle a request.
+    """An alternative outcome of a request to a real server, such as a reply in reverse order.
 
     Attributes:
         text: Its name in traces. The usual way has none.
@@ -45,10 +46,10 @@ class Scheduler(Protocol):
 
     @abstractmethod
     def sample(self, outcomes: int) -> int:
-        """Return a number in `range(outcomes)` for a draw. A search tries all, or a sample."""
+        """Return a random number in `range(outcomes)`. A search tries all, or a sample."""
 
     def seed(self) -> int:
-        """Return a seed for draws that are not asked for one by one, or 0 for the default one."""
+        """Return a seed for a generator whose draws are not branched on, or 0 for the default."""
         return 0
 
     @abstractmethod
@@ -64,7 +65,7 @@ class Scheduler(Protocol):
         """Return the time in microseconds. Unless `is_exact`, the earliest possible will do."""
 
     def stamp(self) -> int:
-        """Return the exact time. With servers, all clocks then move on by a microsecond."""
+        """Return the exact time in microseconds. With real servers, it then advances by one."""
         return self.clock(True)
 
     @abstractmethod
@@ -79,7 +80,7 @@ class Scheduler(Protocol):
     def is_window_full(self, end: End, room: int) -> bool:
         """Return whether more than `room` bytes are in flight to `end` or unread there."""
 
-    # Only servers ask the rest.
+    # Only real servers call the remaining methods.
 
     def vary(self, variants: Sequence[Variant]) -> str:
         """Return the text of one of `variants`, or "" for the usual outcome of a request."""

@@ -1,4 +1,4 @@
-"""`redis_server`: a real, private server as a process of a world."""
+"""`redis_server` and `postgres_server`: a real, private server as a process of a world."""
 
 from __future__ import annotations
 
@@ -171,14 +171,17 @@ def server(
 
 
 def server_after_outside(kind: type[Engine], setup: Callable[[], Any] | None = None) -> Program:
-    """Declare a server that starts with what drivers have written while they were `redirected`."""
+    """Declare a server of `kind` that starts with the data that imports and fixtures wrote.
+
+    They wrote it while the drivers were `redirected`. `setup` runs after that.
+    """
     relay = relay_of(kind)
     assert relay is not None
     return server(kind, kind.title.lower(), setup, before=lambda _, e: relay.state_at(e.now))
 
 
 async def _no_code() -> None:
-    """A server runs no Python code."""
+    """Stand in as the target of a server, which runs no Python code."""
 
 
 def _result(
@@ -188,7 +191,10 @@ def _result(
     function: Any,
     arguments: tuple[Any, ...],
 ) -> Any:
-    """`known` has the last isolation, which is slow to make."""
+    """Run `function(*arguments)` as a program against the `state` of the server `of`.
+
+    Return its result. `known` caches the last `Isolation`, which is slow to create.
+    """
     key = function, repr(arguments)
     try:
         freeze(arguments)
@@ -208,7 +214,10 @@ def _isolation(of: ProgramConfig, function: Any, arguments: tuple[Any, ...]) -> 
 
 
 def _run(of: ProgramConfig, state: State, isolation: Isolation) -> tuple[Any, State]:
-    """Run a program against `state`. Return its result and the next state."""
+    """Run the program of `isolation` against the `state` of the server `of`.
+
+    Return the program's result and the server's next state.
+    """
     served = in_one_world([isolation.config, replace(of, latency=(0, 0))])[1]
     while True:
         run = ServerRun([Instance(isolation, TURNS_MAX)], 0, [served], state)

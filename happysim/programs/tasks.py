@@ -10,7 +10,7 @@ from happysim.programs.errors import is_assertion
 from happysim.programs.frames import callers
 from happysim.sandbox.ownership import Owner
 
-# What Python 3.13 calls a task of a factory that was given no name.
+# The name that Python 3.13 gives to an unnamed task from a task factory.
 _NO_NAME = "None"
 # The creator of a task: the user's code, a function that keeps the task to itself, or other code.
 BY_USER, PRIVATELY, BY_LIBRARY = "user", "private", "library"
@@ -29,7 +29,7 @@ def _hash(future: Any) -> int:
 
 
 class Future(asyncio.Future[Any]):
-    """A future of a program."""
+    """A future whose hash is the same in every run."""
 
     _happysim_hash = 0
     __hash__ = _hash
@@ -42,7 +42,10 @@ class Future(asyncio.Future[Any]):
 
 
 class Task(asyncio.Task[Any]):
-    """A task of a program. Its `creator` is recorded only if the program has `cancels`."""
+    """A task whose hash and name are the same in every run.
+
+    Its `creator` is recorded only if the program has the `cancels` fault.
+    """
 
     _happysim_hash = 0
     __hash__ = _hash
@@ -59,7 +62,8 @@ class Task(asyncio.Task[Any]):
             super().__init__(coroutine, loop=loop, **more)
             hash(self)
         else:
-            # For asyncio's one set of the tasks of all runs, where small numbers would collide.
+            # asyncio keeps the tasks of all runs in one set, where small serial numbers would
+            # collide.
             self._happysim_hash = object.__hash__(self)
             super().__init__(coroutine, loop=loop, **more)
             del self._happysim_hash

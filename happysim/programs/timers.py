@@ -33,7 +33,10 @@ class _Timer(asyncio.TimerHandle):
 
 
 class TimedLoop(asyncio.BaseEventLoop):
-    """What is `pending` is a list of handles, or a thread."""
+    """An event loop whose timers are events that a scheduler delivers.
+
+    `pending` maps a key to an event and its payload: a list of handles, or a thread to resume.
+    """
 
     _ready: Any
 
@@ -96,7 +99,7 @@ class TimedLoop(asyncio.BaseEventLoop):
     # -- setting timers --------------------------------------------------------------------------
 
     def _join_deadline(self, handle: _Timer) -> bool:
-        """Add `handle` to a timer with the very same deadline, if there is one.
+        """Add `handle` to a pending timer with the same deadline. Return whether there was one.
 
         Two readings of a real clock differ, so equal deadlines from two readings do not count.
         """
@@ -128,13 +131,16 @@ class TimedLoop(asyncio.BaseEventLoop):
             self.pending[key][1].append(handle)
 
     def _inside(self) -> str:
-        """Name the function, but not its line: a trace has to survive edits elsewhere."""
+        """Return ", in f" for the user's function `f` that sets a timer, or "".
+
+        The line is left out, because a trace has to survive edits elsewhere.
+        """
         task = asyncio.current_task(self)
         frame = None if task is None else own_frame(task) or own_caller(self.config.ownership)
         return "" if frame is None else f", in {frame.f_code.co_name}"
 
     def longer_sleep(self) -> int:
-        """Return how many microseconds longer the sleep that starts now may take."""
+        """Return by how many microseconds the `slow` option lets the calling sleep overrun."""
         slow, name = self.config.slow, self.config.name
         frame = own_caller(self.config.ownership) if slow else None
         function = "" if frame is None else frame.f_code.co_name
@@ -151,7 +157,7 @@ class TimedLoop(asyncio.BaseEventLoop):
     # -- pending events --------------------------------------------------------------------------
 
     def expect(self, what: Pending, payload: Any) -> int:
-        """Add a pending event, and return its key."""
+        """Add the pending event `what` with its handles or thread `payload`. Return its key."""
         self.expected += 1
         self.pending[self.expected] = what, payload
         if not what.least:
@@ -165,7 +171,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         self.expect(Pending(text, *self.config.latency, False), [handle])
 
     def take(self, key: int) -> tuple[Pending, Any]:
-        """Remove a pending event, and return it."""
+        """Remove the pending event `key`, and return it with its payload."""
         if len(self._by_deadline) > 2 * len(self.pending):
             self._by_deadline = {
                 when: each for when, each in self._by_deadline.items() if each in self.pending
@@ -173,7 +179,10 @@ class TimedLoop(asyncio.BaseEventLoop):
         return self.pending.pop(key)
 
     def in_firing_order(self, handles: list[_Timer]) -> list[_Timer]:
-        """Python leaves the order of timers with one deadline undefined."""
+        """Return `handles`, which share a deadline, in an order that the scheduler chooses.
+
+        Python leaves that order undefined.
+        """
         if len(handles) == 1:
             return handles
         if not self.config.reorders_timers or len(handles) > _PERMUTED_MAX:
@@ -189,7 +198,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         return [*found, *left.values()]
 
     def take_due(self) -> None:
-        """At the start of a turn, make the handles ready that have waited for it."""
+        """Move the handles in `due` to the ready queue, at the start of a loop iteration."""
         self.due.sort(key=itemgetter(0))
         self._ready.extend(map(itemgetter(1), self.due))
         self.due.clear()
@@ -202,6 +211,6 @@ class TimedLoop(asyncio.BaseEventLoop):
                 self.due += [(each.when() - now, each) for each in self.take(key)[1]]
 
     def rest(self) -> None:
-        """Time may pass from here on, so later timers join none of the earlier ones."""
+        """Note that the loop is idle and time may pass, so new timers join no earlier ones."""
         self.by_delay.clear()
         self._fresh_deadline = None

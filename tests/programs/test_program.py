@@ -378,7 +378,7 @@ def test_merged_states_have_the_same_future(monkeypatch) -> None:
 
 
 def test_clock_readings_of_the_search_do_not_count_for_the_program(monkeypatch) -> None:
-    """The time is part of the state from the first clock reading on."""
+    """The time is part of the state only from the program's own first clock reading on."""
     monkeypatch.setattr(watch, "_POLL_SECONDS", 0.0005)
     assert explore(three_buyers).complete
 

@@ -1,4 +1,4 @@
-"""Detects when a program depends on Linux behaviour that its sockets do not emulate."""
+"""Adds a note to the verdict if a program depends on Linux behaviour that is not emulated."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _OPTION_NAMES = {
 
 
 def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
-    """Note that `option`, a level and a number, was set."""
+    """Add a note if the socket `option`, a level and a number, is not emulated."""
     name, loop = _OPTION_NAMES.get(option, str(option)), endpoint.network.loop
     if name == "SO_REUSEADDR":
         endpoint.reuses_address = bool(value)
@@ -38,7 +38,7 @@ def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
 
 
 def after_bind(endpoint: Any, address: Any) -> None:
-    """Note that `endpoint` was bound to `address`."""
+    """Add a note if binding `endpoint` to `address` may differ on Linux, as in TIME_WAIT."""
     network, (host, port) = endpoint.network, parts_of(address)
     if not isinstance(port, int):
         return
@@ -54,7 +54,7 @@ def after_bind(endpoint: Any, address: Any) -> None:
 
 
 def before_close(endpoint: Any) -> None:
-    """Keep the port of `endpoint` if it may have had connections, for `after_bind`."""
+    """Remember the port of `endpoint` if it may enter TIME_WAIT, for `after_bind`."""
     port, network = endpoint.port, endpoint.network
     is_tcp = isinstance(port, int) and not endpoint.is_datagram
     if is_tcp and port > 0 and (endpoint.backlog is not None or endpoint.end):
@@ -63,21 +63,25 @@ def before_close(endpoint: Any) -> None:
 
 
 def before_connect(endpoint: Any, host: Any, port: Any) -> None:
-    """Note a connection to a socket of the same program that has another IP version."""
+    """Add a note if `endpoint` connects to a socket of its program with another IP version."""
     other = endpoint.network.bound.get((endpoint.is_datagram, port))
     if other is not None and other.family != endpoint.family and host in (HERE, "::1"):
         endpoint.network.loop.note(rows.ADDRESSES.note())
 
 
 def count_sockets(network: Any, more: int) -> None:
-    """Note that the program has `more` sockets open, which is negative for fewer."""
+    """Add `more` to the count of open sockets, and a note if Linux's usual limit is near."""
     network.sockets += more
     if network.sockets > DESCRIPTORS_MAX:
         network.loop.note(rows.DESCRIPTORS.note())
 
 
 def after_data(receiver: Any, was_empty: bool) -> None:
-    """Note that a write has reached a stream. Unlike TCP, a Unix socket keeps each apart."""
+    """Add a note if the unread writes of the Unix stream `receiver` would fill its buffer.
+
+    Unlike TCP, a Unix socket stores each write separately. `was_empty` means that all earlier
+    writes were read.
+    """
     if receiver.family not in (socket.AF_INET, socket.AF_INET6):
         receiver.unread_writes = 1 if was_empty else receiver.unread_writes + 1
         if len(receiver.buffer) + receiver.unread_writes * _OVERHEAD > _BUFFER_BYTES:
@@ -85,7 +89,7 @@ def after_data(receiver: Any, was_empty: bool) -> None:
 
 
 def after_arrival(receiver: Any) -> None:
-    """Note that a connection or a datagram has joined the queue of `receiver`."""
+    """Add a note if the queue of `receiver` would overflow a real backlog or receive buffer."""
     if receiver.is_datagram:
         _check_burst(receiver.network, [len(data) for data, _ in receiver.queue])
     elif receiver.backlog is not None and len(receiver.queue) > receiver.backlog + 1:
@@ -93,7 +97,10 @@ def after_arrival(receiver: Any) -> None:
 
 
 def after_datagram(network: Any, end: End) -> None:
-    """Note that a datagram was sent to `end`. A burst can outrun a receiver that reads at once."""
+    """Add a note if this step's datagrams to `end` would overflow a real receive buffer.
+
+    A burst can outrun even a receiver that reads at once.
+    """
     burst = [each for each in network.sent if each.kind == packets.DATAGRAM and each.end == end]
     _check_burst(network, [len(each.data) for each in burst])
 

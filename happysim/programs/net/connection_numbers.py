@@ -19,7 +19,7 @@ _FIRST_LATE_PORT = 61_000
 
 
 class Network(Protocol):
-    """The part of `sockets.Network` that this module needs."""
+    """The part of `network.Network` that this module needs."""
 
     name: str
     ends: dict[End, Any]
@@ -30,7 +30,10 @@ class Network(Protocol):
 
 
 def renumbered(end: End, numbering: Numbering, program: str) -> End:
-    """Return `end` renumbered. Connections missing from `numbering` come last, in order."""
+    """Return `end` with its number from `numbering`, if it connects `program` to itself.
+
+    Connections that are missing from `numbering` come last, in their old order.
+    """
     client, server, port, number, serves = end
     if port not in numbering or not client == server == program:
         return end
@@ -40,7 +43,7 @@ def renumbered(end: End, numbering: Numbering, program: str) -> End:
 
 
 def renumber(network: Network, numbering: Numbering) -> None:
-    """Give the sockets of a program their new numbers."""
+    """Apply `numbering` to the open connections of `network`."""
     ends = {}
     for end, sock in network.ends.items():
         if (new := renumbered(end, numbering, network.name)) != end:
@@ -69,7 +72,10 @@ class Route:
 
 
 def give_ports(network: Network) -> None:
-    """Allocate ports to all open connections at once, so that concurrent ones never share one."""
+    """Allocate a client port to each open connection of `network` that has none.
+
+    All get theirs at once, so that concurrent connections never share a port.
+    """
     network.gives_ports = True
     ends = network.ends
     routes = [ends[end].route for end in sorted(ends, key=lambda end: end.number)]

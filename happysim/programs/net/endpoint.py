@@ -1,6 +1,6 @@
 """`Endpoint`: the kernel's side of a TCP, UDP or Unix socket, as on Linux.
 
-Nothing here blocks. `socket_api` has the objects that a program sees.
+Nothing here blocks. `socket_api.py` has the socket objects that a program sees.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ _NOT_YET, _IS_RESET = "the reset is on its way", "the reset has arrived"
 class Endpoint:
     """One socket. An operation that would have to wait raises `BlockingIOError`."""
 
-    # `Fingerprinter` hashes its end after it has renumbered the connections. The last three make
-    # notes.
+    # `Fingerprinter` hashes `end` itself, after it has renumbered the connections. The last three
+    # only serve the verdict's notes.
     happysim_unhashed = ("network", "end", "far", "backlog", "reuses_address", "unread_writes")
 
     route: Route | None = None
@@ -68,7 +68,7 @@ class Endpoint:
     backlog: int | None = None
     reuses_address = False
     unread_writes = 0
-    # Whether its closing is unobservable; see `server_link`.
+    # Whether its closing is unobservable; see `server_link.py`.
     is_disposable = False
 
     def __init__(self, network: Any, family: int, is_datagram: bool = False) -> None:
@@ -113,7 +113,10 @@ class Endpoint:
         return errno.ENOENT if is_missing else errno.ECONNREFUSED
 
     def accepts_from(self, program: str, port: int) -> bool:
-        """Return whether a datagram may arrive. A connected socket hears its peer only."""
+        """Return whether this socket accepts a datagram from `port` of `program`.
+
+        A connected socket accepts only those from its peer.
+        """
         peer = self.peer
         return not peer or (peer[1] == port and self.network.named(peer[0]) in (None, program))
 
@@ -131,7 +134,7 @@ class Endpoint:
         return True
 
     def wake(self) -> None:
-        """Schedule the loop's handlers if it is ready. They are level-triggered."""
+        """Schedule the loop's reader or writer if this socket is ready (level-triggered)."""
         is_due = (self.reader and self.is_readable()) or (self.writer and self.is_writable())
         if is_due and not self.is_woken:
             self.is_woken = True
@@ -197,7 +200,7 @@ class Endpoint:
                 give_ports(network)
 
     def connect(self, address: Any) -> None:
-        """Begin to connect. A stream is writable once that has succeeded or failed."""
+        """Begin to connect to `address`. A stream is writable once that succeeds or fails."""
         network = self.network
         host, port = parts_of(address)
         server = network.find(host, port, self.is_datagram)
@@ -256,7 +259,7 @@ class Endpoint:
             self.twin.hear(kind, data)
 
     def send(self, data: bytes) -> int:
-        """Send some of `data`, and return how much."""
+        """Send a prefix of `data`, and return the number of bytes sent."""
         if self.is_datagram:
             return self.send_datagram(data, self.peer)
         loop, end = self.network.loop, self.end
@@ -280,9 +283,10 @@ class Endpoint:
         return len(data) if self.is_peer_gone or not data else self._put(data)
 
     def _check_local_peer(self) -> None:
-        """Fail a write as the loopback does, where the reset after a write comes at once.
+        """Raise if the peer in this same program has closed, as a write on a loopback does.
 
-        The reading side sees the reset in order, after the data that is in flight.
+        There the reset after a write comes at once. The reading side sees it in order, after the
+        data in flight.
         """
         if self.far in self.network.ends:
             return
@@ -291,7 +295,10 @@ class Endpoint:
         self.awaits_reset = not self.is_peer_gone
 
     def _put(self, data: bytes) -> int:
-        """Send what the window takes. The rest goes whole, so that its size adds no states."""
+        """Send as much of `data` as the flow-control window takes, and return that size.
+
+        The rest is sent whole by the next call, so that its size adds no states.
+        """
         network, window, size = self.network, self.network.loop.config.window, len(data)
         written = 0 if self.twin else network.written.get(self.far, 0)
         if self.twin is not None:
@@ -325,7 +332,7 @@ class Endpoint:
         return receiver
 
     def _hand_over(self, data: bytes, receiver: Endpoint) -> int:
-        """A Unix datagram arrives at once."""
+        """Put the Unix datagram `data` into the queue of `receiver` at once. Return its size."""
         if receiver.is_closed:
             raise error_of(errno.ECONNREFUSED)
         if len(receiver.queue) >= _UNIX_QUEUE_MAX:
@@ -377,7 +384,7 @@ class Endpoint:
         self.wake()
 
     def _is_finished(self) -> bool:
-        """Return whether TCP has forgotten the connection."""
+        """Return whether this is a TCP connection that was reset, or closed in both directions."""
         is_tcp = self.family in (socket.AF_INET, socket.AF_INET6)
         return is_tcp and (self.is_reset or (self.has_ended and self.is_peer_gone))
 

@@ -15,7 +15,11 @@ from happysim.programs.packets import ANY_PORT, CLOSE, DATA
 
 
 class Exchange(Endpoint):
-    """The server's end. Its client hangs up once it has its answer."""
+    """An emulated connection that carries one `request` from the node or script `sender`.
+
+    The program accepts it as the server's end. Its reply is passed to `respond`, and the client
+    then disconnects.
+    """
 
     decoder: tls.Decoder | None = None
 

@@ -1,4 +1,4 @@
-"""Lets a mock on a stock class take effect on the emulated class that replaces it.
+"""Lets a mock on a standard library class take effect on the emulated class that replaces it.
 
 `mock.patch("socket.socket.connect")` changes `socket.socket`, but a program's sockets are of a
 subclass with a `connect` of its own. So once a method is patched, that of the emulated class
@@ -44,7 +44,10 @@ _HOLDERS_MAX = 32
 
 
 class _UnlessMocked:
-    """The method `name` of the `emulated` class, which is `own` unless the stock one is mocked."""
+    """A descriptor for the method `name` of the `emulated` class, which prefers a mock.
+
+    It gives `own`, unless the method of the standard library's class is mocked.
+    """
 
     def __init__(self, emulated: type, name: str, own: Any) -> None:
         self.emulated, self.name, self.own = emulated, name, own
@@ -69,7 +72,10 @@ class _UnlessMocked:
         return _behind_shims(_look_up(_STOCK[self.emulated], self.name))
 
     def _redirect_spy(self, mock: Any) -> None:
-        """Make a mock that calls the stock method call `own`: the stock one needs a real object."""
+        """Redirect the calls that `mock` makes to the original method, so that they reach `own`.
+
+        The original would need a real socket or transport.
+        """
         holders = [mock]
         for holder in holders:
             for held, replace in _references(holder) if len(holders) < _HOLDERS_MAX else ():
@@ -97,7 +103,10 @@ class _UnlessMocked:
 
 
 class _UnlessConnectIsMocked(_UnlessMocked):
-    """`loop.sock_connect`: unlike ours, asyncio's calls `socket.connect`."""
+    """A descriptor for `loop.sock_connect` that honors a mock of `socket.connect`.
+
+    asyncio's `sock_connect` calls that method, and ours does not.
+    """
 
     def __get__(self, instance: Any, kind: type | None = None) -> Any:
         found, loop = _look_up(socket.socket, "connect"), getattr(here.sandbox, "loop", None)
@@ -111,7 +120,10 @@ def _look_up(kind: type, name: str) -> Any:
 
 
 def _behind_shims(method: Any) -> Any:
-    """A shim that was installed while a fixture's mock was in force has wrapped that mock."""
+    """Return `method` without happysim's shims around it.
+
+    A shim that was installed while a fixture's mock was active has wrapped that mock.
+    """
     while type(method) is FunctionType and "__wrapped__" in vars(method):
         if not str(method.__globals__.get("__name__")).startswith("happysim."):
             break
@@ -142,7 +154,7 @@ def _references(holder: Any) -> Iterator[tuple[Any, Callable[[Any], None]]]:
 
 
 def _keep(value: Any) -> None:
-    """A bound method cannot be changed."""
+    """Ignore `value`, because the function of a bound method cannot be replaced."""
 
 
 def _set_default(function: Any, at: int, value: Any) -> None:
@@ -175,7 +187,7 @@ def _hides(emulated: type, owner: type, name: str, own: Any) -> bool:
 
 
 def reveal_all(ownership: Ownership) -> None:
-    """Call `reveal` for each mock that is in force, as from a fixture."""
+    """Let each mock that is already active, as from a fixture, affect the emulated classes."""
     for base in _BASES:
         for name, held in list(vars(base).items()):
             if is_fake(_behind_shims(held), ownership):

@@ -30,7 +30,7 @@ class _Facts(NamedTuple):
 
 
 def _facts_of(descriptor: int) -> _Facts | None:
-    """Return None unless `descriptor` is an unconnected socket of a kind that is emulated."""
+    """Describe the real socket `descriptor`, or return None if it is connected or unsupported."""
     try:
         sock = socket.SocketType(fileno=descriptor)
     except (OSError, ValueError):
@@ -70,7 +70,7 @@ def _other_thread() -> threading.Thread | None:
 
 
 def copy_of(network: Network, descriptor: int) -> Endpoint | None:
-    """Return this run's copy of the real socket `descriptor`, if it can have one."""
+    """Return this run's emulated copy of the real socket `descriptor`, or None if unsupported."""
     copies: dict[int, Endpoint] = network.setting("inherited", {})
     if descriptor not in copies and (facts := sandboxed(None, _facts_of, descriptor)):
         made = Endpoint(network, facts.family, facts.is_datagram)
@@ -83,7 +83,10 @@ def copy_of(network: Network, descriptor: int) -> Endpoint | None:
 
 
 def copy_listener(network: Network, is_datagram: bool, port: Port) -> None:
-    """Copy the real socket at `port`, if there is one. Rejects it if others may be serving it."""
+    """Add to `network` an emulated copy of the real socket that listens on `port`, if any.
+
+    Raises `ProgramError` if a real thread or another program may be serving that socket.
+    """
     descriptor = sandboxed(None, _bound_to, is_datagram, port)
     if descriptor is None or descriptor in network.setting("inherited", {}):
         return

@@ -26,7 +26,7 @@ _FIRST_DESCRIPTOR = 1 << 30
 
 
 class Network:
-    """The sockets of a program, and what it has `sent` in this step."""
+    """The emulated sockets of one program. `sent` has the packets of the current step."""
 
     def __init__(self, loop: Loop) -> None:
         self.loop, self.name = loop, loop.config.name
@@ -34,24 +34,28 @@ class Network:
         # By whether it is for datagrams, and the port.
         self.bound: dict[tuple[bool, Port], Endpoint] = {}
         self.sent: list[Packet] = []
-        # Bytes of these, by the end that they go to.
+        # The number of bytes sent in this step, by the end that they go to.
         self.written: dict[End, int] = {}
-        # See `connections`.
+        # Whether client ports are allocated, and how many were after their connection closed; see
+        # `connection_numbers.py`.
         self.gives_ports, self.late_ports = False, 0
         self.is_receiving = False
-        # How many are open; see `limits`.
+        # The number of open sockets; see `approximations.py`.
         self.sockets = 0
-        # Called with a port on the loopback that no program has bound; see `inherited`.
+        # Called with a loopback port that no program has bound; see `inherited_sockets.py`.
         self.on_unknown_port: Callable[[Network, bool, Port], None] | None = None
         # Connects an endpoint to a real server; see `server_link`.
         self.connect_server: Callable[[Endpoint, str], None] | None = None
 
     def setting(self, name: str, default: Any = None) -> Any:
-        """Return a value that `keep` has stored."""
+        """Return the value that `keep` has stored under `name`, or else `default`."""
         return vars(self.loop).get("_socket_settings", {}).get(name, default)
 
     def keep(self, name: str, value: Any) -> None:
-        """Store `value`, or remove it if it is None. Being on the loop, it is part of the state."""
+        """Store `value` under `name` as a part of the program's state. None removes it.
+
+        It is kept on the loop, whose attributes are fingerprinted.
+        """
         held = vars(self.loop).get("_socket_settings", {}) | {name: value}
         held = {key: held[key] for key in sorted(held) if held[key] is not None}
         vars(self.loop)["_socket_settings"] = held
@@ -59,7 +63,7 @@ class Network:
             del vars(self.loop)["_socket_settings"]
 
     def open_descriptor(self, endpoint: Endpoint) -> int:
-        """Return the lowest free descriptor, which now stands for `endpoint`."""
+        """Allocate the lowest free emulated file descriptor to `endpoint`, and return it."""
         table = self.setting("descriptors", {})
         number = next(each for each in count(_FIRST_DESCRIPTOR) if each not in table)
         self.keep("descriptors", dict(sorted((table | {number: endpoint}).items())))
@@ -70,7 +74,10 @@ class Network:
         self.keep("descriptors", {key: table[key] for key in table if key != number} or None)
 
     def endpoint_of(self, descriptor: int) -> Endpoint | None:
-        """Return what `descriptor` stands for, or None if it is closed. Rejects a real one."""
+        """Return the socket with this emulated `descriptor`, or None if it is closed.
+
+        Raises `ProgramError` for a real file descriptor.
+        """
         if 0 <= descriptor < _FIRST_DESCRIPTOR:
             self.loop.reject(
                 f"uses the real file descriptor {descriptor} as a socket, or waits for it",
@@ -98,7 +105,7 @@ class Network:
         )
 
     def servers_of_caller(self) -> list[str]:
-        """Return the real servers whose driver is calling."""
+        """Return the names of the real servers whose driver is making the current call."""
         servers = self.loop.config.servers
         caller = driver_calling() if servers else ""
         return [name for name, each in servers.items() if caller in each.kind.drivers]
@@ -110,7 +117,7 @@ class Network:
         return self.one_of(found, host) if found else None
 
     def one_of(self, servers: list[str], host: Any) -> str:
-        """Return the one among some real `servers` of one kind that `host` stands for."""
+        """Return which of `servers`, all of one kind, `host` means. Rejects an ambiguous host."""
         if host in servers:
             return str(host)
         if len(servers) == 1:
@@ -122,7 +129,7 @@ class Network:
         )
 
     def find(self, host: Any, port: Port, is_datagram: bool) -> str:
-        """Return the program at an address. On the loopback, that is the owner of `port`."""
+        """Return the program at `host` and `port`. On the loopback, that is the port's owner."""
         name = self.named(host)
         if name is None and (is_datagram, port) not in self.bound:
             name = self.loop.scheduler.port_owner(is_datagram, port)
@@ -196,7 +203,7 @@ class Network:
             self.send(answer)
 
     def call_at_poll(self, loop: Any, callback: Callable[[], None]) -> None:
-        """Call `callback` where a real `loop` runs handlers of I/O: after the ready callbacks."""
+        """Schedule `callback` on `loop` like an I/O handler: after the callbacks that are ready."""
         if self.is_receiving or loop is not self.loop:
             if not loop.is_closed():
                 loop.call_soon(callback, context=Context())

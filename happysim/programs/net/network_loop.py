@@ -30,7 +30,7 @@ _OF_ASYNCIO = vars(selector_events.BaseSelectorEventLoop)
 
 
 class _Unlisted:
-    """Replaces asyncio's table of transports, which each endpoint has for itself."""
+    """A no-op in place of asyncio's table of transports: each endpoint holds its own."""
 
     def __setitem__(self, endpoint: object, transport: object) -> None:
         pass
@@ -118,7 +118,10 @@ class SocketMethods(asyncio.BaseEventLoop):
     async def create_server(
         self, protocol_factory: Any, host: Any = None, port: Any = None, **how: Any
     ) -> Any:
-        """Bind one socket, and do so at once: the clients of a world start at the same moment."""
+        """Create a server as asyncio does, but on one socket, which is bound without yielding.
+
+        The clients of a world start at the same moment, and must find the port open.
+        """
         if how.get("sock") is None and (host is not None or port is not None):
             if host and not isinstance(host, str | bytes):
                 host = next(iter(host))
@@ -154,7 +157,10 @@ class SocketMethods(asyncio.BaseEventLoop):
         self._add_reader(sock, self._accept_connection, factory, sock, tls, server, *more[1:])
 
     def _accept_connection(self, factory: Any, sock: Socket, *more: Any) -> None:
-        """As asyncio's, but without asking for the client's port."""
+        """Accept the waiting connections of `sock`, as asyncio does, but without client ports.
+
+        Asking for a client's port would make it a part of the state.
+        """
         listener = sock.endpoint
         if not listener.is_listening:
             self._remove_reader(listener)
@@ -188,7 +194,10 @@ class SocketMethods(asyncio.BaseEventLoop):
         return await self.create_connection(protocol_factory, **how)
 
     async def sock_connect(self, sock: Any, address: Any) -> None:
-        """As asyncio's, but for a socket in any mode, and with a host of any name."""
+        """Connect `sock` to `address`. Unlike in asyncio, it may be a blocking socket.
+
+        The host name is not resolved first.
+        """
         endpoint = self._own(sock).opened()
         endpoint.connect(address)
         if not endpoint.is_datagram:
@@ -211,7 +220,7 @@ class SocketMethods(asyncio.BaseEventLoop):
         settle(connected)
 
     async def getaddrinfo(self, host: Any, port: Any, **how: Any) -> Any:
-        """Call the shim, or the program's mock of it, without a thread."""
+        """Call `socket.getaddrinfo`, which is a shim or the program's mock, without a thread."""
         more = (how.get(each, 0) for each in ("family", "type", "proto", "flags"))
         return socket.getaddrinfo(host, port, *more)
 
@@ -261,7 +270,7 @@ for _name in (
 
 
 class ProgramLoop(SocketMethods, Loop):
-    """The loop of one program."""
+    """The event loop of one program, with its emulated network."""
 
     def __init__(self, config: ProgramConfig) -> None:
         Loop.__init__(self, config)

@@ -39,7 +39,7 @@ def _opened(packet: Packet) -> tuple[Any, Operation | None]:
 
 
 def send_letter(host: Host, packet: Packet) -> None:
-    """Pass a program's `packet` to the network of its world."""
+    """Send the message in a program's `packet` through `host` to a node or a script."""
     message, operation = _opened(packet)
     if type(message) is Response:
         host.respond(message.value, Operation(packet.end.server, message.number))
@@ -92,7 +92,7 @@ async def receive() -> Received:
 
 
 class Mail:
-    """The calls of one program that are open, by number, and the messages that it has not read."""
+    """A program's mailbox: its unanswered calls to nodes, by number, and its unread messages."""
 
     def __init__(self, loop: Any) -> None:
         self.loop, self.name = loop, loop.config.name
@@ -105,7 +105,7 @@ class Mail:
         self.posted: tuple[Any, Operation] | None = None
 
     def parts(self) -> list[Any]:
-        """Return its part of the state."""
+        """Return the objects of this mailbox that a state's fingerprint includes."""
         self.exchanges = [each for each in self.exchanges if not each.is_closed]
         held = self.open, self.received._queue, self.received._getters, self.exchanges  # type: ignore[attr-defined]
         return [*held, self.is_read, self.calls, self.clients, self.posted]
@@ -144,7 +144,7 @@ class Mail:
         return str(task.happysim_client)
 
     def post(self, asked: Request | Post, client: str) -> None:
-        """Send a call of a client."""
+        """Send the call `asked` under the client name `client`, without waiting for its answer."""
         self.calls += 1
         self.posted = (
             asked,
@@ -168,7 +168,7 @@ class Mail:
         self.loop.network.sent.append(letter(self.name, to, message, operation))
 
     def take(self, packet: Packet) -> None:
-        """Handle an incoming message."""
+        """Handle the message in `packet`: an answer, a request for a socket, or plain mail."""
         message, operation = _opened(packet)
         received = Received(packet.end.client, message, operation, self)
         self.posted = None
@@ -188,7 +188,7 @@ class Mail:
 
 @dataclass
 class _Outbox:
-    """See `Script`. Appended calls are sent on behalf of the client that was answered."""
+    """Sends the follow-up calls of an answer, such as a lock's release, as the same `client`."""
 
     mail: Mail
     client: str

@@ -1,4 +1,4 @@
-"""What the operating system does between programs. Every scheduler applies these rules."""
+"""The operating system's rules for ports and closed connections, which all schedulers share."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ Binding = tuple[bool, Port]
 
 
 def owners_of(bound: Iterable[tuple[str, Iterable[Binding]]]) -> dict[Binding, str]:
-    """Return the owner of each port, given each program with its ports. The first one wins."""
+    """Return the program that owns each port. If several have bound one, the first wins.
+
+    `bound` has each program's name with its ports.
+    """
     owners: dict[Binding, str] = {}
     for name, bindings in bound:
         for binding in bindings:

@@ -15,11 +15,12 @@ from happysim.programs.packets import End
 # From a client.
 QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, SYNC, FLUSH = (bytes([each]) for each in b"QPBDECSH")
 COPY_DATA, COPY_DONE, COPY_FAIL, CALL, TERMINATE = (bytes([each]) for each in b"dcfFX")
-# Ours, and never sent to PostgreSQL: the `PARSE` message of the statement that is bound next.
+# The next three are happysim's own, and are never sent to PostgreSQL. This one repeats the `PARSE`
+# message of the statement that is bound next.
 REMINDER = b"#"
-# Ours too: a BEGIN that comes with the first statement of its transaction, and gets no reply.
+# A BEGIN that comes with the first statement of its transaction, and gets no reply.
 DEFERRED = b"!"
-# Ours too: the implicit commit of the request that follows is a step of its own.
+# Makes the implicit commit of the request that follows a step of its own.
 LATE = b"+"
 # From the server.
 READY, ERROR, NOTICE, COMPLETE, ROW, COLUMNS, NOTIFY = (bytes([each]) for each in b"ZENCDTA")
@@ -35,7 +36,7 @@ Row = tuple[bytes | None, ...]
 
 
 class Parse(NamedTuple):
-    """A prepared statement. A type is 0, or missing, if the server is to infer it."""
+    """A Parse message, which prepares a statement. A type that is 0 or missing is inferred."""
 
     name: bytes
     sql: bytes
@@ -52,7 +53,7 @@ class Parse(NamedTuple):
 
 
 class Bind(NamedTuple):
-    """The parameters for the statement `name`, and whether each of them is binary."""
+    """A Bind message: the parameter `values` for statement `name`, and which are binary."""
 
     name: bytes
     values: Row
@@ -72,7 +73,7 @@ def message(kind: bytes, body: bytes = b"") -> bytes:
 
 
 def joined(found: Iterable[Message]) -> bytes:
-    """Return the bytes of several messages."""
+    """Encode the messages `found`, each a kind and a body, as one byte string."""
     return b"".join(message(*each) for each in found)
 
 
@@ -85,7 +86,7 @@ def messages(data: bytes | bytearray) -> Iterator[Message]:
 
 
 def length(found: Iterable[Message]) -> int:
-    """Return the number of bytes that some messages take."""
+    """Return the size of the messages `found` on the wire, in bytes."""
     return sum(len(body) + 5 for _, body in found)
 
 
@@ -100,7 +101,7 @@ def numbers(data: bytes, form: str) -> tuple[int, ...]:
 
 
 def row_of(data: bytes) -> Row:
-    """Return the values of a `ROW` message."""
+    """Return the column values in `data`, the body of a DataRow message. NULL is None."""
     found, at = [], 2
     for _ in range(int.from_bytes(data[:2])):
         size = int.from_bytes(data[at : at + 4], signed=True)
@@ -110,7 +111,10 @@ def row_of(data: bytes) -> Row:
 
 
 def columns_of(body: bytes) -> list[tuple[int, int, int]]:
-    """Return, for each column in a `COLUMNS` message: its table's offset, its type, its format."""
+    """Parse the `body` of a RowDescription message.
+
+    Return for each column: the offset in `body` of its table's OID, its type OID, and its format.
+    """
     found, at = [], 2
     for _ in range(int.from_bytes(body[:2])):
         at = body.index(0, at) + 1
@@ -131,7 +135,7 @@ def startup_parameters(packet: bytes) -> dict[bytes, bytes]:
 
 
 def query(sql: bytes) -> bytes:
-    """Return a request in the simple protocol."""
+    """Return a Query message for `sql`, in the simple query protocol."""
     return message(QUERY, sql + b"\0")
 
 

@@ -32,13 +32,13 @@ _WAIT_FOR = asyncio.wait_for.__code__
 
 
 def packed(handshake: Handshake, request: bytes) -> bytes:
-    """Return the data of the packet for `request`."""
+    """Encode `handshake` and `request` as the data of one packet, each with a length prefix."""
     return b"".join(len(each).to_bytes(_SIZE_BYTES) + each for each in (*handshake, request))
 
 
 @lru_cache(maxsize=1 << 10)
 def unpacked(data: bytes) -> tuple[Handshake, bytes]:
-    """Invert `packed`."""
+    """Return the handshake and the request that `packed` has encoded in `data`."""
     parts, at = [], 0
     while at < len(data):
         size, at = int.from_bytes(data[at : at + _SIZE_BYTES]), at + _SIZE_BYTES
@@ -48,7 +48,10 @@ def unpacked(data: bytes) -> tuple[Handshake, bytes]:
 
 
 class ServerEndpoint(Endpoint):
-    """An `Endpoint` becomes one when it connects to a server."""
+    """A client's socket to a real server, which frames the written bytes into requests.
+
+    An `Endpoint` changes to this class when it connects.
+    """
 
     handshake: Handshake = ()
     # The beginning of an incomplete request.
@@ -58,15 +61,18 @@ class ServerEndpoint(Endpoint):
     has_session, unanswered = False, 0
     # Whether its last request came from outside the functions that `droppable` names.
     is_spared = False
-    # Whether that request belongs to a framework's own handshake, which is not a choice either.
+    # Whether that request belongs to a framework's own handshake, which is served at once, without
+    # a choice.
     is_prompt = False
     decoder: tls.Decoder | None = None
 
     @property
     def is_disposable(self) -> bool:  # type: ignore[override]
-        """Most clients are closed by a finalizer, at a moment that may depend on the collector.
+        """Whether the server holds no state for this connection, and owes it no reply.
 
-        So such a connection closes in silence, and is part of the state only while it is reachable.
+        Most clients are closed by a finalizer, at a moment that may depend on the garbage
+        collector. So such a connection closes without a packet, and is part of the state only while
+        it is reachable.
         """
         return not (self.has_session or self.unanswered)
 
@@ -75,9 +81,11 @@ class ServerEndpoint(Endpoint):
         return self.is_owed or self.subscribes
 
     def may_switch(self, is_poll: bool) -> bool:
-        """Requests and replies are events themselves. Only a poll has to let a reply arrive.
+        """Return whether other threads may run before a call that does not block.
 
-        A pool polls an idle connection once before each request, and nothing can arrive there.
+        Requests and replies are events themselves, so only a poll has to let a reply arrive. The
+        first poll of an idle connection does not, because a pool makes one before each request, and
+        nothing can arrive there.
         """
         if not is_poll or self.is_closed:
             return False
@@ -89,7 +97,10 @@ class ServerEndpoint(Endpoint):
         super().hear(kind, data if self.decoder is None else tls.encoded(data))
 
     def close(self) -> None:
-        """Notify the server even if it has closed first, because the number will be reused."""
+        """Close the socket, and notify the server even if that has closed first.
+
+        The connection's number will be reused.
+        """
         if self.is_peer_gone and not self.holders:
             self.is_peer_gone = False
         is_last = not (self.holders or self.is_closed) and self.network.loop.is_entered
@@ -148,7 +159,10 @@ def peers_of(network: Any) -> Peers:
 
 
 def _line(loop: Any) -> str:
-    """Return the user's line that sends a request. Before Python 3.12, `wait_for` starts a task."""
+    """Return the user's line that sends the current request.
+
+    Before Python 3.12, `wait_for` starts a task, so the stack of its caller is searched too.
+    """
     frames: list[FrameType] = []
     task = asyncio.current_task(loop) if asyncio._get_running_loop() is loop else None
     for other in loop.tasks if task is not None and sys.version_info < (3, 12) else ():
@@ -172,7 +186,10 @@ def driver_version(package: str) -> str:
 
 
 def prepare(sandbox: Any) -> None:
-    """Give a run that begins the URLs of its servers, and its own copies of `Engine.cached`."""
+    """Set the servers' URL variables in the `sandbox` of a new run.
+
+    Also isolate the class attributes in which drivers keep a connection (`Engine.cached`).
+    """
     for name, machine in reversed([*sandbox.loop.config.servers.items()]):
         kind = machine.kind
         for package in kind.drivers.intersection(sys.modules):
@@ -197,7 +214,7 @@ def connect(endpoint: Endpoint, server: str) -> None:
 
 
 def _count_connections(network: Any, server: str, most: int, beyond: Behavior) -> None:
-    """Note if the programs may have over `most` connections to `server`, by their peaks."""
+    """Add the note `beyond` if the programs' peak connections to `server` sum to over `most`."""
     facts, kind = network.loop.config.notes.facts, f"connections to {server}"
     fact = f"{network.name} {sum(end.server == server for end in network.ends)}", kind
     if fact not in facts:

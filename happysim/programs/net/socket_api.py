@@ -39,14 +39,20 @@ _OF_ASYNCIO = vars(selector_events)
 
 
 def let_packets_arrive(network: Network) -> None:
-    """Switch before a thread looks at a socket without waiting. A loop looks between turns."""
+    """Let other threads and packets go first, before a thread polls a socket of `network`.
+
+    An event loop needs no such switch, because it polls between its iterations.
+    """
     threads = network.loop.threads
     if threads.current is not None and asyncio._get_running_loop() is None:
         threads.switch_for_packets()
 
 
 class Socket(socket.socket):
-    """It has no real descriptor. `limit` is its timeout in seconds, or 0 for none."""
+    """A `socket.socket` on an emulated `Endpoint`, without a real file descriptor.
+
+    `limit` is its timeout in seconds, or 0 for none.
+    """
 
     happysim_unhashed = ("network",)
 
@@ -85,7 +91,7 @@ class Socket(socket.socket):
 
     @staticmethod
     def copy_of(network: Network, real: socket.socket) -> Socket | None:
-        """Return what stands for the `real` socket in this run, if it can be copied."""
+        """Return this run's emulated copy of the `real` socket, or None if it cannot be copied."""
         descriptor = socket.SocketType.fileno(real)
         made: Socket | None = network.setting("copies", {}).get(descriptor)
         if made is None and (endpoint := inherited_sockets.copy_of(network, descriptor)):
@@ -121,7 +127,7 @@ class Socket(socket.socket):
     timeout = property(lambda self: self.gettimeout())
 
     def opened(self) -> Endpoint:
-        """Return its endpoint. Raises `OSError` if it is closed."""
+        """Return this socket's endpoint. Raises `OSError` if the socket is closed."""
         if self.is_gone:
             raise error_of(errno.EBADF)
         return self.endpoint
@@ -162,7 +168,7 @@ class Socket(socket.socket):
             endpoint.close()
 
     def _stop_late_finalizer(self) -> None:
-        """Keep the garbage of a paused run from changing that run between its steps."""
+        """Stop a finalizer that uses this socket while its run is paused between two steps."""
         if not self.network.loop.is_entered:
             FINALIZERS.check()
 
@@ -346,9 +352,10 @@ class Socket(socket.socket):
     # -- descriptors -----------------------------------------------------------------------------
 
     def fileno(self) -> Any:
-        """asyncio only passes the result back to the loop, so it gets the endpoint itself.
+        """Return an emulated file descriptor, or the endpoint itself if asyncio is calling.
 
-        A number depends on the order of opening, and would keep equivalent states from merging.
+        asyncio only passes the result back to the loop. A number depends on the order of opening,
+        and would keep equivalent states from merging.
         """
         if self.is_gone:
             return -1
@@ -398,7 +405,7 @@ def _bytes(data: Any) -> bytes:
 
 
 def socket_pair(family: int | None = None, type: int = -1, proto: int = 0) -> tuple[Any, Any]:
-    """Emulate `socket.socketpair`. What one end sends is at the other one at once."""
+    """Emulate `socket.socketpair`. Data reaches the other end at once, without a packet."""
     pair = tuple(Socket(family or _FAMILIES[2] or socket.AF_INET, type, proto) for _ in "ab")
     for one, other in pair, pair[::-1]:
         one.endpoint.twin, one.endpoint.is_connected = other.endpoint, True

@@ -28,7 +28,10 @@ class _RawFile(socket.SocketIO):
     )
 
     def read(self, size: int | None = -1, /) -> Any:
-        """As that of `RawIOBase`, which would block in C with an uninitialized buffer."""
+        """Read up to `size` bytes.
+
+        The inherited `RawIOBase.read` would block in C with an uninitialized buffer.
+        """
         if size is None or size < 0:
             return self.readall()
         self._checkClosed()
@@ -55,7 +58,7 @@ class _RawFile(socket.SocketIO):
 
 
 class _BufferLock:
-    """Unlike a mutex of the program, it is not a switch point while it is free."""
+    """The lock of a socket file's buffer. Taking it while it is free switches no threads."""
 
     def __init__(self, loop: Any) -> None:
         self.loop, self.is_held = loop, False
@@ -74,7 +77,8 @@ class _BufferLock:
 def create_socket_file(path: str, was_bound: bool) -> None:
     """Create the file of a Unix socket on the virtual disk, unless its folder is missing.
 
-    Only a file that `was_bound` in this run is in the way: a real one may be a fixture's own.
+    An existing file raises EADDRINUSE only if `was_bound` says that this run has bound `path`.
+    Otherwise it may be a fixture's real socket.
     """
     try:
         os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o755))
@@ -82,7 +86,7 @@ def create_socket_file(path: str, was_bound: bool) -> None:
         if was_bound:
             raise error_of(errno.EADDRINUSE) from None
         return
-    except OSError:  # The folders of a deployment are seldom there where it is checked.
+    except OSError:  # The folders of a deployment seldom exist on the machine that runs the check.
         return
     sandboxed(None, _show_as_socket, vars(here.sandbox)["disk"], path)
 

@@ -1,6 +1,6 @@
 """A TLS stub: bytes pass unencrypted, between an exchange of greetings and a close_notify.
 
-So a handshake fails if the peer does not speak TLS. `tls_terms` checks certificates.
+A handshake therefore fails if the peer does not speak TLS. `tls_terms.py` checks certificates.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ NO_TOKEN = b"0000"
 _TOKENS_EACH = 100
 _IGNORES_EOF = getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
 _SECOND_FLIGHT = b"\x15"
-# In the data, the first byte of this is doubled. So text is the same on the wire.
+# The first byte of this is escaped in the data by doubling it, so text is unchanged on the wire.
 CLOSE_NOTIFY = b"\x15\x00"
 _ESCAPE = CLOSE_NOTIFY[:1]
 
 
 def encoded(data: bytes) -> bytes:
-    """Return `data` as it is sent."""
+    """Return `data` with the first byte of `CLOSE_NOTIFY` escaped, for sending."""
     return data.replace(_ESCAPE, 2 * _ESCAPE)
 
 
 class Decoder:
-    """Undoes `encoded`, up to the peer's close_notify."""
+    """Unescapes the bytes that a peer has `encoded`, up to its close_notify."""
 
     is_closed = is_escaped = False
 
@@ -63,14 +63,14 @@ def _ragged_end() -> ssl.SSLEOFError:
 
 
 class _Session:
-    """The handshake, and what can be asked about it."""
+    """The stub TLS handshake and record layer that `PlainTls` and `TlsSocket` share."""
 
     network: Network
     context: Any = None
     server_side = session_reused = False
     server_hostname: Any = None
     session: Any = None
-    # What has arrived of the peer's greeting, and the token of its own.
+    # The part of the peer's greeting that has arrived, and this handshake's token.
     greeting = token = b""
     is_agreed = has_closed = suppress_ragged_eofs = False
     decoder: Decoder
@@ -103,7 +103,10 @@ class _Session:
         self._agree()
 
     def _offer(self) -> None:
-        """Greet the server. By the token, one in the same program finds this client's context."""
+        """Send the client's greeting, with a token.
+
+        By the token, a server in the same program finds this client's `SSLContext`.
+        """
         network = self.network
         offers = network.setting("tls offers", {})
         first = 1 + _TOKENS_EACH * network.loop.config.names.index(network.name)
@@ -142,7 +145,7 @@ class _Session:
         self.decoder = Decoder()
 
     def _read(self, most: int) -> bytes:
-        """Return some bytes, or none at the peer's close_notify."""
+        """Return up to `most` bytes of data, or b"" after the peer's close_notify."""
         data = b""
         while most and not data and not self.decoder.is_closed:
             if not (raw := self._pull(most)):
@@ -200,7 +203,7 @@ class _Session:
         return bytes(12)
 
     def compression(self) -> None:
-        """Nothing else is negotiated."""
+        """Return None: the stub negotiates no compression."""
 
     selected_npn_protocol = verify_client_post_handshake = compression
 
@@ -211,7 +214,7 @@ class _Session:
 
 
 class PlainTls(_Session, ssl.SSLObject):
-    """Emulates `SSLContext.wrap_bio`."""
+    """The `ssl.SSLObject` that the emulated `SSLContext.wrap_bio` returns. It does not encrypt."""
 
     def __init__(
         self,
@@ -241,7 +244,7 @@ class PlainTls(_Session, ssl.SSLObject):
 
 
 class TlsSocket(_Session, Socket, ssl.SSLSocket):
-    """The result of `wrap_socket`."""
+    """The `ssl.SSLSocket` that the emulated `wrap_socket` returns. It does not encrypt."""
 
     shakes_on_connect = False
     # How much of the current write was sent.
@@ -257,7 +260,10 @@ class TlsSocket(_Session, Socket, ssl.SSLSocket):
         raise ssl.SSLWantReadError(ssl.SSL_ERROR_WANT_READ, "The operation did not complete")
 
     def _push(self, data: bytes) -> None:
-        """If it would block, the caller has to try again with the same data, as with OpenSSL."""
+        """Send all of `data`, or raise `SSLWantWriteError` if that would block.
+
+        As with OpenSSL, the caller then has to try again with the same data.
+        """
         with suppress(BlockingIOError):
             while self.pushed < len(data):
                 self.pushed += Socket.send(self, data[self.pushed :])

@@ -1,4 +1,4 @@
-"""What two TLS contexts of one program agree on, found by a real handshake in memory."""
+"""Negotiates TLS parameters for two contexts of one program, by a real handshake in memory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ _ROUNDS_MAX = 8
 
 
 class Terms:
-    """The outcome for one side. The defaults are those of a handshake that checks nothing."""
+    """The result of a TLS handshake for one side: version, cipher, certificates, or an error.
+
+    The defaults are those of a handshake that checks nothing.
+    """
 
     # They follow from the contexts, and keys may differ from run to run.
     happysim_unhashed = ("certificates", "shared_ciphers")
@@ -26,12 +29,15 @@ class Terms:
     cipher: Any = "TLS_AES_256_GCM_SHA384", "TLSv1.3", 256
     shared_ciphers: Any = None
     protocol: str | None = None
-    # The peer's, parsed and in DER.
+    # The peer's certificate, parsed and in DER.
     certificates: tuple[Any, Any] = None, None
 
 
 def negotiate(client: Any, hostname: Any, server: Any) -> tuple[Terms, Terms]:
-    """Return the terms of the contexts `client` and `server`."""
+    """Return the handshake results for the `SSLContext`s `client` and `server`.
+
+    `hostname` is the name that the client expects in the certificate.
+    """
     if LACKS_FILES in vars(client) or LACKS_FILES in vars(server):
         return Terms(), Terms()
     return sandboxed(None, _shake, client, hostname, server)

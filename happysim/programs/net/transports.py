@@ -1,4 +1,4 @@
-"""asyncio's own transports on emulated sockets, with nothing arbitrary in their state."""
+"""asyncio's own transports on emulated sockets, whose state is the same in every run."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ _NAMES = ("sockname", "peername")
 
 
 class _Unnamed(Socket):
-    """A socket while its transport is created. A client's port is allocated only on demand."""
+    """The class of a socket while its transport is created, which hides its addresses.
+
+    Asking for them would allocate a client port, which should happen only on demand.
+    """
 
     def getsockname(self) -> None:
         return None
@@ -49,7 +52,7 @@ class _Transport:
         return f"<transport of {self.network.name}>"
 
     def __del__(self) -> None:
-        """It is only collected when its run is discarded."""
+        """Do not warn: a transport is only collected when its run is discarded."""
 
     def __hash__(self) -> int:
         """Hash by the ports, so that a set of transports has one order in all runs."""
@@ -67,15 +70,18 @@ class _Transport:
 
 
 class Wire(_Transport, _ASYNCIO._SelectorSocketTransport):  # type: ignore[misc]
-    """One end of a connection."""
+    """asyncio's transport for a TCP or Unix stream, on an emulated socket."""
 
 
 class Datagrams(_Transport, _ASYNCIO._SelectorDatagramTransport):  # type: ignore[misc]
-    """An end for datagrams, which may overtake each other."""
+    """asyncio's transport for datagrams, on an emulated socket."""
 
 
 class Clients:
-    """Replaces the weak set of a server's transports, from Python 3.13, which would hash them."""
+    """Replaces the weak set in which an `asyncio.Server` of Python 3.13 keeps its transports.
+
+    A set would hash them, and so allocate their ports.
+    """
 
     def __init__(self, network: Network, server: Any) -> None:
         self.network, self.server, self.count = network, server, 0

@@ -23,7 +23,10 @@ _WAIT_FOR = asyncio.wait_for.__code__
 
 
 class Actors:
-    """The actors of one life of a program. No task is kept, because that would keep it alive."""
+    """Names the actors (tasks, threads and callbacks) of a program between two restarts.
+
+    It keeps no reference to a task, because that would keep the task alive.
+    """
 
     def __init__(self, program: str, restarts: int, ownership: Ownership) -> None:
         self._life, self._ownership = (program, restarts), ownership
@@ -32,7 +35,7 @@ class Actors:
         self._unnamed: set[Actor] = set()
 
     def of_thread(self, thread: ProgramThread) -> Actor:
-        """Return the actor of `thread`."""
+        """Return the `Actor` that stands for `thread` in diagrams."""
         made = Actor(*self._life, Role.THREAD, thread.number, thread_name(thread))
         known = self._known.setdefault((Role.THREAD, thread.number), made)
         if known.name != made.name:  # A new thread has taken over the number.
@@ -40,7 +43,7 @@ class Actors:
         return known
 
     def of_callback(self) -> Actor:
-        """Return a new actor for a callback."""
+        """Return a new `Actor` for a callback that belongs to no task."""
         return Actor(*self._life, Role.CALLBACK, 0)
 
     def of_task(self, task: Any) -> Actor:
@@ -66,7 +69,7 @@ class Actors:
         return self._known[key]
 
     def enters(self, actor: Actor, frame: FrameType) -> None:
-        """Note that `actor` runs the user's code in `frame`. That names an internal task."""
+        """Note that `actor` calls the user's code in `frame`. An unnamed task is named after it."""
         if actor in self._unnamed and not frame.f_code.co_name.startswith("<"):
             self._unnamed.remove(actor)
             actor.is_internal = False
@@ -93,7 +96,7 @@ def arguments_of(frame: FrameType) -> tuple[str, ...]:
 def stack_of(task: Any, active: list[FrameType] | None = None) -> list[FrameType]:
     """Return the frames of `task`, innermost first, through each `wait_for` that it takes part in.
 
-    `active` are its frames if it is not suspended.
+    `active` has the frames of `task` itself if it is running rather than suspended.
     """
     frames = [*chain_of(task.get_coro())][::-1] if active is None else active
     caller = _caller_of(task)

@@ -34,7 +34,7 @@ class _Taken(list[Recorded]):
 def moves_in(
     programs: Iterable[TransitionCache], take: Callable[[], object]
 ) -> list[tuple[TransitionCache, Recorded]]:
-    """Return what `programs` do while `take` takes a step."""
+    """Call `take`, which takes one step, and return the moves that `programs` make in it."""
     moves, programs = list[tuple[TransitionCache, Recorded]](), [*programs]
     for cache in programs:
         cache.taken = _Taken(cache, moves)
@@ -47,10 +47,10 @@ def moves_in(
 
 
 class Instances:
-    """One running instance of each program.
+    """One running instance of each program, on which the steps of a counterexample are repeated.
 
     `on_thread` is called in each thread that they start, and `on_instance` with each new instance.
-    `latest` is the instance that has run last, and `error` what it has raised.
+    `latest` is the instance that has run last, and `error` is its exception, if any.
     """
 
     def __init__(
@@ -59,13 +59,16 @@ class Instances:
         self.on_thread, self.on_instance = on_thread, on_instance
         self.latest: Instance | None = None
         self.error: Exception | None = None
-        # With the state that it is in, or None if it cannot go on from there.
+        # Each instance with its current state, or with None if it cannot continue from there.
         self._instances: dict[TransitionCache, tuple[Instance, LocalState | None]] = {}
 
     def repeat(
         self, cache: TransitionCache, move: Recorded, observed: AbstractContextManager[object]
     ) -> None:
-        """Make `move` inside `observed`. Raises `HappysimError` if the program diverges."""
+        """Repeat `move` of the program of `cache`, inside the context `observed`.
+
+        Raises `HappysimError` if the program behaves differently.
+        """
         instance, local = self._instances.get(cache, (None, None))
         if instance is None or local is not move.before or move.step_input[0] == BEGIN:
             instance = self._rebuilt(cache, move)

@@ -23,7 +23,10 @@ from happysim.sandbox.debugger import PROMPT
 
 @contextmanager
 def observing(programs: Iterable[TransitionCache]) -> Iterator[Observation]:
-    """Return an observation of `programs`. Their breakpoints are skipped."""
+    """Yield an `Observation`, which repeats steps of `programs` under a profiler.
+
+    Their breakpoints are skipped meanwhile.
+    """
     observation, may_stop = _Observation([*programs]), PROMPT.may_stop
     PROMPT.may_stop = lambda: False
     try:
@@ -83,7 +86,10 @@ class _Observation:
     def _observed(
         self, name: str, move: Recorded, reads_values: bool, causes: list[Cause | None]
     ) -> Iterator[None]:
-        """Observe `move`. It is entered inside the program, after any replay that leads to it."""
+        """Record the activity of the program `name` during `move`, and append to `causes`.
+
+        This context is entered inside the program, after any replay that leads to `move`.
+        """
         observer = self._current = self._observers[name]
         self._slices.clear()
         with observer.guarded():

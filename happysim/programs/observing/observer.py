@@ -1,4 +1,6 @@
-"""A profile function that cuts a program's run into slices: an actor, and its effects.
+"""A profile function that cuts a run into slices, for diagrams.
+
+A slice is one uninterrupted stretch of a task, thread or callback (an actor), with its effects.
 
 It reacts to a few of our own functions, which are listed in `_HOOKS`, and to calls between
 the user's code and libraries. So the code that a search runs needs no hooks.
@@ -51,7 +53,10 @@ _Raised = tuple[str, list[FrameType]]
 
 
 class Observer:
-    """Observes `instance`, and appends to `slices`. `failure` is an error of its own."""
+    """Profiles the program `instance`, and appends a slice whenever a task or thread stops.
+
+    `failure` is an exception of the observer itself, if it has raised one.
+    """
 
     def __init__(self, instance: Instance, actors: Actors, slices: list[Slice]) -> None:
         self.instance, self.actors, self.slices = instance, actors, slices
@@ -66,7 +71,7 @@ class Observer:
         # The `id` of each running frame whose return is reported.
         self._calls: set[int] = set()
         self._has_run_code = False
-        # By the number of a thread that is about to end: what it has raised.
+        # The exception of each thread that is about to end, by its number.
         self._errors: dict[int, _Raised | None] = {}
         self._timers: dict[int, Cause] = {}
         self._modules: dict[int, dict[str, Any]] = {}
@@ -77,21 +82,21 @@ class Observer:
 
     @contextmanager
     def guarded(self) -> Iterator[None]:
-        """Record an exception as the `failure`, because the counterexample must still be drawn."""
+        """Store an exception of the block in `failure`, so that a diagram can still be drawn."""
         try:
             yield
         except Exception as error:
             self.failure = self.failure or error
 
     def read_values(self, is_wanted: bool) -> None:
-        """Start or stop to record the changes of variables."""
+        """Start recording the changes of variables if `is_wanted`, and otherwise stop."""
         if not is_wanted:
             self._values = None
         elif self._values is None:
             self._values = self._reader.snapshot(self._scopes([]))
 
     def cause(self, kind: str, what: Any) -> Cause | None:
-        """Return the actor and the site that the coming event concerns, if any."""
+        """Return the task or thread that the event `kind`, `what` wakes, with its line, or None."""
         if kind == CANCEL:
             task = next(e for e in self._loop.tasks if getattr(e, "_happysim_number", 0) == what)
             waiter, site = task._fut_waiter, site_of(stack_of(task), self._ownership)
@@ -105,7 +110,7 @@ class Observer:
         return self._timers.get(key)
 
     def flush(self) -> None:
-        """End the slice of code that has run outside of any callback, as a protocol's does."""
+        """End the slice of any code that has run outside a callback, such as a protocol's."""
         if self._effects or self._has_run_code:
             self._end(self._outside, Ending.IDLE, [])
 
@@ -180,7 +185,10 @@ class Observer:
         self._handle = self._task = None
 
     def _hand_back(self, frame: FrameType, _: object) -> None:
-        """End the slice of a thread. It cannot do that itself if a trace function preempts it."""
+        """End the slice of the thread that has just handed control back to the scheduler.
+
+        The thread cannot do that itself if a trace function preempts it.
+        """
         thread: ProgramThread = variables_of(frame)["thread"]
         actor, frames = self._actor_on(thread), thread.strand.frames()
         if thread.strand.is_done:
@@ -274,7 +282,7 @@ class Observer:
     # -- variables -------------------------------------------------------------------------------
 
     def _add_module(self, space: dict[str, Any]) -> None:
-        """Start to follow a module of the user's, and those that it has imported."""
+        """Track the variables in `space`, a user's module, and in the user's modules it imports."""
         if id(space) in self._modules:
             return
         imported = [vars(e) for e in space.values() if type(e) is ModuleType]

@@ -30,7 +30,7 @@ _PREPARES = "_get_statement"
 
 
 def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
-    """Return the site of a stack."""
+    """Return the user's line and the library calls in the stack `inner_first`, as a `Site`."""
     owners = [ownership.of_frame(each) for each in inner_first]
     depth = owners.index(Owner.USER) if Owner.USER in owners else len(owners)
     own = line_of(inner_first[depth], is_own=True) if depth < len(owners) else None
@@ -76,6 +76,6 @@ def commands_in(request: Packet, machine: Any) -> tuple[str, ...]:
 
 
 def line_of(frame: FrameType, is_own: bool) -> Line:
-    """Return the line at which `frame` is."""
+    """Return the file, line and function of `frame`. `is_own` marks it as the user's code."""
     function = _COMPREHENSION.sub("", frame.f_code.co_qualname)
     return Line(frame.f_code.co_filename, frame.f_lineno, function, is_own)

@@ -52,7 +52,10 @@ _OF_PRIMITIVES = {
 
 @dataclass(frozen=True, repr=False)
 class Label:
-    """Stands for an object. Two are equal if they are of one object in one `state`."""
+    """A placeholder for an object in a snapshot, which is displayed as `text`.
+
+    Two labels are equal if they have the same `identity` and `state`.
+    """
 
     text: str = field(compare=False)
     identity: int = 0
@@ -75,7 +78,10 @@ class Scope(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """A variable or an attribute. `containers` are the `id`s of the mutable ones in its value."""
+    """The value of one variable or attribute in a snapshot.
+
+    `containers` has the `id` of each mutable container in the value.
+    """
 
     path: str
     value: Hashable
@@ -89,16 +95,19 @@ Snapshot = dict[Hashable, dict[str, Entry]]
 
 
 class Reader:
-    """Takes snapshots of one program. `has_servers` hides the connections of drivers."""
+    """Takes snapshots of one program's variables.
+
+    If `has_servers`, the connections of database drivers are left out.
+    """
 
     def __init__(self, ownership: Ownership, has_servers: bool) -> None:
-        # Until it has, a `threading.local` has one set of values.
+        # While the program has no threads, a `threading.local` has one set of values.
         self.has_threads = False
         self._ownership, self._has_servers = ownership, has_servers
         self._owners: dict[type, Owner | None] = {}
 
     def snapshot(self, scopes: Iterable[Scope]) -> Snapshot:
-        """Read `scopes`, and then the objects that they lead to, the nearest first."""
+        """Return the variables of `scopes`, and the objects that they lead to, breadth-first."""
         found: Snapshot = {}
         waiting = deque((each, 0, True) for each in scopes)
         seen: set[int] = set()
@@ -135,7 +144,7 @@ class Reader:
 
 
 def differences(before: Snapshot, after: Snapshot) -> list[tuple[Entry, Edit]]:
-    """Return each edit once, with the variable or attribute that it is in."""
+    """Return each change from `before` to `after` once, with the variable that it is in."""
     found: dict[Edit, tuple[Entry, Edit]] = {}
     for key, entries in after.items():
         for name, entry in entries.items():
@@ -158,7 +167,10 @@ def _edits(known: dict[str, Entry] | None, name: str, entry: Entry) -> list[Edit
 
 
 def text_of(value: Any, only_plain: bool = False) -> str:
-    """Return a short text for `value`. With `only_plain`, it is empty unless that is short data."""
+    """Return a short text for `value`.
+
+    With `only_plain`, return "" unless `value` is short, plain data.
+    """
     copy = _Copy()
     text = in_python(copy.of(value, ""))
     if only_plain and (copy.objects or len(text) > _TEXT_MAX):
@@ -266,9 +278,9 @@ def _slots(value: Any) -> Iterator[tuple[str, Any]]:
 
 @lru_cache(maxsize=1 << 10)
 def _members(kind: type) -> list[tuple[str, Any]]:
-    """Return the slots in the layout of `kind`.
+    """Return the slot descriptors in the memory layout of `kind`.
 
-    Its MRO may have classes with another layout, as that of asyncpg's `UUID` has. To read one of
+    Its MRO may have classes with another layout, as that of asyncpg's `UUID` has. Reading one of
     their slots would crash Python.
     """
     inherited = [] if kind.__base__ is None else _members(kind.__base__)
@@ -278,6 +290,6 @@ def _members(kind: type) -> list[tuple[str, Any]]:
 
 
 def _unmangled(name: str) -> str:
-    """Return the private name `_Cache__tasks` as its class writes it."""
+    """Undo Python's name mangling of `name`: `_Cache__tasks` becomes `__tasks`."""
     owner, mark, private = name.partition("__")
     return mark + private if private and owner[:1] == "_" and owner[1:2].isupper() else name

@@ -34,7 +34,7 @@ def _shown(name: str) -> property:
 
 
 class Member(ProgramNode, Node):
-    """A program as a node. It accepts every message. `own` is the name of its local state."""
+    """One program as a node, which accepts every message. `own` names its local state."""
 
     _cache: ClassVar[TransitionCache]
 
@@ -45,7 +45,7 @@ class Member(ProgramNode, Node):
     read, result, is_done, files = map(_shown, ("read", "result", "is_done", "files"))
 
     def happysim_local(self) -> LocalState:
-        """Return its local state."""
+        """Return the current local state of this program."""
         return self._cache.known[self.own]
 
     def happysim_deadlock(self) -> Raised | None:

@@ -16,7 +16,7 @@ from happysim.programs.states.views.program_view import startup_states
 
 
 def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
-    """Return the system that stores the states of a search, and a node for each program."""
+    """Return a search of the programs `configs` beside nodes, and a node for each program."""
     search = JointSearch(configs, renumbers=True)
     return search, [
         JointProgram.of(cache, _search=search, _place=place, happysim_control=search)(name)
@@ -25,7 +25,7 @@ def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]
 
 
 def timed(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
-    """Return the system that stores the states of a simulation, and a node for each program."""
+    """Return the state caches of the programs `configs`, and a simulated node for each."""
     search = ProgramSearch(configs)
     ports = functools.cache(functools.partial(_first_ports, search))
     return search, [

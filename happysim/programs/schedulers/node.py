@@ -49,7 +49,7 @@ def _close_runs(of_all: bool = True) -> None:
             search.close()
             del _SEARCHES[search]
         elif any(each.has_threads for each in search.caches.values()):
-            search.close()  # Its paused runs are only a cache, and they hold OS threads.
+            search.close()  # Its paused instances are only a cache, and they hold OS threads.
 
 
 def _of_the_only(name: str) -> property:
@@ -89,7 +89,7 @@ class Program(ProgramNode, Node):
 
     @classmethod
     def happysim_branches(cls, name: str, fields: tuple[Frozen, ...]) -> Iterator[Branched]:
-        """Yield each outcome of `go_on`, without the cost of a host and of thawing the node."""
+        """Yield each outcome of `go_on` from the frozen `fields`, without the cost of a host."""
         state: Any = fields[1]
         disks = thaw(fields[-1]) if not state and "disks" in cls.happysim_fields else ()
         for branch in branches():
@@ -115,7 +115,7 @@ class Program(ProgramNode, Node):
 
     @classmethod
     def _fields(cls, visited: Visited) -> tuple[Frozen, ...]:
-        """Return the frozen fields in a state, in their order of declaration."""
+        """Return this node's frozen fields in the state `visited`, in order of declaration."""
         parts, programs = [], visited.state.programs
         options = (tuple, *visited.options)
         if not cls.happysim_members:
@@ -145,7 +145,7 @@ class Program(ProgramNode, Node):
         )
 
     def happysim_faults(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
-        """Return what is left of the programs' budgets, and the sides of their partition."""
+        """Return the programs' remaining fault budgets, and the sides of their partition."""
         search = self._search
         global_state = search.known[self.state].state if self.state else None
         spent, side = (global_state.spent, global_state.side) if global_state else ((), ())

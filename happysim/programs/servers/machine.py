@@ -1,7 +1,7 @@
 """The transition cache of a real server: each step is computed once, on one live process.
 
 A state is reached again from the nearest snapshot, by a replay whose replies are compared. One
-process of each kind serves all worlds of this process, because each use begins with a reset.
+server process of each kind serves all worlds of this process, because each use begins with a reset.
 """
 
 from __future__ import annotations
@@ -22,7 +22,11 @@ from happysim.sandbox.intercept import sandboxed
 
 
 class Input(NamedTuple):
-    """A `request` on the connection `end`; without one, its closing; an `event`; or nothing."""
+    """One input to a server: a request, the closing of a connection, or an event.
+
+    With `end` and a `request` it is a request, and with `end` alone it closes that connection. An
+    empty input only lets time pass.
+    """
 
     end: End | None = None
     request: bytes = b""
@@ -34,7 +38,7 @@ class Input(NamedTuple):
 
 
 class Move(NamedTuple):
-    """One transition, with all that is needed to repeat it."""
+    """One transition of a server, with the input, time and random pick that replay it."""
 
     before: State
     given: Input
@@ -46,7 +50,7 @@ class Move(NamedTuple):
 
 @dataclass(eq=False)
 class State:
-    """The state of an idle server.
+    """One state of an idle server, with the cached transitions from it.
 
     `now` is the earliest time of an input, in epoch microseconds.
     """
@@ -81,7 +85,8 @@ class _Live:
 # The thread of a `Relay` uses the servers too.
 LOCK = threading.RLock()
 _LIVE: dict[type[Engine], _Live] = {}
-# What a forked child has inherited. It is kept, so that no finalizer talks to the parent's server.
+# The servers that a forked child has inherited. They are kept, so that no finalizer talks to the
+# parent's server.
 _INHERITED: list[_Live] = []
 
 
@@ -115,7 +120,10 @@ def _live(kind: type[Engine]) -> Iterator[_Live]:
 
 
 def _lend(kind: type[Engine]) -> Iterator[_Live]:
-    """Lend the running server. After an interruption its state is unknown, so it is stopped."""
+    """Yield the running server of `kind`, starting it if necessary.
+
+    After an unexpected exception its state is unknown, so it is stopped.
+    """
     if kind not in _LIVE:
         if why := missing(kind):
             raise ServerError(why)
@@ -138,7 +146,10 @@ def _lend(kind: type[Engine]) -> Iterator[_Live]:
 
 
 class Machine:
-    """The states of the server `name`. `prepare(machine, empty)` runs its setup."""
+    """A real server as a state machine, whose transitions are computed once and cached.
+
+    `prepare(machine, empty)` runs its setup on the empty state, and returns the initial one.
+    """
 
     def __init__(
         self, kind: type[Engine], name: str, prepare: Callable[[Machine, State], State]
@@ -159,7 +170,11 @@ class Machine:
         return self._initial[now]
 
     def _as_initial(self, state: State) -> State:
-        """Continue from a snapshot, because restoring one may change an order that was in it."""
+        """Return `state` as it is after saving and restoring a snapshot of it.
+
+        Restoring may change the order of the data, so all runs have to begin with the restored
+        form.
+        """
         with _live(self.kind) as live:
             self._go(live, state)
             snapshot = live.engine.save(is_initial=True)
@@ -174,7 +189,7 @@ class Machine:
         return made
 
     def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
-        """See `Engine.greet`."""
+        """Return the cached reply to a `request` that continues `handshake`, or else None."""
         return sandboxed(None, self._greet, handshake, request)
 
     def _greet(self, handshake: Handshake, request: bytes) -> bytes | None:
@@ -191,9 +206,10 @@ class Machine:
         draw: Callable[[int], int],
         vary: Callable[[Sequence[Variant]], str] = UNSCHEDULED.vary,
     ) -> Move:
-        """Return the transition for an input. `clock`, `draw` and `vary` are called only if needed.
+        """Return the transition from `state` for the input `given`.
 
-        The argument of `clock` is the `Effect.ticks` of the input.
+        `clock`, `draw` and `vary` supply the time, a random outcome and a variant, and are called
+        only if needed. The argument of `clock` is the `Effect.ticks` of the input.
         """
         if given.event is not None and given.event.at is not None:
             move = self._move(state, given, max(state.now, given.event.at), 0)
@@ -215,9 +231,10 @@ class Machine:
         return self.kind in _LIVE and _LIVE[self.kind].at is state
 
     def compute_ahead(self, state: State, inputs: Sequence[Input]) -> None:
-        """Take the new ones among `inputs` in turn, from a `state` that the server `is_at`.
+        """Precompute the uncached ones among `inputs`, one after another, starting at `state`.
 
-        A breadth-first search would come back for them later, and going back is the slow part.
+        The server must be in `state` now. A breadth-first search would come back for these steps
+        later, and restoring a state is the slow part.
         """
         with suppress(ServerError):  # It is raised again if the search takes that step.
             for given in inputs:
@@ -227,7 +244,7 @@ class Machine:
                     state = self._move(state, given, state.now, 0).after
 
     def moved(self, state: State, now: int) -> State:
-        """Return `state` at the time `now`, unless it is later already."""
+        """Return `state` with its clock advanced to `now`, unless it is later already."""
         return self._move(state, Input(), max(state.now, now), 0).after
 
     def _move(self, state: State, *how: Any) -> Move:
@@ -295,13 +312,13 @@ class Machine:
         return state.answers[key]
 
     def input_text(self, given: Input) -> str:
-        """Describe an input."""
+        """Return the input `given` as one line, for an error message."""
         if given.event is not None:
             return given.event.text
         return self.kind.describe(given.request) if given.request else "closing a connection"
 
     def replies_text(self, given: Input, effect: Effect) -> str:
-        """Describe the replies to an input: that to its sender, and then those to others."""
+        """Return the replies in `effect` as one line, first those to the sender of `given`."""
         texts = [(end, self.kind.describe_reply(data)) for end, data in effect.replies if data]
         own = [text for end, text in texts if given.end in (end, None)]
         others = [f"{e.client} gets {text}" for e, text in texts if given.end not in (e, None)]

@@ -1,6 +1,6 @@
 """A private server process in a temporary folder. Neither outlives the process that made them.
 
-Two shells see to that, even after a SIGKILL. One is the server's parent, and stops it when our end
+Two shells ensure that, even after a SIGKILL. One is the server's parent, and stops it when our end
 of a pipe closes. The other removes the folder when we and the server have closed another pipe.
 """
 
@@ -43,7 +43,10 @@ if hasattr(os, "register_at_fork"):
 
 
 class PrivateServer:
-    """A `folder`, a `clock`, and after `start` a server. With `unprivileged`, it is never root."""
+    """A server process with a temporary `folder` and a virtual `clock`. `start` launches it.
+
+    With `unprivileged`, it never runs as root. `preloaded` has further C functions to replace.
+    """
 
     def __init__(
         self,
@@ -134,7 +137,7 @@ class PrivateServer:
             time.sleep(0.005)
 
     def failure(self, what: str) -> ServerError:
-        """Return the error that the server `what`, with the end of its log."""
+        """Return an error with the end of the log. `what` is a phrase like "does not start"."""
         text = self._log.read_text(errors="replace") if self._log.exists() else ""
         lines = [f"\n  {each}" for each in text.splitlines()[-_LOG_LINES:]]
         log = f"; its log ends with:{''.join(lines)}" if lines else ""

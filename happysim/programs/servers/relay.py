@@ -1,8 +1,8 @@
 """Redirects drivers to a private server outside any program: in imports and test fixtures.
 
-A thread serves real sockets there, by the same `Machine` as a search. What they write is the state
-in which later worlds start. Requests run at once, and a timeout that a client waits for expires at
-once.
+A thread serves real sockets there, through a `Machine` as in a search. The data that the drivers
+write is the state in which later worlds start. Requests run at once, and a timeout that a client
+waits for expires at once.
 """
 
 from __future__ import annotations
@@ -50,7 +50,10 @@ class _Client:
 
 
 class Relay:
-    """Listens at `path`, in a private `folder`. The socket's name is the one that libpq expects."""
+    """A real Unix socket that forwards drivers' requests to the private server of `kind`.
+
+    It listens at `path`, in a private `folder`, under the name that libpq expects.
+    """
 
     def __init__(self, kind: type[Engine]) -> None:
         self.kind, self.has_real_clock = kind, False
@@ -82,7 +85,7 @@ class Relay:
             return self._machine.moved(state, now)
 
     def change(self, function: Callable[[Machine, State], State]) -> None:
-        """Replace the state by what `function` makes of it, as a client's requests would."""
+        """Replace the server's state by `function(machine, state)`, as a client could."""
         with LOCK:
             self._serve_ready()
             self._state = function(self._machine, self._state)
@@ -164,7 +167,7 @@ def _relay(kind: type[Engine], pid: int) -> Relay:
     return Relay(kind)
 
 
-# The kinds whose drivers are redirected now, and the sockets that were.
+# The kinds of server whose drivers are redirected now, and the sockets that were redirected.
 _ACTIVE: list[type[Engine]] = []
 _REDIRECTED: WeakSet[socket.socket] = WeakSet()
 
@@ -232,13 +235,13 @@ def _check_caller() -> None:
 
 @cache
 def watch_sockets() -> None:
-    """Check from now on which driver uses Python's sockets outside a program."""
+    """Check from now on that no driver opens a socket in a scenario or a property."""
     watch()
     BEFORE_NETWORK.append(_check_caller)
 
 
 def guard_drivers(kind: type[Engine]) -> None:
-    """Keep the drivers of `kind` from real servers in scenarios and properties."""
+    """Keep the drivers of `kind` from connecting to real servers in scenarios and properties."""
     sandboxed(None, patch_sockets)
     sandboxed(None, GUARD.guard_entries)
     driver_guard.declare(kind)

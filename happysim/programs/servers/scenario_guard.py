@@ -1,4 +1,4 @@
-"""Keeps the drivers that a scenario function calls from real servers.
+"""Keeps the database drivers that a scenario function calls from connecting to real servers.
 
 The world is known only once the function has returned. So a driver is rejected if the world may
 have its server: if this process has declared one, or if the user's source names the function that

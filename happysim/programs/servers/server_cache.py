@@ -1,4 +1,4 @@
-"""A real server as one more program of a search, with local states and pending events."""
+"""Adapts a real server to a search of programs, as one more program with states and events."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def wall_start_us(configs: list[ProgramConfig]) -> int:
 
 
 def input_of(packet: Packet) -> Input:
-    """Return what a `packet` from a client means to its server."""
+    """Convert a client's `packet` to a server input: a request, or the connection's closing."""
     if packet.kind != packets.DATA:
         return Input(packet.end)
     handshake, request = unpacked(packet.data)
@@ -50,7 +50,10 @@ def delay_of(event: Event, now: int) -> int:
 
 
 class _Sessions(dict[End, int]):
-    """A connection is opened by its first request, so a packet may arrive for any."""
+    """The connections of a server, which claim to contain every end.
+
+    A connection is opened by its first request, so a packet may arrive for any end.
+    """
 
     def __contains__(self, end: object) -> bool:
         return True
@@ -58,7 +61,7 @@ class _Sessions(dict[End, int]):
 
 @dataclass(eq=False)
 class ServerLocal(LocalState):
-    """`state` is None before the world begins."""
+    """The `LocalState` of a real server. `state` is None before the world begins."""
 
     state: State | None = None
 
@@ -68,7 +71,10 @@ class ServerLocal(LocalState):
 
 
 class ServerCache(TransitionCache):
-    """The machine caches the steps. `origin` is the time at which the world starts."""
+    """The `TransitionCache` of a real server, which delegates each step to its `Machine`.
+
+    `origin` is the time at which the world starts, in microseconds since 1970.
+    """
 
     def __init__(self, config: ProgramConfig, origin: int) -> None:
         super().__init__(config)
@@ -127,4 +133,4 @@ class ServerCache(TransitionCache):
         return made
 
     def keep_apart(self, why: str) -> None:
-        """The identity of a server's state comes from the server, and is not a fingerprint."""
+        """Do nothing: a server reports its own state's identity, so no merge can be wrong."""

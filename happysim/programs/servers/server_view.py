@@ -27,7 +27,7 @@ class ServerView:
         self.name, self.tasks = cache.config.name, local.tasks
 
     def happysim_local(self) -> LocalState:
-        """Return its state."""
+        """Return the local state that this view shows."""
         return self._local
 
     def __repr__(self) -> str:
@@ -43,7 +43,7 @@ class ServerView:
         return result
 
     def happysim_data(self) -> dict[str, Frozen] | None:
-        """Return its keys or tables by name, or None if an open transaction has locked one."""
+        """Return the server's keys or tables by name, or None if a transaction has locked one."""
         machine = self._cache.machine
 
         def query(*arguments: Any) -> Any:
@@ -57,6 +57,6 @@ class ServerView:
     def run(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Run `function` as a program against this state, and return its result.
 
-        It may be a coroutine function, and may use any driver. What it writes is discarded.
+        It may be a coroutine function, and may use any driver. Its writes are discarded.
         """
         return sandboxed(None, self._cache.config.main, self._state, function, arguments)

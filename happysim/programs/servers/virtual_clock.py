@@ -109,7 +109,10 @@ def unsupported() -> str:
 
 
 def _file_in_memory() -> int:
-    """Call the C library, because portable builds of Python lack `os.memfd_create`."""
+    """Create a file in memory for the library, and return its descriptor.
+
+    It calls the C library, because portable builds of Python lack `os.memfd_create`.
+    """
     descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"happysim-clock", _CLOEXEC)
     if descriptor < 0:
         raise ServerError(f"no virtual clock for a server: {os.strerror(ctypes.get_errno())}")
@@ -117,7 +120,7 @@ def _file_in_memory() -> int:
 
 
 def beyond_the_shell(descriptor: int) -> int:
-    """Move `descriptor` past 9, because a shell script may redirect any number up to that."""
+    """Renumber `descriptor` to above 9, because a shell script may redirect any up to that."""
     lower = []
     while descriptor <= 9:
         lower.append(descriptor)
@@ -128,7 +131,10 @@ def beyond_the_shell(descriptor: int) -> int:
 
 
 class VirtualClock:
-    """The library for one server. `more` has further functions, by `platform.machine()`."""
+    """The virtual wall clock of one server: an `LD_PRELOAD` library that holds the time.
+
+    `more` has further functions for the library to replace, by `platform.machine()`.
+    """
 
     def __init__(self, more: Mapping[str, Mapping[str, Code]] | None = None) -> None:
         if why := unsupported():
@@ -146,7 +152,7 @@ class VirtualClock:
             os.pwrite(self.descriptor, _TIMEVAL.pack(*divmod(now, 10**6)), _DATA_AT)
 
     def write(self, data: bytes) -> None:
-        """Put `data` behind the time, for further functions to read."""
+        """Store `data` after the time in the library's memory, for its extra functions to read."""
         assert _DATA_AT + _TIMEVAL.size + len(data) <= _DYNAMIC_AT
         os.pwrite(self.descriptor, data, _DATA_AT + _TIMEVAL.size)
 

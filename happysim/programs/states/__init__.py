@@ -1,6 +1,11 @@
 """The state space of one program.
 
-A coroutine cannot be copied, so a state is reached by replaying inputs on a running `instance`.
-`transition_cache` computes each step once, `isolation` gives each instance its own globals, and
-`view` is what a property reads.
+A coroutine cannot be copied, so a state is reached by replaying inputs on a running program.
+
+- `instance`: one running program. `isolation`, `late_imports`: its own copy of the globals.
+- `fingerprinter`, `local_state`: the hash of a state, and the summary that schedulers read.
+- `transition_cache`: computes each step once. `live_steps`: the uncached steps of a random run.
+- `replay`, `instance_pool`, `paused_instances`: bring an instance to a given state.
+- `audit`: checks that states with equal fingerprints behave alike.
+- `views/`: a program as properties read it. `captions/`: its tasks as text.
 """

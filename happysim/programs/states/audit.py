@@ -16,12 +16,15 @@ from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.replay import Recorded, Step
 from happysim.programs.states.transition_cache import TransitionCache
 
-# How far both paths are continued.
+# The most steps by which an audit continues the two paths of a merge.
 _TAIL_MAX = 24
 
 
 def confirm(cache: TransitionCache, taken: Sequence[Recorded]) -> None:
-    """Replay the moves of a counterexample. Raises `WrongMerge` or `DeterminismError`."""
+    """Replay the moves `taken` in a counterexample on a new instance, without the cache.
+
+    Raises `WrongMerge` or `DeterminismError` if the program behaves differently.
+    """
     for path in _split_at_restarts(taken):
         last = path[-1]
         if getattr(last, "error", None) is not None:
@@ -55,7 +58,10 @@ def _split_at_restarts(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
 
 
 def audit_merges(cache: TransitionCache) -> None:
-    """Continue each sampled merge by both of its paths. Raises `WrongMerge` if they differ."""
+    """Check each sampled merge: take both paths to the state, then the same further steps.
+
+    Raises `WrongMerge` if the two runs differ.
+    """
     while cache.merges:
         move = cache.merges.pop(0)
         if tail := _tail(move.after, len(cache.merges)):
@@ -64,7 +70,7 @@ def audit_merges(cache: TransitionCache) -> None:
 
 
 def _tail(local: LocalState, turn: int) -> list[Move]:
-    """Return a path of cached steps from `local`. Each `turn` takes other branches."""
+    """Return a path of cached steps from `local`. The number `turn` selects the branches."""
     tail: list[Move] = []
     while len(tail) < _TAIL_MAX:
         moves = [each for each in _moves(local.steps) if all(each is not old for old in tail)]
@@ -88,7 +94,7 @@ def _moves(branches: dict[Any, Any]) -> Iterator[Recorded]:
 
 
 def _compare(cache: TransitionCache, one: list[Move], other: list[Move], last: int) -> None:
-    """Replay two paths whose `last` states should be equal."""
+    """Replay the paths `one` and `other`, and raise if their `last` states differ."""
     pairs = zip(cache.encodings(one, last), cache.encodings(other, last), strict=True)
     for at, (mine, theirs) in enumerate(pairs, len(one) - last + 1):
         if getattr(one[at - 1], "error", None) is not None or mine is None or theirs is None:

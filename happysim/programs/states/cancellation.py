@@ -1,4 +1,4 @@
-"""Which tasks the `cancels` fault may cancel."""
+"""Selects and names the tasks that the `cancels` fault may cancel."""
 
 from __future__ import annotations
 

@@ -41,12 +41,17 @@ from happysim.programs.threads.reductions import twins
 # Iterators that fail if their container is emptied and filled again.
 _ORDERED: tuple[Any, ...] = ({}, {}.values(), {}.items(), OrderedDict(), deque())
 _FRAGILE = frozenset(map(type, (*map(iter, _ORDERED), *map(reversed, _ORDERED), iter({0}))))
-# These outlive a step, and a reader that only its stream holds is never read.
+# A weak reference to one of these is harmless: they outlive a step, and a reader that only its
+# stream holds is never read.
 _NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
 
 
 class Fingerprinter:
-    """The current state of a running program. Use it inside the run, but outside its sandbox."""
+    """Hashes the current state of the program `instance`.
+
+    Use it while the instance is entered, but outside its sandbox. With `renumbers`, the program's
+    connections to itself get canonical numbers.
+    """
 
     def __init__(self, instance: Instance, renumbers: bool) -> None:
         self.instance, self.renumbers = instance, renumbers
@@ -56,7 +61,7 @@ class Fingerprinter:
         changed = instance.isolation.changed().items()
         self.changes = [each for at, held in changed for each in at.changes(held)]
         instance.config.notes.changed.update(path for path, _ in self.changes)
-        # Set by `name`: all objects that it holds, and new numbers for its connections.
+        # Set by `name`: all objects that the program holds, and new numbers for its connections.
         self.held: list[Any] = loop.tasks
         self.numbering: Numbering = {}
         self.incidentals: Any = None
@@ -69,7 +74,7 @@ class Fingerprinter:
         return self.instance.loop.pending[key][0]
 
     def _rank(self, key: int) -> tuple[int, Pending]:
-        """Timers that keep their order are sorted by age, and all other events by value."""
+        """Return the sort key of a pending event: its age if timers keep order, then its value."""
         what = self._pending(key)
         return key if what.is_timer and not self.instance.config.reorders_timers else 0, what
 
@@ -145,7 +150,7 @@ class Fingerprinter:
         return hashed(self.encoding)
 
     def _note_incidentals(self, walk: HeapEncoder) -> None:
-        """Record what may differ between runs in this state, such as the order of a set."""
+        """Record the details that are not part of the fingerprint, such as the order of sets."""
         instance, loop, isolation = self.instance, self.instance.loop, self.instance.isolation
         walk.finish()
         if walk.orders and (kinds := unstable_in_sets(walk.kept, isolation.reachable.names)):
@@ -223,10 +228,10 @@ class Fingerprinter:
 
     @property
     def may_pause(self) -> bool:
-        """Return False if a paused instance would behave differently from a replayed one.
+        """Whether a paused instance in this state behaves the same as a replayed one.
 
-        It may have garbage that it can observe, because the collector runs only between steps. Or
-        it may be iterating over a global, which restoring the global would disturb.
+        It does not if it can observe its garbage, because the collector runs only between steps.
+        Nor does it while it iterates over a global, which restoring that global would disturb.
         """
         if self._has_lost_lock or self._holds_only_weakly():
             return False
@@ -234,7 +239,10 @@ class Fingerprinter:
         return self.instance.isolation.may_pause_in(iterated)
 
     def fill(self, local: LocalState, tasks: tuple[str, ...] | None) -> None:
-        """Set the fields of the new state `local` that schedulers read. `tasks` may be given."""
+        """Set the fields of the new state `local` that schedulers read.
+
+        `tasks` are the descriptions of its tasks, if the caller knows them already.
+        """
         instance, loop = self.instance, self.instance.loop
         local.is_done, local.disk = instance.is_done, self.disk
         local.details = details_of(loop)

@@ -1,4 +1,7 @@
-"""A running instance of a program: its loop, sandbox and globals, advanced one step at a time."""
+"""A running instance of a program: its loop, sandbox and globals, advanced one step at a time.
+
+A turn is one iteration of the event loop.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +48,8 @@ from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 
 _T = TypeVar("_T")
-# The kinds of input, whose arguments are: the disk; the key of the due event; a packet; the number
-# of a task; nothing.
+# The kinds of input. Their arguments are, in order: the disk; the key of the due event; a packet;
+# the number of a task; nothing.
 BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 # A program that runs this many turns without an event is assumed never to become idle.
 TURNS_MAX = 10_000
@@ -60,7 +63,11 @@ class Instance:
     """One run of a program. Its code runs only inside `with instance:`."""
 
     def __init__(self, isolation: Isolation, patience: int = 200) -> None:
-        """It pauses after `patience` turns without input, as it may be polling for an event."""
+        """Create a run that has not started, with the initial globals of `isolation`.
+
+        A step ends after `patience` loop iterations without input, because the program may be
+        polling for an event.
+        """
         self.patience, self.is_polling = patience, False
         install_shims()
         signals.wrap_handlers()
@@ -99,8 +106,8 @@ class Instance:
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
         self._spinning = 0
         self._outer_task: Any = None
-        # See `shown.py`: its fingerprint since the last step, if that is known; whether a property
-        # has looked at it since; and the proxies for its objects, by `id`.
+        # For `paused_instances.py`: the fingerprint since the last step, if known; whether a
+        # property has read this instance since; and the proxies for its objects, by `id`.
         self.mark: Any = None
         self.was_shown = False
         self.proxies = WeakValueDictionary[int, Any]()
@@ -170,11 +177,11 @@ class Instance:
 
     @property
     def is_stale(self) -> bool:
-        """True if this paused instance is useless, as after an import by another one."""
+        """True if this paused instance cannot be resumed, as after an import by another one."""
         return self._changed.version != self.isolation.version
 
     def look(self, function: Callable[..., _T], *args: Any) -> _T:
-        """Return `function(*args)`, called inside this run."""
+        """Return `function(*args)`, called with this run's globals and sandbox in effect."""
         with self:
             return function(*args)
 
@@ -189,9 +196,10 @@ class Instance:
     ) -> None:
         """Deliver an event, and run the program until it is idle or another event may happen.
 
-        The flags say whether a timer, an arrival or a cancellation may come at once. None rules
-        that out even if the program triggers one. Raises `HappysimError` for behaviour that cannot
-        be checked. An exception of the program is returned by `error` instead.
+        `kind` and `what` are the event. The flags say whether a timer may fire, data may arrive, or
+        a task may be cancelled at this same instant. None rules that out even if the program
+        triggers such an event. Raises `HappysimError` for behaviour that cannot be checked. An
+        exception of the program is returned by `error` instead.
         """
         loop, network, self.mark = self.loop, self.loop.network, None
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
@@ -304,7 +312,7 @@ class Instance:
                     loop.take(key)
 
     def cancellable(self) -> list[Task]:
-        """Return the tasks that the `cancels` fault may cancel now: between two turns."""
+        """Return the tasks that `cancels` may cancel, if the loop is between iterations."""
         loop = self.loop
         if loop.left or loop.is_blocked or self.main.done():
             return []
@@ -391,12 +399,15 @@ class Instance:
                     self.failed.append(task)
 
     def unawaited(self) -> Exception | None:
-        """Return the failed assertion of a task that is never awaited, for use at quiescence."""
+        """Return the failed assertion of a task or thread that nothing has awaited, or None.
+
+        Call it only if no further event can happen.
+        """
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
         return next((with_location(self.loop, each) for each in errors if is_assertion(each)), None)
 
     def close(self) -> None:
-        """End the run from inside it. The effects of its `finally` blocks are discarded."""
+        """Discard the run, which must be entered. Its `finally` blocks have no lasting effect."""
         loop = self.loop
         loop.is_over, loop.scheduler = True, UNSCHEDULED
         loop.note, loop.yields = lambda text: None, False
@@ -411,7 +422,10 @@ class Instance:
 
 
 def _swap_task(loop: Any, task: Any) -> Any:
-    """From Python 3.14 on, a thread has one current task, which a nested run must set aside."""
+    """Make `task` the current task of `loop`, and return the previous one.
+
+    From Python 3.14 on, a thread has one current task, which a nested run must set aside.
+    """
     if loop is None or sys.version_info < (3, 14):
         return None
     return vars(asyncio.tasks)["_swap_current_task"](loop, task)

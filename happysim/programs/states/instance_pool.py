@@ -43,7 +43,10 @@ class InstancePool:
         return self._runs.get(local, ())
 
     def nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
-        """Return an instance, or None for a new one, and the moves that bring it to `local`."""
+        """Take the instance nearest to `local`, and return it with the moves that lead there.
+
+        If none is near, return None and the path from the program's start.
+        """
         if instance := self.take(local):
             return instance, []
         onward: dict[LocalState, Move] = {}

@@ -64,7 +64,10 @@ _ALIVE: WeakSet[Isolation] = WeakSet()
 
 
 class Changed(dict[Place, Held]):
-    """The places that differ from their initial content, inside a run or outside it."""
+    """The mutable locations (globals, attributes, containers) that differ from their start.
+
+    It holds either the changes of a run, or, if `is_outside`, those of the code around it.
+    """
 
     # The `Isolation.version` with which the run began.
     version = 0
@@ -72,7 +75,7 @@ class Changed(dict[Place, Held]):
 
 
 class Isolation:
-    """The state with which each run of one program begins."""
+    """The initial globals of one program, and the means to swap a run's changes in and out."""
 
     def __init__(self, config: ProgramConfig) -> None:
         self.config, self.context = config, copy_context()
@@ -115,7 +118,7 @@ class Isolation:
             self.stabilize(unstable)
 
     def _analyze(self) -> None:
-        """Derive all that depends on the reachable objects, while no run's changes are in force."""
+        """Derive the tables that depend on the reachable objects. No run may be swapped in."""
         found = self.reachable
         real = self._convert_real_times()
         self._scanner = Scanner(found.places)
@@ -169,9 +172,9 @@ class Isolation:
         ]
 
     def _convert_real_times(self) -> dict[Place, Held]:
-        """Put the times that were read before the program began on its virtual clock.
+        """Convert the times that were read before the program began to its virtual clock.
 
-        Return the real content of the places that hold such times.
+        Return the original contents of the locations that held such times.
         """
         config, found = self.config, self.reachable
         has_clock = config.servers or not _OF_TIME.isdisjoint(found.all_words)
@@ -192,13 +195,13 @@ class Isolation:
         name = f"`{self.reachable.names[id(value)]}`, a {type(value).__name__}"
         try:
             return _mark(value, self.reachable.names)
-        except Exception:  # `Opaque`, or what an object in C raises when it is pickled
+        except Exception:  # `Opaque`, or an error from pickling an object in C
             notes = self.config.notes
             notes.assumptions.add(f"{name} that cannot be hashed, was assumed not to change")
             return None
 
     def fresh(self) -> Changed:
-        """Return the private copies with which a run starts."""
+        """Return the changes with which a new run starts: its copies of unrestorable objects."""
         copies = {key: COPIES[type(each)](each) for key, each in self._copied.items()}
         copies |= self._originals.copies() | {id(sys.modules): late_imports.MODULES_VIEW}
         found = Changed()
@@ -211,11 +214,11 @@ class Isolation:
         return found
 
     def changed(self) -> dict[Place, Held]:
-        """Return the places that differ from their initial content."""
+        """Return the mutable locations that differ from their initial values, with their values."""
         return self._scanner.changed()
 
     def swap(self, wanted: Changed) -> Changed:
-        """Enter or leave a run: put `wanted` in force, and return the changes that were."""
+        """Enter or leave a run: apply the changes `wanted`, and return the previous changes."""
         is_stale = not wanted.is_outside and wanted.version != self.version
         # Such a run lacks its copies of what was imported since, and must not use the originals.
         found = Changed(self._put(sandboxed(None, self.fresh) | wanted if is_stale else wanted))
@@ -244,7 +247,8 @@ class Isolation:
     def may_pause_in(self, iterated: list[Any]) -> bool:
         """Return whether the entered run may pause in loops over the containers `iterated`.
 
-        To restore a container disturbs such a loop. If that happens later, the run is useless.
+        Restoring a container would disturb such a loop. If one is restored later, the paused run
+        becomes stale.
         """
         shared = self._containers.intersection(map(id, iterated))
         if not shared:
@@ -257,7 +261,7 @@ class Isolation:
 
     @property
     def reads_sys_modules(self) -> bool:
-        """See `late_imports.Importer`."""
+        """True if the program's code may look a module up in `sys.modules`."""
         return "modules" in self.reachable.all_words
 
     def lacks(self, module: ModuleType) -> bool:
@@ -266,7 +270,7 @@ class Isolation:
         return is_new and is_isolated(module.__name__) and "state" not in self.config.allows
 
     def stabilize(self, kinds: list[type]) -> None:
-        """Give stable hashes to the objects of `kinds`. That makes all paused runs useless."""
+        """Give deterministic hashes to instances of `kinds`. All paused runs become stale."""
         self.extend(partial(stable_hashes.stabilize, kinds), "")
         for each in _ALIVE:
             each.version += 1
@@ -274,7 +278,7 @@ class Isolation:
     def extend(self, load: Callable[[], Any], name: str) -> Any:
         """Call `load` with the run's changes swapped out, and isolate the module `name`.
 
-        What `load` changes becomes part of the state with which all programs begin.
+        The changes that `load` makes become part of the initial state of all programs.
         """
         path = {place: held for place, held in self.changed().items() if place.owner is sys.path}
         inside = self._put(self._outer[-1] | path) if self._outer else {}
@@ -287,7 +291,8 @@ class Isolation:
             for isolation, earlier in before.items():
                 roots = [(name, sys.modules.get(name))] if name and isolation is self else []
                 isolation._adopt(earlier, roots, has_more)
-            # The run is discarded, but until then it must not touch what the others begin with.
+            # The run will be discarded, but until then it must not touch the initial state of the
+            # others.
             if self._outer:
                 self._put(self.fresh() | inside)
 
@@ -312,7 +317,8 @@ class Isolation:
             place.write(place.first)
         words, count = dict(self.reachable.words), len(self.reachable.names)
         self.reachable.extend(roots)
-        if self._has_stepped:  # They decide what a run asks, and earlier steps must replay alike.
+        # The words decide which scheduler calls a run makes, and earlier steps must replay alike.
+        if self._has_stepped:
             self.reachable.words = words
         if moved or len(self.reachable.names) > count:
             self.version += 1
@@ -321,12 +327,15 @@ class Isolation:
             place.write(held)
 
     def check_version(self) -> None:
-        """Raise `StartAgain` if the entered run is useless, as after an import by another run."""
+        """Raise `StartAgain` if the entered run is stale, as after an import by another run."""
         if self._outer and self._outer[-1].version != self.version:
             raise StartAgain
 
     def check(self) -> None:
-        """Raise `ProgramError` if the run has changed what cannot be restored, or `StartAgain`."""
+        """Raise `ProgramError` if the run has changed an object that cannot be restored.
+
+        Raises `StartAgain` if the run is stale.
+        """
         if self.rejection is not None:
             raise self.rejection
         self.check_version()
@@ -356,7 +365,10 @@ def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:
 
 
 def _mark(value: Any, names: dict[int, str]) -> Any:
-    """Return a value that changes if `value` does. The objects in `names` are restored anyway."""
+    """Return a digest that changes if `value` does.
+
+    It leaves out the objects in `names`, because those are restored anyway.
+    """
     if issubclass(type(value), _OF_SQLITE):
         with suppress(AttributeError, sqlite3.ProgrammingError):  # a cursor, or closed
             return [value.total_changes]

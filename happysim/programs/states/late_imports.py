@@ -1,4 +1,4 @@
-"""Imports during a step: the module is loaded outside the run, and the run starts again.
+"""Handles an import during a step: the module is loaded outside the run, and the run restarts.
 
 An import happens once per process, so no run may contain one: it would differ from its replays.
 A module that is loaded already, and that the program finds by a computed name, is isolated in the
@@ -36,7 +36,7 @@ _PARAMETERS = ("name", "globals", "locals", "fromlist", "level")
 
 
 class Importer(Protocol):
-    """The isolation of the run that imports."""
+    """The part of `Isolation` that the import hooks need."""
 
     # The names of the modules that it has loaded.
     loaded: set[str]
@@ -54,7 +54,8 @@ class Importer(Protocol):
 
 # The isolations whose runs are entered, innermost last.
 _entered: list[Importer] = []
-# Those that are importing what the functions of their programs name.
+# The isolations that are importing, ahead of any run, the modules that their programs' functions
+# name.
 preparing: list[Importer] = []
 
 
@@ -64,7 +65,10 @@ def importer() -> Any:
 
 
 def enter(importer: Importer) -> None:
-    """Report imports to `importer`. The hooks do not stay, because they show in tracebacks."""
+    """Install the import hooks, which report to `importer`, until `leave`.
+
+    They are not permanent, because they show in tracebacks.
+    """
     _entered.append(importer)
     _BOOTSTRAP.update(_HOOKS)
     if getattr(real := _BUILTINS["__import__"], "func", None) is not _import:
@@ -107,7 +111,10 @@ def _import_module(*args: Any, **how: Any) -> Any:
 
 
 def _import(real: Callable[..., Any], *args: Any, **how: Any) -> Any:
-    """Replaces `__import__`, which `pickle` and other code in C call too."""
+    """Call the `real` `__import__`, and isolate the module if it was found by a computed name.
+
+    `pickle` and other code in C call `__import__` too.
+    """
     module = real(*args, **how)
     caller = sys._getframe().f_back
     # Of the modules in an `import` statement, the heap walk has found the globals that are used.
@@ -121,14 +128,14 @@ def _import(real: Callable[..., Any], *args: Any, **how: Any) -> Any:
 
 
 def _isolated(module: Any) -> Any:
-    """Return `module`, whose globals are isolated from now on if a program has asked for it."""
+    """Return `module`, after isolating its globals if a running program has looked it up."""
     if type(here.sandbox) is ProgramSandbox and _entered[-1].lacks(module):
         _outside(lambda: None, module.__name__)
     return module
 
 
 class _Modules:
-    """What a program's own code gets for `sys.modules`: it isolates the modules that it finds."""
+    """The view of `sys.modules` that a program gets, which isolates each module looked up."""
 
     __slots__ = ()
 
@@ -151,7 +158,7 @@ MODULES_VIEW = _Modules()
 
 
 class _Sys(ModuleType):
-    """The class of the module `sys` during a run."""
+    """The class of the module `sys` during a run, which intercepts `sys.modules`."""
 
     @property
     def modules(self) -> Any:
@@ -164,7 +171,10 @@ class _Sys(ModuleType):
         vars(sys)["modules"] = _MODULES if value is MODULES_VIEW else value
 
     def __getattr__(self, name: str) -> Any:
-        """Without this method, the interpreter's fast path for modules may skip the property."""
+        """Raise `AttributeError`.
+
+        Without this method, the interpreter's fast path for modules may skip the property.
+        """
         raise AttributeError(f"module 'sys' has no attribute {name!r}")
 
 

@@ -1,4 +1,4 @@
-"""Steps of a random run: one instance of the program goes on, and no state is fingerprinted.
+"""Uncached steps for a random run: one instance runs on, and no state is fingerprinted.
 
 Each step is still recorded, so an earlier state can be rebuilt by a replay if a property asks.
 """
@@ -31,7 +31,7 @@ _INSTANCES_MAX = 3
 
 
 class _Cache(Protocol):
-    """What is needed here of `TransitionCache`."""
+    """The part of `TransitionCache` that `LiveSteps` needs."""
 
     known: dict[str, LocalState]
     live_count: int
@@ -43,7 +43,10 @@ class _Cache(Protocol):
 
 
 class LiveLocal(LocalState):
-    """A state that only one run visits. `waiters` has the strand and the site of each `pending`."""
+    """A state of one random run, which has no fingerprint.
+
+    `waiters` has, for each pending event, the thread or task that waits for it, and where.
+    """
 
     is_live = True
     waiters: tuple[tuple[Hashable, Hashable], ...] = ()
@@ -55,7 +58,10 @@ class LiveLocal(LocalState):
 
     @cached_property
     def deadlock(self) -> Exception | None:  # type: ignore[override]
-        """Computed on demand, because it takes the stacks of all threads and tasks."""
+        """The error to report if no further event happens.
+
+        It is computed on demand, because that reads the stacks of all threads and tasks.
+        """
         if not self.is_up or self.is_busy or self.pending:
             return None
         instance = self._steps.shown(self)
@@ -64,10 +70,10 @@ class LiveLocal(LocalState):
 
 
 class LiveSteps:
-    """The states of one program in one run.
+    """Takes the steps of one program in one random run, without caching them.
 
-    Only a fingerprint notices objects that need stable hashes, so with `stabilizes` a few states
-    get one. `LocalState.tasks` is filled only with `shows_tasks`.
+    If `stabilizes` is set, a few states are fingerprinted anyway, because only that finds the
+    objects that need stable hashes. `LocalState.tasks` is filled only if `shows_tasks` is set.
     """
 
     def __init__(self, cache: _Cache, stabilizes: bool, shows_tasks: bool) -> None:
@@ -76,13 +82,13 @@ class LiveSteps:
         self._names: list[str] = []
 
     def before_start(self, down: LocalState) -> LocalState:
-        """Return a copy of the state `down` whose steps are live."""
+        """Return a copy of the stopped state `down`, from which steps bypass the cache."""
         made = LiveLocal(down.name, self)
         made.disk = down.disk
         return made
 
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """See `TransitionCache.step`."""
+        """Run `step_input` in the state `local`, as `TransitionCache.step` does, but uncached."""
         end_if_late()
         answers: list[Answer] = []
         while True:
@@ -94,7 +100,7 @@ class LiveSteps:
                 raise self._cache.divergence(str(error)) from None
 
     def shown(self, local: LocalState) -> Instance:
-        """See `TransitionCache.shown`."""
+        """Return an instance in the state `local`, for a property to read."""
         while local not in self._instances:
             instance, path = self._nearest(local)
             try:
@@ -160,7 +166,10 @@ class LiveSteps:
         step_input: tuple[Any, ...],
         answers: list[Answer],
     ) -> Step:
-        """Return the step that `instance` has just taken. It had `keys` pending before."""
+        """Store the new state of `instance`, and return the step to it from `before`.
+
+        `keys` identify the events that were pending before the step.
+        """
         cache, count = self._cache, len(self._names) + 1
         if self._stabilizes and instance.has_turned and not count & (count - 1):
             cache.encoding(instance)

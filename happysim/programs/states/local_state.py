@@ -14,7 +14,11 @@ from happysim.programs.states.waits import Waits
 
 
 class Move(NamedTuple):
-    """The inputs that repeat a step. `order` is the order of the pending events after it."""
+    """An edge between two local states, with all that is needed to replay it.
+
+    `answers` are the results of the calls to the scheduler. `order` sorts the pending events after
+    the step, and `numbering` renumbers the connections.
+    """
 
     before: LocalState
     after: LocalState
@@ -26,13 +30,15 @@ class Move(NamedTuple):
 
 @dataclass(eq=False)
 class LocalState:
-    """A local state. Runs in it may differ in their `incidentals`, such as the order of a set.
+    """The state of one program, as schedulers see it. `name` is usually its fingerprint.
 
-    The accidents of the first path to it are canonical, and `incoming` are the moves that
+    Runs in the same state may differ in `incidentals`, such as the iteration order of a set.
+
+    The incidentals of the first path to the state are canonical, and `incoming` are the moves that
     reproduce them. `keys` identify the `pending` events, so that they can be triggered.
     """
 
-    # True for a state of a random run; see `live.py`.
+    # True for a state of a random run; see `live_steps.py`.
     is_live: ClassVar[bool] = False
 
     name: str
@@ -50,20 +56,21 @@ class LocalState:
     ports: frozenset[tuple[bool, Port]] = frozenset()
     disk: Disk = ()
     calls: tuple[str, ...] = ()
-    # The numbers of its open calls to nodes, and whether it takes other messages.
+    # The numbers of its unanswered calls to nodes, and whether it has called `receive`.
     awaits: tuple[int, ...] = ()
     reads: bool = False
     tasks: tuple[str, ...] = ()
     details: Details = field(default_factory=Details)
     cancellable: tuple[tuple[str, int], ...] = ()
     waits: Waits = field(default_factory=Waits)
-    # The places in `pending` of each two threads that are alike; see `reductions.twins`.
+    # The indexes in `pending` of each pair of symmetric threads; see `reductions.twins`.
     twins: tuple[tuple[int, int], ...] = ()
     # The error to report if no further event happens. A server may wait forever.
     deadlock: Exception | None = None
-    # By input: a `Step`, or the first question to the scheduler on the way to one.
+    # By input: a `Step`, or the root of the tree of scheduler calls that lead to one.
     steps: dict[Any, Any] = field(default_factory=dict)
-    # See `reads.py` and `shown.py`.
+    # The cached results of reads (`views/read_cache.py`), and whether a property has read an
+    # instance in this state (`paused_instances.py`).
     results: dict[Any, Any] = field(default_factory=dict)
     was_shown: bool = False
     # For the node of several programs: its frozen tasks, its name, and the name of its disk.

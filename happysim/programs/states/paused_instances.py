@@ -1,11 +1,12 @@
-"""The instances that properties look at, and when a step may use one again.
+"""The paused instances of a program, which steps advance and properties read.
 
-If a look took the only instance away, the next step would replay the whole run, and a simulation
-would take quadratic time. But a look can change a program, as a lookup in a `defaultdict` does. So
-an instance goes on only if its fingerprint is still the same, and no proxy points into it.
+If a property's read used up the only instance, the next step would replay the whole run, and a
+simulation would take quadratic time. But a read can change a program, as a lookup in a
+`defaultdict` does. So an instance is reused only if its fingerprint is unchanged, and no proxy
+points into it.
 
-A change inside an object that cannot be hashed does not show. An instance with one therefore never
-computes a step again, and only moves on to be looked at in later states.
+A change inside an object that cannot be hashed goes unnoticed. An instance with such an object
+therefore computes no new steps once it was read. It only replays steps, to be read in later states.
 """
 
 from __future__ import annotations
@@ -20,14 +21,17 @@ from happysim.programs.states.local_state import LocalState, Move
 
 
 class Mark(NamedTuple):
-    """The fingerprint of an instance. It `is_whole` unless an object was left out."""
+    """The fingerprint of an instance, which shows whether a property has changed it.
+
+    `is_whole` is False if an object that cannot be hashed was left out.
+    """
 
     fingerprint: Any
     is_whole: bool
 
     @classmethod
     def of(cls, name: str, fingerprinter: Fingerprinter, is_whole: bool = True) -> Mark:
-        """Return the mark for the fingerprint `name`, with what a look could change beside it."""
+        """Return the mark for the fingerprint `name`, plus other state that a read can change."""
         loop = fingerprinter.instance.loop
         return cls(
             (name, fingerprinter.incidentals, loop.expected, len(loop.network.sent)), is_whole
@@ -35,22 +39,30 @@ class Mark(NamedTuple):
 
 
 class PausedInstances:
-    """The paused instances of one program. `mark` returns None if it cannot fingerprint one."""
+    """The paused instances of one program, in three pools by how they may be reused.
+
+    `mark` fingerprints an instance, or returns None if it cannot.
+    """
 
     def __init__(self, small_max: int, most: int, mark: Callable[[Instance], Mark | None]) -> None:
-        # For any use; for later looks only; and those that stay where they are.
+        # The pools: reusable for any step; only for reads of later states; only for reads of their
+        # current state.
         self.spare, self._trailing, self._fixed = map(InstancePool, (small_max, most, most))
         self._mark = mark
 
     def limit(self, most: int | None = None) -> None:
-        """Keep no more than `most` in each pool, and in any case no more than of large ones."""
+        """Lower the size of all pools to that for large states, or to `most` if that is less."""
         most = min(most or self._fixed.most, self._fixed.most)
         self.spare.most = self._trailing.most = self._fixed.most = most
 
     def nearest(
         self, local: LocalState, is_for_look: bool = False
     ) -> tuple[Instance | None, list[Move]]:
-        """Take an instance, or None for a new one, with the moves that bring it to `local`."""
+        """Take the instance nearest to `local`, and return it with the moves that lead there.
+
+        The instance is None if the caller has to start a new one. `is_for_look` means that it is
+        only wanted for a property's read.
+        """
         for pool in (self._trailing, self.spare) if is_for_look else (self.spare,):
             instance, path = pool.nearest(local)
             while instance is not None:
@@ -64,7 +76,7 @@ class PausedInstances:
         return None, path
 
     def shown(self, local: LocalState) -> Instance | None:
-        """Return the instance that was already looked at in `local`, if it is still there."""
+        """Return the instance that a property has already read in the state `local`, or None."""
         if instance := self._fixed.take(local):
             self._fixed.keep(local, instance)
             return instance
@@ -72,7 +84,10 @@ class PausedInstances:
         return next((each for each in paused if each.was_shown), None)
 
     def show(self, local: LocalState, instance: Instance) -> None:
-        """Keep `instance` for a look at `local`. A state that is needed twice keeps it for good."""
+        """Store `instance`, which a property is about to read in the state `local`.
+
+        If that state was read before, the instance stays in it for good.
+        """
         may_go_on = local.is_up and local.may_pause and not local.was_shown
         mark = instance.mark = (instance.mark or self._mark(instance)) if may_go_on else None
         local.was_shown = instance.was_shown = True

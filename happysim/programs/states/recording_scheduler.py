@@ -1,4 +1,4 @@
-"""Calls to a `Scheduler` as plain data, so that a step can be cached and replayed by them."""
+"""Records a program's calls to its `Scheduler`, so that a step can be cached and replayed."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Answer = tuple[Question, Any]
 
 
 def ask(scheduler: Scheduler, question: Question) -> Any:
-    """Return the answer of `scheduler` to a `question` that a `RecordingScheduler` noted."""
+    """Repeat the recorded call `question` on `scheduler`, and return the result."""
     return getattr(scheduler, question[0])(*question[1:])
 
 
@@ -24,10 +24,10 @@ def _shown(question: Question) -> str:
 
 
 class RecordingScheduler(Scheduler):
-    """Replays the `known` answers, then asks `live` and adds its answers to `answers`.
+    """A scheduler that replays the `known` answers, and then records those of `live`.
 
-    `diverged` is called if the program asks another question than the recorded one, or a further
-    one while there is no `live` scheduler.
+    `diverged` is called if the program makes a different call than the recorded one, or an extra
+    call while there is no `live` scheduler.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class RecordingScheduler(Scheduler):
         return answer
 
     def check_all_asked(self) -> None:
-        """Call `diverged` if a recorded question was not asked."""
+        """Report a divergence if the program has not made all recorded calls."""
         for question, _ in self.answers[self._asked :]:
             self._diverged(f"it asked for {_shown(question)} in only one of them")
 

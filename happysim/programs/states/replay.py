@@ -19,21 +19,25 @@ from happysim.programs.states.recording_scheduler import Answer, RecordingSchedu
 
 
 class Diverged(HappysimError):
-    """A replay behaves differently from its record. The argument says how. No user sees this."""
+    """Internal signal that a replay differs from the recorded run. The message says how."""
 
 
 class Recorded(Move):
-    """A move, with what others could observe of it."""
+    """A `Move` with its observable effects: packets sent, history records, and any error."""
 
     sent: Sequence[Packet] = ()
     records: Sequence[tuple[str, str, Any]] = ()
     error: Exception | None = None
-    # False if the run differed from its state's first one, such as in the order of a set.
+    # False if the run differed from the first run to reach its state, such as in the order of a
+    # set.
     continues = True
 
 
 class Step(NamedTuple):
-    """A cached step. `origins` has the previous index of each pending event, or -1 if new."""
+    """The cached result of one step of a program.
+
+    `origins` has, for each pending event, its index before the step, or -1 if it is new.
+    """
 
     after: LocalState
     move: Recorded
@@ -49,7 +53,7 @@ class Step(NamedTuple):
 def happen(
     instance: Instance, step_input: tuple[Any, ...], scheduler: Scheduler
 ) -> Exception | None:
-    """Take one step, and return what the program raises."""
+    """Run `instance` on one `step_input`, and return the program's exception, if any."""
     kind, what, may_fire, may_arrive, *may_cancel = step_input
     loop, keys = instance.loop, instance.keys
     last = loop.expected
@@ -64,7 +68,10 @@ def happen(
 
 
 def raised_in(instance: Instance) -> Exception | None:
-    """Return what the program has raised. Raises `ProgramError` if that is a bug of happysim."""
+    """Return the exception of the program `instance`, or None.
+
+    Raises `ProgramError` if the exception is due to a bug in happysim.
+    """
     error = instance.error()
     if error is not None or instance.failed or instance.loop.threads.failed:
         ended = (*instance.failed, *instance.loop.threads.failed)
@@ -84,7 +91,7 @@ def recorder(
 
 
 def replay(instance: Instance, path: Sequence[Move]) -> None:
-    """Repeat the moves of `path`. Raises `Diverged`."""
+    """Repeat the moves of `path` on `instance`. Raises `Diverged` if it behaves differently."""
     instance.isolation.check_version()
     instance.sandbox.is_replayed, never = True, recorder(instance, ())
     sandbox, network = instance.sandbox, instance.loop.network
@@ -112,7 +119,10 @@ def replay(instance: Instance, path: Sequence[Move]) -> None:
 
 
 def _compare_waits(instance: Instance, local: LocalState) -> None:
-    """Compare by times alone, because a text may hold an address."""
+    """Raise `Diverged` unless `instance` has the same pending events as the state `local`.
+
+    Only their times are compared, because their texts may contain addresses.
+    """
     pending = [instance.loop.pending[key][0] for key in instance.keys]
     if sorted(each[1:] for each in pending) != sorted(each[1:] for each in local.pending):
         one, other = ([each.text for each in events] for events in (local.pending, pending))
@@ -122,7 +132,7 @@ def _compare_waits(instance: Instance, local: LocalState) -> None:
 
 
 def _described(error: Exception | None) -> str:
-    """Leave out the message, because it may hold an address."""
+    """Describe `error` by type and location. Its message may contain an address."""
     if error is None:
         return "nothing"
     return f"{type(error).__name__} ({vars(error)['happysim_place']})"
@@ -149,18 +159,18 @@ def _diverged(instance: Instance, how: str) -> NoReturn:
 def mark_threads(
     instance: Instance, before: LocalState, step_input: tuple[Any, ...], answers: Sequence[Any]
 ) -> None:
-    """Give each thread that has run in this step the step's name."""
+    """Set the `last_step` of each thread that has run in this step to the step's hash."""
     for each in instance.loop.threads.all:
         each.last_step = each.last_step or by_history(before, step_input, answers)
 
 
 def by_history(before: LocalState, step_input: tuple[Any, ...], answers: Sequence[Any]) -> str:
-    """Return the name of a state by its inputs, which no other path shares."""
+    """Return a name for a state by hashing its input history, so that no other path shares it."""
     return blake2b(ascii((before.name, step_input, *answers)).encode(), digest_size=16).hexdigest()
 
 
 def put_in_order(instance: Instance, move: Move) -> None:
-    """Order the pending events and number the connections as the state after `move` has them."""
+    """Reorder the pending events and renumber the connections of `instance` as `move` says."""
     if len(move.order) > 1:
         instance.keys = [instance.keys[at] for at in move.order]
     if move.numbering:

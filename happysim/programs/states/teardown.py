@@ -1,4 +1,4 @@
-"""Silences "coroutine was never awaited" for the coroutines of a run that was discarded.
+"""Ends the tasks and threads of a discarded run, without "never awaited" warnings.
 
 Such a run stops wherever the search has left it, so the warning would blame correct code.
 """
@@ -21,9 +21,11 @@ from happysim.sandbox.stacks import variables_of
 
 # A discarded run gets this many turns to end.
 _CLOSINGS_MAX = 64
-# How many frames of its origin a coroutine of a run records. asyncio's debug mode records ten.
+# The coroutines of runs are marked by recording this many frames of their origin. asyncio's debug
+# mode records ten.
 _MARK = 1
-# From a handle to a coroutine in the closure of its callback, as `run_coroutine_threadsafe` has it.
+# The objects to follow, and how deep, from a handle to a coroutine in the closure of its callback,
+# as `run_coroutine_threadsafe` makes one.
 _HOLDERS, _DEPTH = (asyncio.Handle, FunctionType, tuple, CellType), 5
 _warn = vars(warnings)["_warn_unawaited_coroutine"]
 
@@ -66,9 +68,10 @@ def mark_coroutines() -> int:
 
 
 def _close_unstarted(roots: list[Any]) -> None:
-    """Close the coroutines of runs that `roots` hold closely, and that have not started.
+    """Close the unstarted coroutines of runs that are a few references away from `roots`.
 
-    Python fails to even look up its warning if it collects one inside a named tuple's constructor.
+    Silencing their warning is not enough: Python fails to even look up the warning function if it
+    collects such a coroutine inside a named tuple's constructor.
     """
     for _ in range(_DEPTH):
         for each in roots:

@@ -1,8 +1,9 @@
 """The transition cache of one program: each step is computed once.
 
 A coroutine cannot be copied, so a state is rebuilt by replaying its inputs, from the start or from
-a paused instance (`instance_pool.py`). A step may depend on the scheduler's answers, such as the
-time, so the steps for one state and input form a tree of questions.
+a paused instance (`instance_pool.py`). A step may call the scheduler, for example to read the
+clock. So the cached steps for one state and input form a tree: each inner node is such a call (a
+question), and has a branch for each answer.
 """
 
 from __future__ import annotations
@@ -48,9 +49,11 @@ _LIVE_MAX = 500
 _LIVE_SMALL_MAX, _SMALL_BYTES = 2000, 32_000
 # A limit on their threads, because each is an OS thread.
 _THREADS_MAX = 1200
-# The path to the first end is replayed and compared, as is that to one state in _CHECKED_EVERY.
+# Determinism check: the path to the first final state is replayed and compared, as is the path to
+# one new state in _CHECKED_EVERY.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
-# The first merges are all audited, and then one in _AUDITED_EVERY.
+# A merge is a step into a known state by a new path. The first merges are all audited, and then one
+# in _AUDITED_EVERY; see `audit.py`.
 _AUDITED_FIRST, _AUDITED_EVERY = 8, 61
 
 
@@ -60,21 +63,26 @@ class _QuestionNode(NamedTuple):
 
 
 class TransitionCache:
-    """The visited states of one program, by name."""
+    """The visited states of one program by name, and the cached steps between them."""
 
     def __init__(self, config: ProgramConfig, renumbers: bool = False) -> None:
-        """With `renumbers`, the caller of `step` must apply the step's `numbering`."""
+        """Create an empty cache for the program `config`.
+
+        If `renumbers` is set, connections get canonical numbers, and the caller of `step` must
+        apply each step's `numbering` to the packets in flight.
+        """
         self.config, self.renumbers = config, renumbers
         self.known: dict[str, LocalState] = {}
         # The reason why equal states were not merged, if there is one.
         self.why_unmerged = ""
-        # The sample of merges that is still to be audited; the moves of a run that is confirmed.
+        # The sampled merges that are still to be audited; and, while a counterexample is confirmed,
+        # the moves that it takes.
         self.merges: list[Recorded] = []
         self.taken: list[Recorded] | None = None
         self._may_merge, self._has_ended = True, False
         self._named = self._merge_count = 0
         self.has_threads = False
-        # The steps of the latest random run, and how many states all such runs have had.
+        # The uncached steps of the latest random run, and the number of states in all such runs.
         self.live: LiveSteps | None = None
         self.live_count = 0
         self._paused = PausedInstances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
@@ -89,7 +97,11 @@ class TransitionCache:
         return self.known.setdefault(name, LocalState(name, disk=disk))
 
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """Return the step from `local` for the input `step_input`; see `Instance.happen`."""
+        """Return the step that `step_input` causes in `local`, computing it if it is new.
+
+        `step_input` has the arguments of `Instance.happen`. `scheduler` answers the program's
+        calls.
+        """
         if local.is_live and self.live is not None:
             return self.live.step(local, step_input, scheduler)
         answers: list[Answer] = []
@@ -114,7 +126,7 @@ class TransitionCache:
     def _compute(
         self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
-        """Run a step that is not cached. Its further questions are added to `answers`."""
+        """Run a step that is not cached, and append its new scheduler calls to `answers`."""
         while True:
             end_if_late()
             try:
@@ -170,7 +182,10 @@ class TransitionCache:
         step_input: tuple[Any, ...],
         answers: list[Answer],
     ) -> tuple[Recorded, bool]:
-        """Return the move that `instance` has just made, and whether it can be reused."""
+        """Fingerprint `instance` after a step from `before`, and store the state if it is new.
+
+        Return the step as a move, and whether the instance may be kept for later steps.
+        """
         self.isolation.check()
         fingerprinter = Fingerprinter(instance, self.renumbers)
         # An event has reached an idle program, and no callback has run yet. Few other paths lead
@@ -218,7 +233,7 @@ class TransitionCache:
         step_input: tuple[Any, ...],
         answers: Sequence[Any],
     ) -> str:
-        """Return the fingerprint of a state, or else a hash of its inputs."""
+        """Return the name of a state: its fingerprint, or failing that a hash of its inputs."""
         try:
             name = fingerprinter.name()
         except StartAgain:
@@ -237,7 +252,7 @@ class TransitionCache:
             self.config.notes.assumptions.add(self.why_unmerged)
 
     def keep_apart(self, why: str) -> None:
-        """Merge no more states, and forget the steps of those that were merged."""
+        """Stop merging states for the reason `why`, and clear the steps if any were merged."""
         self.why_unmerged, self._may_merge = "", False
         self._note_unmerged(f"has state that its fingerprint misses ({why})")
         if self._merge_count:
@@ -247,7 +262,11 @@ class TransitionCache:
                 each.steps.clear()
 
     def divergence(self, how: str) -> HappysimError:
-        """Return the error for a replay that behaved differently: a merge may be the cause."""
+        """Return the error for a replay that diverged as `how` describes.
+
+        If any states were merged, a wrong merge is blamed first. Otherwise the program is
+        nondeterministic.
+        """
         if self._merge_count:
             return WrongMerge(self.config.name, how)
         return RunsDiffer(
@@ -257,7 +276,10 @@ class TransitionCache:
         )
 
     def encodings(self, path: Sequence[Move], last: int = 1) -> list[bytes | None]:
-        """Replay `path` on a new instance; return the encodings of its `last` states, or None."""
+        """Replay `path` on a new instance, and return the encodings of its `last` states.
+
+        An encoding is the bytes that a fingerprint hashes, or None if the state cannot be hashed.
+        """
         while True:
             with suppress(StartAgain), Instance(self.isolation) as instance:
                 try:
@@ -285,7 +307,7 @@ class TransitionCache:
         return fingerprinter.encoding
 
     def is_stable(self, path: Sequence[Move], encoding: bytes | None) -> bool:
-        """Return whether a replay of `path` ends in `encoding`. If not, merge no more states."""
+        """Return whether a replay of `path` ends in `encoding`. If not, stop merging states."""
         (again,) = self.encodings(path)
         if again == encoding or again is None or encoding is None:
             return True
@@ -296,14 +318,17 @@ class TransitionCache:
         return False
 
     def _check(self, local: LocalState) -> None:
-        """Replay the first path to `local`. Its first run may differ by having filled a cache."""
+        """Check determinism by replaying the first path to `local`.
+
+        One mismatch is not enough, because the first run may have filled a cache.
+        """
         path = local.first_path()
         (encoding,) = self.encodings(path)
         if self._may_merge and encoding is not None and hashed(encoding) != local.name:
             self.is_stable(path, encoding)
 
     def shown(self, local: LocalState) -> Instance:
-        """Return an instance in the state `local`, for a property to look at."""
+        """Return an instance in the state `local`, for a property to read."""
         if local.is_live and self.live is not None:
             return self.live.shown(local)
         while (instance := self._paused.shown(local)) is None:
@@ -323,8 +348,8 @@ class TransitionCache:
         return instance
 
     def _mark(self, instance: Instance) -> Mark | None:
-        """Return the fingerprint of all that a property could change in `instance`, if known."""
-        with suppress(Exception), instance:  # What an object raises is noted by `_name`.
+        """Return a fingerprint that detects a property's changes to `instance`, or None."""
+        with suppress(Exception), instance:  # `_name` notes such an error.
             fingerprinter = sandboxed(None, Fingerprinter, instance, self.renumbers)
             try:
                 return Mark.of(sandboxed(None, fingerprinter.name), fingerprinter)

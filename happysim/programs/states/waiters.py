@@ -1,4 +1,8 @@
-"""Which thread or task waits for a pending event, and at which line."""
+"""Finds the thread or task that waits for a pending event, and its line, for random runs.
+
+A strand is a thread or task as a unit of scheduling. A site is the place in the code where it
+waits.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +19,12 @@ from happysim.programs.threads.thread import ProgramThread
 
 
 def thread_strand(number: int) -> Hashable:
-    """Return the strand of the thread with this `number`."""
+    """Return the identifier by which a random run schedules the thread with this `number`."""
     return "thread", number
 
 
 def waiter_of(loop: Any, key: int) -> tuple[Hashable, Hashable]:
-    """Return the strand and the site of the pending event `key`; see `Offer`."""
+    """Return the thread or task that waits for the pending event `key`, and where it waits."""
     what, held = loop.pending[key]
     if type(held) is ProgramThread:
         site = _site(held.strand.frames(), loop) or _target_of(held.face)
@@ -32,7 +36,7 @@ def waiter_of(loop: Any, key: int) -> tuple[Hashable, Hashable]:
 
 
 def traced_line() -> Hashable:
-    """Return the site of the line before which the calling thread may be preempted."""
+    """Return the function and line number before which the calling thread may be preempted."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and frame.f_trace is None:
         frame = frame.f_back

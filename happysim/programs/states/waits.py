@@ -1,4 +1,4 @@
-"""What pauses and real servers need to know about the pending events of a program."""
+"""Facts about a program's pending events, for the `pauses` fault and for real servers."""
 
 from __future__ import annotations
 
@@ -13,28 +13,31 @@ from happysim.programs.threads.thread import ProgramThread
 
 
 class Waits(NamedTuple):
-    """The first two have an entry for each pending event."""
+    """Facts about the waits of an idle program.
 
-    # The thread that it wakes, or "".
+    `threads` and `of_driver` have one entry for each pending event.
+    """
+
+    # The title of the thread that the event wakes, or "".
     threads: tuple[str, ...] = ()
-    # Whether it is the timeout of a driver that waits for a server.
+    # Whether the event is the timeout of a database driver that waits for a server.
     of_driver: tuple[bool, ...] = ()
     # Whether nothing can reach the program but one connection to a server.
     has_one_source: bool = False
-    # Whether it has several threads or tasks, so that one of them can stall alone.
+    # Whether the program has several threads or tasks, so that one of them can stall alone.
     is_concurrent: bool = False
     # Whether its code may read a clock, and so notice a pause.
     reads_clock: bool = False
-    # Its connections to servers that `drops` spares.
+    # The connections to servers on which the `drops` fault loses nothing.
     spared: frozenset[End] = frozenset()
-    # The server's ends of the connections whose next request is served before all else.
+    # The server's ends of the connections whose next request is served before any other event.
     prompt: frozenset[End] = frozenset()
-    # Its connections to servers, which may include unreachable ones.
+    # The program's connections to servers, including those that it no longer references.
     peers: Peers = ()
 
 
 def waits_of(loop: Any, keys: list[int]) -> Waits:
-    """Describe the pending events `keys` of `loop`."""
+    """Return the `Waits` for the pending events of `loop` that have these `keys`."""
     drivers = {name for each in loop.config.servers.values() for name in each.kind.drivers}
     ends = loop.network.ends.values()
     links = [each for each in ends if isinstance(each, ServerEndpoint)]

@@ -283,7 +283,7 @@ def test_a_writer_to_a_unix_socket_waits_once_the_window_is_full() -> None:
 
 
 async def on_sockets():
-    """Runs under stock asyncio, too: on a port of its own."""
+    """Use sockets on a port of its own, so that it also runs under real asyncio."""
     loop = asyncio.get_running_loop()
     with socket.socket() as server, socket.socket() as client:
         server.bind(("127.0.0.1", 0))

@@ -147,7 +147,7 @@ def never_raises(fails_for):
 
 @pytest.fixture
 def _small_rounds(monkeypatch):
-    """The narrowed search comes after four states, and no random run before it."""
+    """Start the narrowed search after four states, with no random run before it."""
     for name in "_SECOND_WORLDS", "_PROOF_WORLDS":
         monkeypatch.setattr(rounds, name, 4)
     monkeypatch.setattr(rounds.ProgramRounds, "_complete_runs", lambda *_: None)

@@ -1,4 +1,4 @@
-"""What libraries such as Django and Alembic keep from import time, or load while they run."""
+"""State that libraries such as Django and Alembic create on import or load later is isolated."""
 
 import _thread
 import functools

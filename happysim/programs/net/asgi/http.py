@@ -1,4 +1,4 @@
-"""HTTP/1.1 for an ASGI app, which is called at the head of a request and gets the body in parts."""
+"""HTTP/1.1 for an ASGI app. The app is called once the headers arrive; the body streams in."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def _tokens(headers: Any, name: bytes) -> list[bytes]:
 
 
 class _Secure:
-    """The part of the transport interface that is needed here, over TLS."""
+    """Wraps the transport `wire` in the TLS stub, with only the methods that are needed here."""
 
     def __init__(self, wire: Any) -> None:
         self.wire, self.decoder = wire, tls.Decoder()
@@ -47,7 +47,7 @@ class _Secure:
 
 
 class Connection(asyncio.Protocol):
-    """One client. Every port takes both plain connections and TLS."""
+    """The server's side of one client connection. Every port takes both plain HTTP and TLS."""
 
     happysim_unhashed = ("loop",)
 
@@ -89,7 +89,7 @@ class Connection(asyncio.Protocol):
             await self.has_room.wait()
 
     def shut_down(self) -> None:
-        """Close it now if it is idle, and otherwise after the answer."""
+        """Close the connection now if it is idle, and otherwise after the current response."""
         self.is_stopping = True
         if self.websocket is not None:
             self.websocket.shut_down()
@@ -157,7 +157,7 @@ class Connection(asyncio.Protocol):
         handler.task = asyncio.create_task(self.run(handler), name="request")
 
     def go_on(self) -> None:
-        """Turn to the next request, once this one is both read and answered."""
+        """Start on the next request, if the current one is both fully read and answered."""
         h11, http, request = parser(), self.http, self.request
         if request is None or not request.is_answered:
             return
@@ -187,7 +187,7 @@ class Connection(asyncio.Protocol):
         }
 
     async def run(self, handler: _Request | WebSocket) -> None:
-        """Call the app for a request."""
+        """Call the app for the request or WebSocket `handler`. An exception fails the program."""
         try:
             await self.app(vars(handler).pop("scope"), handler.receive, handler.send)
             handler.check_answered()
@@ -217,7 +217,7 @@ class _Request:
         self.owes_continue = self.http.they_are_waiting_for_100_continue
 
     def take(self, data: bytes | None) -> None:
-        """Add a part of the body. None is its end."""
+        """Append `data` to the request's body. None marks the end of the body."""
         if data is None:
             self.has_more = False
         elif not self.is_answered:

@@ -21,7 +21,7 @@ __all__ = ["is_serving", "parser", "serve"]
 
 
 def is_serving(loop: Any) -> bool:
-    """True once the app of this loop has started."""
+    """Return whether the ASGI app on `loop` has started, and accepts connections."""
     endpoint = loop.network.bound.get((False, ANY_PORT))
     return endpoint is not None and endpoint.reader is not None
 
@@ -31,7 +31,10 @@ _BACKLOG = 2048
 
 
 async def serve(app: Any, shutdown_after: tuple[int, int] | None = None) -> None:
-    """Serve `app` forever, or for `shutdown_after` microseconds. Clients wait during startup."""
+    """Serve `app` on every port. Clients wait during its startup.
+
+    If `shutdown_after` is given, shut down gracefully after a time in that range, in microseconds.
+    """
     loop: Any = asyncio.get_running_loop()
     sock = Socket()
     sock.bind(("", ANY_PORT))

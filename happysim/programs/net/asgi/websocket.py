@@ -19,12 +19,12 @@ class Disconnected(OSError):
 
 
 class WebSocket:
-    """A connection that has asked for the upgrade."""
+    """The ASGI side of a connection whose client has asked for a WebSocket upgrade."""
 
     happysim_unhashed = ("events",)
 
     task: asyncio.Task[None]
-    # The fragments of a message that is not complete, and what came before the app accepted.
+    # The fragments of an incomplete message, and the data that came before the app accepted.
     partial: Any = None
     early = b""
     close_timer: asyncio.TimerHandle | None = None
@@ -42,7 +42,10 @@ class WebSocket:
         self.received = asyncio.Queue[Message]()
 
     def begin(self, target: bytes, early: bytes) -> bool:
-        """Return whether the handshake is valid. If it is not, answer it and close."""
+        """Check the upgrade request for `target`, and return whether it is valid.
+
+        If it is not, answer with an error and close. `early` is the data that followed the request.
+        """
         scope, self.early = self.scope, early
         try:
             self.framing.initiate_upgrade_connection(scope["headers"], target)

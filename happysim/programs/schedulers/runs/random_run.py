@@ -79,7 +79,7 @@ class RandomRun(Scheduler):
                 self._send(reply)
 
     def _enter(self, run: Instance | None) -> None:
-        """A program stays entered until another one runs."""
+        """Swap in the globals of `run`, or of no program. They stay until another one runs."""
         if self.inside is not run:
             if self.inside is not None:
                 self.inside.__exit__()

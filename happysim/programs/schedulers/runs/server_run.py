@@ -21,7 +21,10 @@ _EVENT = "event"
 
 
 class ServerRun(RandomRun):
-    """`servers` are the other processes of the world. `states` has their current states."""
+    """A `RandomRun` in which the programs also talk to the real `servers`.
+
+    `states` has the current state of each server, by name.
+    """
 
     def __init__(
         self,
@@ -30,7 +33,11 @@ class ServerRun(RandomRun):
         servers: Sequence[ProgramConfig] = (),
         first: State | None = None,
     ) -> None:
-        """With `first`, the only server starts in that state, and only ticks move its clock."""
+        """Create a run of the programs `runs`, whose schedule is drawn from `seed`.
+
+        If `first` is given, the only server starts in that state, and its clock is frozen except
+        for a microsecond per reading.
+        """
         super().__init__(runs, seed)
         self.servers, self._is_frozen = {each.name: each for each in servers}, first is not None
         self._origin = wall_start_us([each.config for each in runs])
@@ -61,7 +68,10 @@ class ServerRun(RandomRun):
         return now
 
     def vary(self, variants: Sequence[Variant]) -> str:
-        """A setup, and the function of a property, get the usual outcome."""
+        """Pick one of the `variants` of a request, or "" for its usual outcome.
+
+        A server's setup, and a function that a property runs, always get the usual outcome.
+        """
         settled = [each.text for each in variants if each.is_settled]
         options = settled or ["", *(each.text for each in variants)]
         return "" if self._is_frozen else self.choose(options)
@@ -97,7 +107,10 @@ class ServerRun(RandomRun):
             self._serve(name, given, packet.host)
 
     def _is_past(self, name: str, event: Event) -> bool:
-        """Return whether a passive `event` is due. Those are not queued: no run waits for them."""
+        """Return whether `event` of the server `name` is due, and is one that no client waits for.
+
+        Such events are not queued, so that they keep no run going.
+        """
         return event.is_passive and event.at is not None and event.at <= self._time(name)
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:

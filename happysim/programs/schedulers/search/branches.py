@@ -1,4 +1,4 @@
-"""Enumerates the picks of one step, as `Host.choose` does for a handler, but without a host."""
+"""Enumerates the choices inside one step, as `Host.choose` does, but without a host."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _T = TypeVar("_T")
 
 @lru_cache(maxsize=1 << 14, typed=True)
 def text_of(option: Any) -> str:
-    """Return a pick as a choice shows it."""
+    """Return the text of `option` in the name of a choice."""
     return describe(freeze(option))
 
 
@@ -48,7 +48,10 @@ class Branch:
 
 
 def branches() -> Iterator[Branch]:
-    """Yield a branch for each combination of picks, in order. Run each before taking the next."""
+    """Yield a `Branch` for each combination of choices inside a step, depth-first.
+
+    Run the step on each branch before taking the next, because that finds its options.
+    """
     picks: list[int] = []
     while True:
         yield (branch := Branch(picks))

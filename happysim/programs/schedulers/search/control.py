@@ -1,4 +1,4 @@
-"""The operations that a search can perform on the programs of a world, other than steps."""
+"""The modes, audits and descriptions that the engine can ask of a world's programs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from happysim.programs.states.views.read_log import LOG, ReadLog
 
 
 class Control(ProgramControl):
-    """See `ProgramControl`."""
+    """Implements `ProgramControl` on the transition `caches` of the programs, by name."""
 
     def __init__(self, caches: dict[str, TransitionCache]) -> None:
         self.caches, self.mode = caches, Mode()

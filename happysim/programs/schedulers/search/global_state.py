@@ -15,7 +15,11 @@ from happysim.programs.states.local_state import LocalState
 
 
 class Burst(NamedTuple):
-    """The events since all programs were last idle: whether data arrived, and the overlaps."""
+    """Counts the events that have arrived since all programs were last idle.
+
+    `overlaps` is how many came while callbacks were ready. If `is_stepwise`, each iteration of the
+    event loop is a step of its own.
+    """
 
     has_arrival: bool = False
     overlaps: float = 0
@@ -23,9 +27,10 @@ class Burst(NamedTuple):
 
 
 class GlobalState(NamedTuple):
-    """A global state. Its `timeline` must not be changed. A partition has a `side`, and `held`.
+    """The state of all programs, their pending events, and the injected faults.
 
-    `spent` names a budget once for each fault that was injected.
+    `timeline` must not be changed. `spent` names a budget once for each injected fault. During a
+    partition, `side` has the programs on one side, and `held` the packets that wait for it to heal.
     """
 
     programs: tuple[LocalState, ...]
@@ -35,7 +40,7 @@ class GlobalState(NamedTuple):
     held: tuple[Packet, ...] = ()
     is_over: bool = False
     burst: Burst = Burst()
-    # See `Picks`.
+    # The number of random draws of each program, modulo a period; see `Picks`.
     drawn: tuple[int, ...] = ()
     # The programs that have yet to start, each with whether it starts after a crash.
     unstarted: tuple[tuple[str, bool], ...] = ()

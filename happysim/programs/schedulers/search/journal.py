@@ -29,13 +29,16 @@ from happysim.programs.states.waiters import thread_strand, traced_line
 _HAPPEN = "happen"
 _OF_LOOPS = frozenset({"go_on", "start", "end", "rest"})
 _REPAIRS = frozenset({"restart", "heal", "resume"})
-# Numbers and identifiers, which are no part of a site.
+# Numbers and identifiers, which are removed from a text to make it name a place in the code.
 _VALUE = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
 _SITE_CHARACTERS = 80
 
 
 class Journal:
-    """A `GuidedRun`. `in_mode` makes the steps of the programs consult it."""
+    """The base of `Recording` and `Repeating`: names events by their origin during one run.
+
+    It implements `GuidedRun`. `in_mode` returns a context in which the programs' steps consult it.
+    """
 
     # Whether the programs take live steps, instead of cached ones.
     is_live = is_over = False
@@ -44,7 +47,7 @@ class Journal:
         self, decisions: Decisions, in_mode: Callable[[Journal], AbstractContextManager[None]]
     ) -> None:
         self.decisions, self._in_mode = decisions, in_mode
-        # By program: its steps so far, and the names of what is pending.
+        # By program: the number of its steps so far, and the names of its pending events.
         self._steps = Counter[str]()
         self._pending: dict[str, list[Hashable]] = {}
         # By the client's end of a connection: how many its client had opened before it.
@@ -52,32 +55,32 @@ class Journal:
         self._opened = Counter[str]()
 
     def stepping(self) -> AbstractContextManager[None]:
-        """See `GuidedRun`."""
+        """Return a context in which the programs' steps take their choices from this journal."""
         return self._in_mode(self)
 
     @abstractmethod
     def decide(self, state: GlobalState, options: Mapping[str, Any]) -> str:
-        """Return which of the `options` of the state `state` is taken."""
+        """Return the text of the option to take among the `options` of `state`."""
 
     @abstractmethod
     def pick(self, program: int, kind: PickKind, count: int) -> int:
-        """Return a number in `range(count)` for a pick of the program with this index."""
+        """Return a number in `range(count)` for a choice inside a step of the `program`-th one."""
 
     @abstractmethod
     def _took(self, name: Hashable) -> None:
         """Note that the option or event called `name` has happened."""
 
     def happened(self, event: Event) -> None:
-        """Note `event`, whether it was chosen or is part of another one's step."""
+        """Record that `event` has happened, as a choice or as a part of another event's step."""
         self._took((_HAPPEN, self._name(event)))
 
     def dialled(self, end: End) -> None:
-        """Note a new connection."""
+        """Number the new connection whose client side is `end`."""
         self._opened[end.client] += 1
         self._connections[end] = self._opened[end.client]
 
     def stepped(self, program: str, step: Step) -> None:
-        """Follow the pending events and the connections of `program` through `step`."""
+        """Update the names of the pending events and connections of `program` after `step`."""
         self._steps[program] += 1
         old, count = self._pending.get(program, []), self._steps[program]
         order = step.move.order or range(len(step.origins))
@@ -106,7 +109,7 @@ class Journal:
 
 
 class Recording(Journal):
-    """A live run, in which `guide` decides."""
+    """A random run on uncached instances, whose choices `guide` makes and this records."""
 
     is_live = True
 
@@ -153,7 +156,7 @@ class Recording(Journal):
                 return self._arrival(event.packet, option[0], name)
             local: Any = state.programs[self._places[event.owner]]
             offer = _pending(event, local, name)
-            # What a server does for one connection, such as a commit, belongs to its client.
+            # A server's event for one connection, such as a commit, belongs to its client.
             key = () if local.is_live else local.events[event.place].key
             if type(key) is tuple and key and type(key[0]) is End:
                 offer = offer._replace(program=key[0].client, strand=self._client_of(key[0]))
@@ -166,7 +169,10 @@ class Recording(Journal):
         )
 
     def _arrival(self, packet: packets.Packet, text: str, name: tuple[Any, ...]) -> Offer:
-        """A request to a server belongs to its sender, and any other packet to its receiver."""
+        """Describe the arrival of `packet` to the guide.
+
+        A request to a server is attributed to its sender, and any other packet to its receiver.
+        """
         end, program = packet.end, packet.end.owner
         strand: Hashable = program, name[1][:2]
         if packet.kind == packets.DATAGRAM:
@@ -177,7 +183,7 @@ class Recording(Journal):
         return Offer(OfferKind.EVENT, name, program, strand, (packet.host, shape))
 
     def _client_of(self, end: End) -> Hashable:
-        """Return the strand of a connection to a server: its thread, or else the connection."""
+        """Return the unit of scheduling for the server connection `end`: its thread, or itself."""
         thread = int(end.port) - self._starts[end.server].server.kind.port
         if thread or self._starts[end.client].is_plain:
             return end.client, thread_strand(thread)
@@ -194,7 +200,7 @@ def _pending(event: Event, local: Any, name: Hashable) -> Offer:
 
 
 class Repeating(Journal):
-    """Takes the `decisions` of a live run in the state search.
+    """Repeats the recorded `decisions` of a random run in the state search.
 
     A reply that a live run has handled at once may be a step of its own here, so events are removed
     from the list as they happen.
@@ -214,7 +220,7 @@ class Repeating(Journal):
                 if wanted[0] != _HAPPEN:
                     self._took(wanted)
                 return text
-        # Any option is a step of the search, and so it can do no harm.
+        # The run has diverged, and is marked as over. Any option is a valid step of the search.
         self.is_over = True
         return next(iter(options))
 

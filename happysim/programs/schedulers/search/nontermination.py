@@ -15,7 +15,10 @@ def nontermination_notes(
     known: Mapping[str, Any],
     steps: Iterable[tuple[str, str, str]],
 ) -> Iterator[str]:
-    """Yield a note on each non-server that cannot end. A step is (state, choice, next state)."""
+    """Yield a note for each program, other than a server, that can never end from some state.
+
+    `known` has the visited states by name. Each of `steps` is (state, choice, next state).
+    """
     before, taken = defaultdict(list), defaultdict(set)
     for name, text, after in steps:
         before[after].append(name)

@@ -1,10 +1,11 @@
-"""Ends a pause of unstated length if others keep setting timers, as a loop that polls does.
+"""Bounds a pause without `pause_max` if other programs keep setting timers, as by polling.
 
 Each poll of such a pause is a new state, so an hour of them could not be explored. The pause is
 unlimited until its horizon, which is after all deadlines that were pending when it began. Then only
 `TIMERS_MAX` more timers may fire.
 
-Both times are events without an owner, so they are part of the state and delay nothing.
+The end and the horizon are events without an owner, so they are part of the state and delay
+nothing.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ _END = "end of a pause"
 
 @cache
 def _end(number: int, fired: int) -> Event:
-    """Return the end of the pause `number`, with how many timers have `fired` since its horizon."""
+    """Return the marker for the end of pause `number`, after `fired` timers past its horizon."""
     return reference(f"{_END} {number} {fired}")._replace(text=_END, least=number, most=fired)
 
 
@@ -39,7 +40,10 @@ def _is_with(timeline: PlainTimeline, at: int, end: int) -> bool:
 
 
 def watch(timeline: PlainTimeline, number: int, stalled: int, horizon: int) -> None:
-    """Limit the pause `number`, which ends with the event at `stalled`."""
+    """Add markers for the pause `number`, which ends with the event at index `stalled`.
+
+    Its horizon is `horizon` microseconds from now.
+    """
     end = timeline.add(_end(number, 0), 0, math.inf)
     timeline.limit(end, stalled, 0)
     timeline.limit(stalled, end, 0)
@@ -47,21 +51,21 @@ def watch(timeline: PlainTimeline, number: int, stalled: int, horizon: int) -> N
 
 
 def count(timeline: PlainTimeline) -> None:
-    """Record that a timer fires."""
+    """Count a fired timer against each pause on `timeline` whose horizon has passed."""
     for end, number, fired in _ends(timeline):
         if _horizon(number) not in timeline.events:
             timeline.replace(end, _end(number, min(fired + 1, TIMERS_MAX)))
 
 
 def has_to_wait(timeline: PlainTimeline, at: int) -> bool:
-    """Return whether a pause has to end before the timer at `at` fires."""
+    """Return whether the timer at index `at` must wait, because a pause has used up its limit."""
     ends = _ends(timeline)
     is_stalled = any(_is_with(timeline, at, end) for end, _, _ in ends)
     return not is_stalled and any(fired == TIMERS_MAX for _, _, fired in ends)
 
 
 def forget_past(timeline: PlainTimeline) -> None:
-    """Remove the horizons that have passed, and the pauses that are over or stall nothing."""
+    """Remove from `timeline` the markers of past horizons, and of pauses that stall no more."""
     events, gone = timeline.events, set()
     for end, number, _ in _ends(timeline):
         stalls = any(e.owner and _is_with(timeline, at, end) for at, e in enumerate(events))

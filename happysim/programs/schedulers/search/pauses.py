@@ -1,8 +1,8 @@
 """The fault `pauses`: a program, or one of its threads, stalls as in a long garbage collection.
 
-A pause ends at any time within an hour; see also `pause_limit.py`. It only moves events in the
-zone, so it gives a program no new states. A request in flight stalls with its sender, because
-the pause may have come just before it was sent.
+A pause ends at any time within an hour; see also `pause_limit.py`. It only changes the times of
+pending events, so it gives a program no new states. A request in flight stalls with its sender,
+because the pause may have come just before it was sent.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ _IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
 
 
 class Length(NamedTuple):
-    """The microseconds that a pause may last, and its `horizon` if it may be cut short."""
+    """The range of a pause's duration, in microseconds.
+
+    `horizon` is the time after which `pause_limit.py` may cut it short, or None for never.
+    """
 
     least: int
     most: int
@@ -55,10 +58,13 @@ def _actor(event: Event, config: ProgramConfig) -> str:
 
 
 class PausingTransition(Transition):
-    """While a program is paused, none of its events is due before the end of the pause."""
+    """A `Transition` with the `pauses` fault.
+
+    While a program is paused, none of its events is due before the end of the pause.
+    """
 
     def pause(self, name: str, length: Length) -> None:
-        """Stall the program `name`."""
+        """Stall the whole program `name` for a time in the range `length`."""
         self.spent.append("pauses")
         timeline = self.timeline
         held = [(at, each) for at, each in enumerate(timeline.events) if self._is_held(each, name)]
@@ -123,7 +129,10 @@ class PausingTransition(Transition):
         return _actor(each, self._config) == name and not is_resume(each.packet)
 
     def _is_driver_timeout(self, each: Event) -> bool:
-        """Such a timer starts only once the request is sent, so a pause does not use it up."""
+        """Return whether `each` is a driver's timeout for a reply.
+
+        Such a timer starts only once the request is sent, so a pause does not use it up.
+        """
         if each.place < 0 or each.owner in self._config.servers:
             return False
         return bool(self.programs[each.owner].waits.of_driver[each.place])
@@ -159,7 +168,7 @@ class PausingTransition(Transition):
 
 
 class PausingSearch(ProgramSearch):
-    """Offers a pause just before each event that may come next."""
+    """A `ProgramSearch` that also offers a pause just before each enabled event."""
 
     transition_class: type[Transition] = PausingTransition
 
@@ -259,7 +268,7 @@ class PausingSearch(ProgramSearch):
         return Length(least if lasts and least < _HOUR_US else 0, _HOUR_US, horizon)
 
     def _leases(self, programs: dict[str, LocalState]) -> list[int]:
-        """Return the microseconds until other deadlines than timers."""
+        """Return the microseconds until each deadline that is not a timer, such as a key's TTL."""
         return []
 
     def assumptions(self) -> list[str]:

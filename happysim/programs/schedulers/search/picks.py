@@ -1,11 +1,12 @@
-"""The picks inside one step of a search: which are enumerated, and which are sampled.
+"""Picks, the nondeterministic choices inside one step: which are enumerated, and which sampled.
 
-A draw is enumerated while the step has few branches. Of any other, the first search tries the
-least, the middle and the greatest value, and each later sample tries one pseudo-random value. A
-replay takes the values from the text of its choice, so it needs no sample number.
+A random draw is enumerated while the step has few branches. Of any other draw, the first search
+tries the least, the middle and the greatest value, and each later search (a sample) tries one
+pseudo-random value. A replay takes the values from the text of its choice, so it needs no sample
+number.
 
-A narrowed search and a random run take one of the options that the full search has, and name it
-alike. So each of their runs is a run of the full search.
+A narrowed search (one that takes only default outcomes) and a random run take one of the options
+that the full search has, and name it alike. So each of their runs is a run of the full search.
 """
 
 from __future__ import annotations
@@ -38,29 +39,35 @@ _NARROWED = PickKind.OVERLAP, PickKind.CLOCK, PickKind.VALUE
 
 @dataclass
 class Mode:
-    """`sample` is 0 in the first search. `given` is the text of the picks that a replay wants."""
+    """How the choices inside a step are made: enumerated, sampled, replayed or at random.
+
+    `sample` numbers the sampled searches, and is 0 in the first search. In a replay, `given` is the
+    text of the recorded choices.
+    """
 
     sample: int = 0
     given: str | None = None
-    # See `ProgramControl.narrowed`.
+    # Whether only the default outcome of overlaps, clock readings and draws is taken, and the kinds
+    # of pick for which that has left something out.
     is_narrowed: bool = False
     left_out: set[PickKind] = field(default_factory=set)
-    # See `ProgramControl.drawing`.
+    # In a random walk: returns a random number below its argument. A fault is taken once in
+    # `fault_rarity` choices.
     below: Callable[[int], int] | None = None
     fault_rarity: int = 1
-    # See `ProgramControl.running` and `repeating`.
+    # In a guided random run, or its repetition in the search: decides and records each choice.
     journal: Journal | None = None
 
 
 class Chooser(Protocol):
-    """The part of a `Host` that branches."""
+    """The part of a `Host` through which a step branches."""
 
     def choose(self, options: Sequence[_T]) -> _T: ...
     def _record_choice(self, option: object) -> None: ...
 
 
 class Picks:
-    """Makes the picks of one step through `host`.
+    """Makes the nondeterministic choices (picks) of one step through `host`, as `mode` says.
 
     `drawn` counts the draws of each program in the whole run, and `drawer` is the index of the one
     that runs. With one count for all, a program's steps would depend on the draws of the others.
@@ -69,8 +76,8 @@ class Picks:
     drawn: tuple[int, ...] = ()
     drawer = 0
     journal: Journal | None = None
-    # Whether a pick was made; whether some outcomes were left out, and whether a small draw of the
-    # first search was.
+    # Whether a pick was made; whether some outcomes were left out; and whether the first search had
+    # to sample a small draw, because the step had too many branches.
     has_picked = is_partial = has_too_many = False
     _branches, _count = 1, 0
 
@@ -87,7 +94,7 @@ class Picks:
         return self._rest not in (None, "", ", ")
 
     def event(self, options: Sequence[str], faults: int) -> str:
-        """Branch on what happens next. The last `faults` of `options` are faults."""
+        """Branch on the next event. The last `faults` of `options` are faults."""
         below = self._mode.below
         if len(options) == 1:
             return options[0]
@@ -100,11 +107,11 @@ class Picks:
         return self._take(options[below(len(options))])
 
     def decided(self, option: str, count: int) -> str:
-        """Take the `option` that the journal has chosen among `count`."""
+        """Record and return the `option` that a random run has chosen out of `count`."""
         return option if count == 1 else self._take(option)
 
     def choose(self, options: Sequence[_T], kind: PickKind = PickKind.OTHER) -> _T:
-        """Branch on `options`. The first is the usual one."""
+        """Branch on `options`, a pick of this `kind`. The first option is the default."""
         if len(set(options)) == 1:
             return self._host.choose(options)
         self.has_picked = True
@@ -130,7 +137,7 @@ class Picks:
         return self._take(texts[wanted])
 
     def draw(self, outcomes: int) -> int:
-        """Return a number in `range(outcomes)`."""
+        """Return a random draw from `range(outcomes)`: enumerated if small, and else sampled."""
         self._count += 1
         self.has_picked = True
         most = _SAMPLE_BRANCHES_MAX if self._sample else BRANCHES_MAX
@@ -159,7 +166,7 @@ class Picks:
         return number
 
     def seed(self) -> int:
-        """Return a seed for many draws; see `Scheduler.seed`."""
+        """Return a seed for a random generator: 0 in the first search, and random in a sample."""
         self._count += 1
         self.has_picked = self.is_partial = True
         if self._rest is not None:
@@ -188,7 +195,10 @@ class Picks:
         return int.from_bytes(shake_128(key).digest(outcomes.bit_length() // 8 + 8)) % outcomes
 
     def _serial(self, period: int) -> int:
-        """Count a draw. Return a number that no other of the last `period` of any program has."""
+        """Count a draw, and return its serial number.
+
+        It differs from those of the last `period` draws of every program.
+        """
         drawn, at = self.drawn, self.drawer
         self.drawn = (*drawn[:at], (drawn[at] + 1) % period, *drawn[at + 1 :])
         return drawn[at] * len(drawn) + at
@@ -209,12 +219,12 @@ class Picks:
 
 
 def _shown(number: int, outcomes: int) -> float:
-    """Return the pick for `number`: for `random.random()`, the float that the program gets."""
+    """Return how a trace shows the draw `number`: for `random.random()`, as the float itself."""
     return number / outcomes if outcomes == FLOAT_OUTCOMES else number
 
 
 def _number(pick: Any, outcomes: int) -> int:
-    """Invert `_shown`. Return -1 for any other pick."""
+    """Return the draw that a trace shows as `pick`, or -1 if `pick` is not a draw."""
     if type(pick) is float and outcomes == FLOAT_OUTCOMES and 0 <= pick < 1:
         return int(pick * outcomes)
     return pick if type(pick) is int else -1

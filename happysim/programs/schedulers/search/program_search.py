@@ -33,9 +33,10 @@ _Option = tuple[Any, ...]
 
 
 class Visited(NamedTuple):
-    """A visited global state with its name and options. The last `faults` options are faults.
+    """A visited global state, with its fingerprint `name` and its enabled choices by text.
 
-    `wait` is the number of seconds until the first option may happen.
+    The last `faults` of the `options` are faults. `wait` is the number of seconds until the first
+    option may happen.
     """
 
     name: str
@@ -53,16 +54,19 @@ def _latency_note(names: list[str], least: float, most: float, overlaps: float) 
 
 
 class ProgramSearch(Control):
-    """The state space of a world's programs.
+    """The state space of a world's programs: lists and applies the choices in each state.
 
-    If the engine itself crashes the only program, the faults in its `ProgramConfig` have no
-    crashes.
+    A single program may be crashed by the world, as an ordinary node is. The faults in its
+    `ProgramConfig` then have no crashes.
     """
 
     transition_class: type[Transition] = Transition
 
     def __init__(self, configs: Sequence[ProgramConfig], renumbers: bool = False) -> None:
-        """Set `renumbers` only if a `Transition` takes every step; see `connections`."""
+        """Create the search for the programs `configs`.
+
+        Set `renumbers` only if a `Transition` takes every step; see `net/connection_numbers.py`.
+        """
         super().__init__({each.name: self._cache_of(each, renumbers) for each in configs})
         self.faults, self.notes = configs[0].faults, configs[0].notes
         self.first = tuple(
@@ -87,7 +91,7 @@ class ProgramSearch(Control):
         return self._visit(transition), transition
 
     def event(self, name: str, picks: Picks) -> str:
-        """Return the choice that `picks` take in the state `name`."""
+        """Branch through `picks` on the choices in the state `name`, and return the one taken."""
         if name not in self.known:
             raise ProgramError(
                 f"program {', '.join(self.caches)}: this state belongs to another process; a "
@@ -198,7 +202,7 @@ class ProgramSearch(Control):
         return [*(found or [(ENDS, Transition.end)] * bool(faults)), *faults]
 
     def _without_twins(self, state: GlobalState, options: list[_Option]) -> list[_Option]:
-        """Leave out the start of a worker if an older one that is alike can start instead."""
+        """Symmetry reduction: drop the start of a thread from `options` if an older twin can."""
         timeline = state.timeline
         events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Transition.happen}
         places = {(each.owner, each.place): at for at, each in events.items()}
@@ -268,7 +272,10 @@ class ProgramSearch(Control):
             yield "heal", Transition.heal
 
     def _faults(self, state: GlobalState) -> Iterator[_Option]:
-        """The result is cached by `spent`, `side` and the `_STATUS` of each program."""
+        """Yield the enabled crashes, cancellations and partitions in `state`.
+
+        The caller caches the result by `spent`, `side` and the `_STATUS` of each program.
+        """
         faults, names = self.faults, list(self.caches)
         down = sum(not each.is_up and not each.is_done for each in state.programs)
         may_crash = self._has(state, "crashes") and down < faults.down_max

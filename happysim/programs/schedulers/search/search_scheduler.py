@@ -20,7 +20,7 @@ from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.switching import NEXT_LINE, PREEMPTED
 
 _T = TypeVar("_T")
-# The prefix of the pick for the usual reading of a clock.
+# The prefix of the text for the earliest clock reading, which is the default one.
 EARLY = "early, at "
 # The time assumed to have passed if a clock is read after a fault of unbounded length.
 _LONG_US = 3600 * US_PER_S
@@ -65,7 +65,10 @@ class SearchScheduler(Scheduler):
         return bool(self.spent.count(budget) < getattr(self._config.faults, budget))
 
     def _inject(self, budget: str, without: str, text: str) -> bool:
-        """Choose whether a fault happens now. The two texts name the choices in traces."""
+        """Branch on whether a fault of `budget` is injected now, and return whether it is.
+
+        `text` names the branch with the fault in traces, and `without` names the other.
+        """
         happens = self._has(budget) and self.picks.choose((without, text), PickKind.FAULT) == text
         self.spent += [budget] * happens
         return bool(happens)
@@ -94,7 +97,7 @@ class SearchScheduler(Scheduler):
         return self.spent.count(f"boots {self._config.name}")
 
     def clock(self, is_exact: bool) -> int:
-        """Return the earliest possible time. If `is_exact`, branch on that and the latest."""
+        """Return the earliest possible time. If `is_exact`, also branch on the latest one."""
         now, latest = self._elapsed()
         if is_exact and now != latest:
             kind = "program" if self._config.server is None else "server"
@@ -119,7 +122,7 @@ class SearchScheduler(Scheduler):
         return now, now + _LONG_US if latest == math.inf else int(latest)
 
     def _pick_time(self, early: int, late: int, *between: int) -> int:
-        """Choose one of these times, and make it the present."""
+        """Branch on the times `early`, `between` and `late`, and set the clock to the result."""
         times = {EARLY + seconds(early): early}
         times |= {f"{seconds(each - early)} after the earliest time": each for each in between}
         times[f"late, at {seconds(late)}"] = late
@@ -133,7 +136,7 @@ class SearchScheduler(Scheduler):
         return os_rules.port_owner(owners, is_datagram, port)
 
     def connection_number(self, server: str, port: Port) -> int:
-        """Return the smallest free number, so that equivalent states are merged."""
+        """Return the smallest free connection number, so that equivalent states are merged."""
         client = self._config.name
         ends = [*self.programs[client].ends, *self.programs[server].ends, *self._opened]
         ends += [each.end for each in self._packets()]

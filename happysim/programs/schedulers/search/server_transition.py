@@ -23,9 +23,9 @@ from happysim.programs.schedulers.search.pauses import PausingTransition
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.servers.server_cache import ServerCache
 
-# A program that starts late does so at a datagram to this port, which no socket can have.
+# A program's delayed start is modelled as a datagram to this port, which no socket can have.
 _START = -3
-# The steps of the clocks that programs derive, as `int(time.time())` does.
+# The resolutions to which programs round the time, as `int(time.time())` does.
 _RESOLUTIONS_US = 1000, US_PER_S
 _TICKS = assumption(
     "each reading of a clock took a microsecond, and none came between two in one step",
@@ -43,7 +43,7 @@ def is_start(packet: Packet | None) -> bool:
 
 
 def is_request(each: Any, config: ProgramConfig) -> bool:
-    """Return whether `each` is a request to a server in the world of `config`."""
+    """Return whether `each` is a packet with a request to one of the servers in `config`."""
     return type(each) is Packet and each.kind == packets.DATA and each.end.owner in config.servers
 
 
@@ -52,7 +52,10 @@ def _has_several_clients(config: ProgramConfig) -> bool:
 
 
 class ServerTransition(PausingTransition):
-    """A `Transition` in a world with real servers; see the module's docstring."""
+    """A `Transition` in a world with real servers.
+
+    A reply is delivered in the step of its request, unless something could come between the two.
+    """
 
     _stamps = 0
 
@@ -68,7 +71,7 @@ class ServerTransition(PausingTransition):
         self.is_over = True
 
     def end(self) -> None:
-        """A request that was sent is still served after its sender has ended."""
+        """End the run, unless a request is in flight: it is served even if its sender has ended."""
         self.is_over = not any(is_request(e.packet, self._config) for e in self.timeline.events)
 
     # -- the clock -------------------------------------------------------------------------------
@@ -93,7 +96,10 @@ class ServerTransition(PausingTransition):
     def _trial(
         self, name: str, take: Callable[[ServerTransition], None]
     ) -> ServerTransition | None:
-        """Return a copy after `take`, if that step of the program `name` may read the clock."""
+        """Try the step `take` of the program `name` on a copy of this transition.
+
+        Return the copy if the step may read the clock, and otherwise None.
+        """
         trial = self._trial_copy(name, take)
         after = trial.programs[name]
         may_read = after.waits.reads_clock or self.programs[name].waits.reads_clock
@@ -101,7 +107,10 @@ class ServerTransition(PausingTransition):
         return trial if trial._stamps > self._stamps or is_open else None
 
     def _begin(self, name: str, has_crashed: bool) -> None:
-        """A program that listens starts at once, because others expect that."""
+        """Start the program `name`, or make its start an event if it reads the clock.
+
+        A program that listens on a port always starts at once, because others expect that.
+        """
         world = self.caches[name].config
         if not has_crashed and world.server is None and _has_several_clients(world):
             trial = self._trial(name, lambda each: Transition._begin(each, name, False))
@@ -164,7 +173,7 @@ class ServerTransition(PausingTransition):
         )
 
     def serve_handshakes(self) -> None:
-        """Serve the queries by which a framework gets to know a server, if they take no time."""
+        """Serve the due queries by which a framework inspects a new connection, as one step."""
         while not (self._is_busy or self.unstarted) and (due := self._prompt_requests()):
             packet: Any = self.timeline.event(due[0]).packet
             server: Any = self.caches[packet.end.server]
@@ -217,7 +226,7 @@ class ServerTransition(PausingTransition):
             super()._send(packet)
 
     def _prune_packets(self) -> None:
-        """Also leave out the closing of a connection for which its server holds no state."""
+        """Also remove the packets that close a connection for which the server holds no state."""
         super()._prune_packets()
         found, servers = self._packets(), self._config.servers
         busy = {each.end for each in found if each.kind == packets.DATA}

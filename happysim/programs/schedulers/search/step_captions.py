@@ -1,4 +1,7 @@
-"""Describes a choice of programs as a `ProgramStep`. It costs a search nothing."""
+"""Describes a choice in a world of programs as a `ProgramStep`, for diagrams.
+
+It runs only for counterexamples, so it costs a search nothing.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ _OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
 def step_of(
     search: ProgramSearch, choice: Choice, node: Any, moved: Any, message: Any
 ) -> ProgramStep:
-    """See `ProgramControl.step_of`."""
+    """Describe `choice`, which turned `node` into `moved`; see `ProgramControl.step_of`."""
     picks = picks_of(choice, ())
     if node is None or choice.kind is not Kind.FIRE:
         step = _of_world(choice, message)
@@ -112,7 +115,7 @@ def _of_option(search: ProgramSearch, state: str, text: str, after: str) -> Prog
 
 
 def _with_fault(step: ProgramStep, method: str) -> ProgramStep:
-    """Return the step in which `method` of `Transition` is applied to the event of `step`."""
+    """Return `step` relabeled for the fault that the `Transition` method `method` injects."""
     if method in _OF_PACKETS:
         return step._replace(kind=_OF_PACKETS[method], detail=f"{method} {step.detail}")
     if method == "cut":

@@ -1,4 +1,4 @@
-"""The pending events of all programs, with the clock zone of their times.
+"""The pending events of all programs, with a clock zone (`zone.py`) that bounds their times.
 
 `Timeline` is the native class if there is one, and otherwise `PlainTimeline`, which specifies it.
 """
@@ -25,7 +25,7 @@ class Event(NamedTuple):
 
     # The sort key. It is equal for the packets of one stream, so a stable sort keeps their order.
     order: bytes
-    # Identifies it within a state, in 16 bytes.
+    # Identifies the event within a state, in 16 bytes.
     content: bytes
     owner: str = ""
     # The index into its owner's `LocalState.pending`, or -1.
@@ -49,7 +49,7 @@ def _joined(*texts: str) -> bytes:
 
 
 def reference(name: str) -> Event:
-    """Return a time of reference. It may be in the past, and nothing happens at it."""
+    """Return a marker called `name` for a point in time, which may be past and never fires."""
     return Event(b"\0" + name.encode(), _content(name))
 
 
@@ -95,7 +95,10 @@ def pending_events(name: str, pending: tuple[Pending, ...], is_alone: bool) -> t
 
 
 class PlainTimeline:
-    """Events are addressed by their index in `events`. The first is always `now`."""
+    """The pending events and the bounds on their times: the Python version of `Timeline`.
+
+    Events are addressed by their index in `events`. The first is always `now`, the present.
+    """
 
     def __init__(self, now: Event) -> None:
         self.events: tuple[Event, ...] = (now,)
@@ -110,7 +113,7 @@ class PlainTimeline:
         return self.events[at]
 
     def bound(self, later: int, earlier: int) -> float:
-        """Return the most microseconds by which one event can follow another."""
+        """Return the upper bound of the time of event `later` minus that of `earlier`, in µs."""
         return self._zone[later][earlier]
 
     def add(self, event: Event, least: float, most: float) -> int:
@@ -120,7 +123,7 @@ class PlainTimeline:
         return len(self.events) - 1
 
     def replace(self, at: int, event: Event) -> None:
-        """Give the time of the event at `at` to `event`."""
+        """Replace the event at index `at` by `event`, which gets the same time."""
         self.events = (*self.events[:at], event, *self.events[at + 1 :])
 
     def keep(self, places: Sequence[int]) -> None:
@@ -130,7 +133,7 @@ class PlainTimeline:
             self._zone = zone.only(self._zone, tuple(places))
 
     def pass_until(self, at: int, is_now: bool) -> None:
-        """Make the event at `at` the next one, and its time the present. It is removed.
+        """Advance the present to the event at index `at`, which comes first, and remove it.
 
         With `is_now`, no time passes.
         """
@@ -139,13 +142,13 @@ class PlainTimeline:
         self.keep([at, *range(1, at), *range(at + 1, len(self.events))])
 
     def limit(self, later: int, earlier: int, bound: float) -> None:
-        """Keep only the times in which one event follows another by at most `bound`."""
+        """Constrain the event `later` to be at most `bound` microseconds after `earlier`."""
         self._zone = zone.with_limit(self._zone, later, earlier, bound)
 
     def reschedule(self, name: str, origins: Sequence[int], pending: tuple[Event, ...]) -> None:
         """Replace the timers and jobs of the program `name` by `pending`.
 
-        Each keeps the time of the one whose `place` is its origin. An origin of -1 makes it new.
+        `origins` has the previous `place` of each, whose time it keeps, or -1 if it is new.
         """
         kept = []
         for at, each in enumerate(self.events):
@@ -160,7 +163,10 @@ class PlainTimeline:
                 self.add(each, each.least, each.most)
 
     def enabled(self, busy: str) -> list[int]:
-        """Return the events that may be next. If a program is `busy`, only its own, and at once."""
+        """Return the indexes of the events that may happen next.
+
+        If `busy` names a program with ready callbacks, only its events at this instant count.
+        """
         coming, found, streams = self._coming(), [], set()
         others = [0, *coming] if busy else coming
         for at in coming:

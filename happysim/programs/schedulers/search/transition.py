@@ -1,4 +1,4 @@
-"""The scheduler of a search: applies one event or fault to the global state."""
+"""One step of a search of programs: applies an event or a fault to the global state."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ CUT_EVERYWHERE_MAX = 32
 
 
 class Transition(SearchScheduler):
-    """A mutable copy of a global state during one step. `records` are for the client history."""
+    """Applies one event or fault to a copy of a global state. `outcome` returns the result."""
 
     def outcome(self) -> tuple[str, GlobalState]:
         """Return the fingerprint and the canonical form of the resulting state."""
@@ -52,10 +52,11 @@ class Transition(SearchScheduler):
         self.start(next(iter(self.caches)))
 
     def start(self, name: str) -> None:
-        """Start `name`, the first unstarted program, and those after it until a second one picks.
+        """Start the unstarted programs in order, beginning with `name`.
 
-        In one step their picks would multiply. Nothing else is enabled until all have started, so
-        the same states follow. Older traces name the picks of all programs in their first step.
+        The step ends before a second program would branch, because their branches would multiply.
+        Nothing else is enabled until all have started, so the same states follow. Older traces name
+        the branches of all programs in their first step.
         """
         while self.unstarted:
             if self.picks.has_picked and not self.picks.has_more_given and self._start_picks():
@@ -64,12 +65,15 @@ class Transition(SearchScheduler):
             self._begin(name, has_crashed)
 
     def _start_picks(self) -> bool:
-        """Return whether the next program makes a pick when it starts."""
+        """Return whether the next unstarted program branches (makes a pick) when it starts."""
         name, has_crashed = self.unstarted[0]
         return self._trial_copy(name, lambda each: each._begin(name, has_crashed)).picks.has_picked
 
     def _trial_copy(self, name: str, take: Callable[[Self], None]) -> Self:
-        """Return a copy in which the program `name` has taken a step, with the first picks."""
+        """Return a copy on which `take` has run a trial step of the program `name`.
+
+        The trial takes the first option at each branch.
+        """
         trial, cache = copy.copy(self), self.caches[name]
         trial.programs, trial.timeline = dict(self.programs), self.timeline.copy()
         trial.spent, trial.held, trial.records = [*self.spent], [*self.held], []
@@ -115,7 +119,10 @@ class Transition(SearchScheduler):
         self._step(event.owner, DUE, self.programs[event.owner].keys[event.place])
 
     def cut(self, at: int) -> None:
-        """Deliver the first part of a segment. The rest arrives when the whole would have."""
+        """Split the TCP segment at index `at`, and deliver its first part.
+
+        The rest arrives when the whole would have.
+        """
         whole: Any = self.timeline.event(at).packet
         size = len(whole.data)
         self.spent.append(f"cuts {whole.end.owner}")
@@ -182,7 +189,7 @@ class Transition(SearchScheduler):
         return any(map(_IS_BUSY, self.programs.values()))
 
     def _spend_fault(self, budget: str) -> None:
-        """Spend a fault of `budget`, at any time before the next event."""
+        """Count one fault against `budget`, and let it happen at any time before the next event."""
         self.spent.append(budget)
         self.timeline.pass_until(self._add(NOW, 0, math.inf), self._is_busy)
 
@@ -230,7 +237,7 @@ class Transition(SearchScheduler):
             after = step.after
             if not after.is_busy:
                 return
-            if step.is_polling:  # One more may reach it, whatever the bound.
+            if step.is_polling:  # One more event may reach it, whatever the bound on overlaps.
                 self.burst, may_overlap = (
                     Burst(True, min(self.burst.overlaps, cache.config.overlaps - 1), True),
                     True,
@@ -251,7 +258,7 @@ class Transition(SearchScheduler):
             kind, what = GO_ON, None
 
     def _apply(self, name: str, step: Step) -> None:
-        """Apply the effects of `step` of the program `name`."""
+        """Apply the new state, timers and packets of `step`, which the program `name` took."""
         before = self.programs[name]
         after = self.programs[name] = step.after
         self.records += step.records
@@ -298,7 +305,7 @@ class Transition(SearchScheduler):
                 self.timeline.replace(at, self._arrival(packet))
 
     def _remove(self, is_gone: Callable[[Packet], bool]) -> list[Packet]:
-        """Take the packets for which `is_gone` off the timeline, and return them."""
+        """Remove from the timeline the packets that satisfy `is_gone`, and return them."""
         events = self.timeline.events
         gone = {at: each.packet for at, each in enumerate(events) if each.packet}
         gone = {at: each for at, each in gone.items() if is_gone(each)}
@@ -306,7 +313,7 @@ class Transition(SearchScheduler):
         return list(gone.values())
 
     def _prune_packets(self) -> None:
-        """Remove the packets that no program will receive."""
+        """Remove the packets whose receiver has closed its socket, and reset their senders."""
         if not (self.held or self.timeline.has_streams()):
             return
         found = self._packets()

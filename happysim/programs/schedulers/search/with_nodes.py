@@ -31,7 +31,7 @@ _UNTIMED = assumption(
     "them; deadlocks were checked only in quiescent states",
     "untimed nodes",
 )
-# The world counts these.
+# The budgets that the world counts itself.
 _UNCOUNTED = ("partitions", "heals")
 
 
@@ -43,7 +43,7 @@ class _JointTransition(Transition):
         self.happen(self._add(self._arrival(packet), 0, math.inf))
 
     def end(self) -> None:
-        """Keep a daemon running if scripts may need it."""
+        """End the run, unless the world has scripts, which may still need a daemon program."""
         self.is_over = not self._config.scripts
 
     def _send(self, packet: Packet) -> None:
@@ -60,7 +60,10 @@ class _JointTransition(Transition):
 
 
 class JointSearch(ProgramSearch):
-    """Programs beside nodes. The world, not this class, decides on quiescence and partitions."""
+    """The state space of programs in a world that also has nodes or scripts.
+
+    The world, not this class, decides on quiescence and partitions.
+    """
 
     def _options(self, global_state: GlobalState) -> list[Any]:
         for each in global_state.programs:
@@ -84,12 +87,15 @@ class JointSearch(ProgramSearch):
         return [*super().assumptions(), _UNTIMED]
 
     def _unused_budgets(self) -> list[str]:
-        """The budgets are shared with the nodes, so the search reports unused ones."""
+        """Return no notes: the budgets are shared with the nodes, so the world reports them."""
         return []
 
 
 class JointProgram(Member):
-    """A program beside nodes. `state` names the global state, and is empty until they start."""
+    """One program as a node, in a search that also has ordinary nodes or scripts.
+
+    `state` names the global state of all programs, and is empty until they start.
+    """
 
     happysim_is_searched: ClassVar[bool] = True
     happysim_is_costly: ClassVar[bool] = True
@@ -107,7 +113,7 @@ class JointProgram(Member):
 
     @classmethod
     def _options(cls, state: str) -> dict[str, tuple[Any, ...]]:
-        """Return the options of this program in `state`."""
+        """Return this program's enabled choices in the global state named `state`, by text."""
         if not state:
             return {} if cls._place else {BEGINS: (BEGINS, Transition.begin, False)}
         timeline, name = cls._global_state(state).timeline, cls._cache.config.name
@@ -119,7 +125,10 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_at(cls, state: str) -> tuple[dict[str, Any], set[str]]:
-        """Return its fields in `state`, and its kinds of choices plus "down" and "waiting"."""
+        """Return this node's fields in the global state named `state`, and a set of flags.
+
+        The flags are the kinds of choices that are enabled, and "down" and "waiting" if they apply.
+        """
         global_state, options = cls._global_state(state), cls._options(state)
         local: LocalState = global_state.programs[cls._place]
         name = cls._cache.config.name
@@ -144,7 +153,10 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
-        """Return the state after a choice. Its faults are added to `paid` even if it raises."""
+        """Apply the choice `kind`, `what` in `state`, and return the name of the next state.
+
+        The fault budgets that it spends are appended to `paid`, even if the program raises.
+        """
         with own_errors_rejected(cls._cache.config.name):
             return cls._step(host, state, kind, what, paid)
 
@@ -185,7 +197,7 @@ class JointProgram(Member):
 
     @on.timer("next")
     def go_on(self, host: Host) -> None:
-        """Only declares the timer: the engine calls `happysim_step`."""
+        """Declare the timer. It is never called: the engine calls `happysim_step` instead."""
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:

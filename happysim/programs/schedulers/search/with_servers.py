@@ -35,7 +35,11 @@ from happysim.sandbox.intercept import sandboxed
 def faults_with_servers(
     faults: Faults, servers: Sequence[str], names: Sequence[str], has_nodes: bool, is_timed: bool
 ) -> Faults:
-    """Return `faults` for a world with `servers`. Raises `ScenarioError` if it is not supported."""
+    """Return `faults` restricted to the clients, for a world with real `servers`.
+
+    Raises `ScenarioError` if the world is simulated, has nodes or no client, or lets a server
+    crash.
+    """
     clients = tuple(name for name in names if name not in servers)
     if is_timed:
         raise ScenarioError(
@@ -53,7 +57,7 @@ def faults_with_servers(
 
 
 class ServerSearch(PausingSearch):
-    """The state space of programs and servers."""
+    """The state space of programs together with real servers, such as Redis."""
 
     transition_class = ServerTransition
 
@@ -62,7 +66,8 @@ class ServerSearch(PausingSearch):
         super().__init__(configs, renumbers)
         self._servers = {n: e for n, e in self.caches.items() if type(e) is ServerCache}
         self.servers = configs[0].servers
-        # By state, choice and next state, or "" for any: the replies in that step.
+        # The server's replies in each step, by state, choice and next state ("" if the step
+        # raised).
         self.replies: dict[tuple[str, str, str], str] = {}
 
     def _cache_of(self, config: ProgramConfig, renumbers: bool) -> TransitionCache:
@@ -131,7 +136,10 @@ class ServerSearch(PausingSearch):
         return self._independent(state, options) or options
 
     def _independent(self, state: GlobalState, options: list[Any]) -> list[Any]:
-        """Return the arrival and the loss of a packet that commutes with all other `options`."""
+        """Partial-order reduction: return the options of one packet that commutes with the rest.
+
+        Those are its arrival and its loss. Return [] if `options` have no such packet.
+        """
         prompt = [end for each in state.programs for end in each.waits.prompt]
         if not (prompt or self.faults.drops) or any(each.is_busy for each in state.programs):
             return []

@@ -19,13 +19,13 @@ _remembered = lru_cache(maxsize=1 << 13)
 
 @_remembered
 def with_time(zone: Zone, least: float, most: float) -> Zone:
-    """Return `zone` with a new last time, which is `least` to `most` from now."""
+    """Return `zone` with one more event time, which is `least` to `most` from now."""
     rows = [(*row, row[0] - least) for row in zone]
     return (*rows, (*[most + each for each in zone[0]], 0))
 
 
 def may_be_first(zone: Zone, at: int, others: Sequence[int]) -> bool:
-    """Return True if the time `at` may be no later than all `others`."""
+    """Return whether `zone` lets the time with index `at` be no later than all `others`."""
     return all(zone[other][at] >= 0 for other in others)
 
 

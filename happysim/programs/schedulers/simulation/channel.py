@@ -17,7 +17,10 @@ RESEND_NS, RESEND_MAX_NS = 200_000_000, 3_200_000_000
 
 @dataclass(frozen=True)
 class Segment:
-    """A packet on a link. A datagram has the `number` 0."""
+    """A packet on a simulated link, with a sequence `number` (0 for a datagram).
+
+    `taken` acknowledges that many segments from the other direction.
+    """
 
     kind: str
     data: bytes
@@ -42,7 +45,7 @@ class Acknowledged:
 
 @dataclass
 class Channel:
-    """One program's end of a channel."""
+    """One program's end of a reliable channel: sequence numbers and unacknowledged segments."""
 
     boots: tuple[int, int]
     sent: int = 0
@@ -52,7 +55,7 @@ class Channel:
     resend_ns: int = RESEND_NS
 
     def segment(self, packet: Packet, is_reliable: bool) -> Segment:
-        """Return the segment that carries `packet`."""
+        """Return the segment for `packet`. If `is_reliable`, keep it for retransmission."""
         self.sent += is_reliable
         kind, end, data, host = packet
         made = Segment(

@@ -1,7 +1,8 @@
 """The scheduler of a simulation: a program runs as a node, so every fault and link applies to it.
 
-The node's single timer fires for the first entry of its event queue. It starts at a random point of
-its first millisecond, which seeds all its draws, so a trace only needs to record times.
+The node's single timer fires for the first entry of its event queue. The node starts at a random
+point of its first millisecond, which seeds all its random draws, so a trace only needs to record
+times.
 """
 
 from __future__ import annotations
@@ -45,7 +46,11 @@ _FAULT_EVERY = 4
 
 
 class TimedProgram(Member):
-    """A simulated program. `event_queue` holds tuples of (time, tie-breaker, kind, detail)."""
+    """A program as a node of a simulation in virtual time.
+
+    `event_queue` holds tuples of (time, tie-breaker, kind, detail). `chance` is the state of the
+    random generator, and `spent` lists the injected faults.
+    """
 
     # The ports that programs open by themselves when they start.
     _first_ports: ClassVar[Callable[[], dict[tuple[bool, Port], str]]]
@@ -98,7 +103,7 @@ def text_of_entry(kind: str, what: Any) -> str:
 
 
 class _HandlerScheduler(Scheduler):
-    """The scheduler for one call of a handler."""
+    """The `Scheduler` of a simulated program during one handler call of its `node`."""
 
     def __init__(self, node: TimedProgram, host: Host) -> None:
         self.node, self.host, self.now = node, host, host.now
@@ -138,7 +143,10 @@ class _HandlerScheduler(Scheduler):
         return File(file.name, (left,))
 
     def finish(self) -> None:
-        """Run as a real loop does: take the arrivals, then the due timers, then the callbacks."""
+        """Run the due events, and set the node's timer for the next one.
+
+        As in a real event loop, arrivals come first, then due timers, then callbacks.
+        """
         node, host = self.node, self.host
         for _ in range(len(node.event_queue)):
             if due := [each for each in node.event_queue if each[0] <= self.now]:
@@ -169,7 +177,10 @@ class _HandlerScheduler(Scheduler):
         return text_of_entry(kind, what)
 
     def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
-        """Queue an event. Delays are mostly short, and end on a millisecond so that some tie."""
+        """Queue the event `kind`, `what` after a random delay of `least_us` to `most_us`.
+
+        Delays are mostly short, and end on a whole millisecond, so that some events tie.
+        """
         event_queue, span = self.node.event_queue, (most_us - least_us) * _US
         at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
         when = min(at + -at % _MS, self.now + most_us * _US), self.sample(1 << 16)
@@ -352,7 +363,10 @@ class _HandlerScheduler(Scheduler):
         return os_rules.port_owner(ports, is_datagram, port)
 
     def connection_number(self, server: str, port: Port) -> int:
-        """Use new numbers after each restart, because a peer may still know the old ones."""
+        """Return a number for a new connection.
+
+        Numbers differ after each restart, because a peer may still know the old ones.
+        """
         self.node.dialled += 1
         return self.node.boot * 101 % 16_381 + self.node.dialled - 1
 

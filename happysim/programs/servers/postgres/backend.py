@@ -19,13 +19,13 @@ from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.servers.private_server import PATIENCE_SECONDS
 
-# Seconds between two looks at a backend that has not answered: the first, and the longest.
+# Seconds between two polls of a backend that has not answered: the first, and the longest.
 _POLL_FIRST, _POLL_MAX = 0.0004, 0.02
 _CHUNK_BYTES = 1 << 18
 
 
 class Rest(enum.Enum):
-    """Why a backend does not go on."""
+    """The reason why a PostgreSQL backend process is not running."""
 
     READING = enum.auto()
     LOCKED = enum.auto()
@@ -38,7 +38,10 @@ class QueryError(ServerError):
 
 
 class Backend:
-    """`wait_of` says why the process with some id waits, or None if it does not."""
+    """One PostgreSQL backend process, opened on `link` with the `startup` packet.
+
+    `wait_of(pid)` says why the process `pid` waits, or returns None if it does not.
+    """
 
     def __init__(
         self, link: socket.socket, startup: bytes, wait_of: Callable[[int], Rest | None]
@@ -69,7 +72,10 @@ class Backend:
         return self.resume()
 
     def resume(self, interrupts: bool = False) -> list[wire.Message]:
-        """Let it notice locks, timeouts or a cancel request, and run until it blocks."""
+        """Resume the backend until it blocks again, and return its output.
+
+        It notices granted locks and timeouts. If `interrupts`, its statement is cancelled.
+        """
         if interrupts:
             os.kill(self.pid, signal.SIGINT)
         if self.is_held:

@@ -1,4 +1,4 @@
-"""The SQL that makes a new cluster deterministic, and lets it report what a statement has done.
+"""SQL that makes a new cluster deterministic, and makes it report DDL, sleeps and random draws.
 
 Built-in functions are renamed, and replaced by functions that send a notice with one of the
 SQLSTATEs below. Such notices never reach a program. Random values come from the session's own

@@ -83,7 +83,10 @@ def _sql(data: bytes, most: int = _SQL_MAX) -> str:
 
 
 def _statement(sql: bytes, most: int) -> str:
-    """Return `sql` without its comments, which on one line would hide the statement."""
+    """Return `sql` on one line of at most `most` characters, without its comments.
+
+    On one line, a comment would hide the rest of the statement.
+    """
     kept, start, at = [], 0, 0
     while token := _TOKEN.search(sql, at):
         at = token.end()

@@ -29,7 +29,7 @@ select relkind, c.oid::regclass, relname,
   exists (select from pg_trigger where tgrelid = c.oid and tgenabled in ('A', 'R'))
 from pg_class c where (c.oid > 16383 and relkind = 'r' or relkind = 'S') and relpersistence <> 't'
 order by c.oid::regclass::text"""
-# A name, whether only a write uses the definition, and the definition.
+# Selects each object's name, whether only a write uses its definition, and the definition.
 _DEFINITIONS = b"""
 select proname, false, coalesce(pg_get_function_sqlbody(oid), prosrc)
     || coalesce(';set ' || array_to_string(proconfig, ';set '), '') from pg_proc where oid > 16383
@@ -81,7 +81,10 @@ class _Table(NamedTuple):
 
 
 class Catalog:
-    """Reads the schema through `control`, while no transaction is open."""
+    """The tables, sequences and definitions of one version of the schema.
+
+    It reads them through the backend `control`, while no transaction is open.
+    """
 
     def __init__(self, control: Backend) -> None:
         self._tables: list[_Table] = []
@@ -116,7 +119,7 @@ class Catalog:
         )
 
     def features(self, sql: str, definitions: str) -> Features:
-        """Return the features of `sql`, which uses `definitions`."""
+        """Return the cached `Features` of `sql`, which uses the schema objects in `definitions`."""
         if (sql, definitions) not in self._features:
             self._features[sql, definitions] = features_of(sql, definitions, self._volatile)
         return self._features[sql, definitions]
@@ -139,7 +142,7 @@ class Catalog:
         return self._used[sql]
 
     def prepare(self, control: Backend) -> None:
-        """Prepare the statements that the other methods call."""
+        """Prepare on `control` the SQL statements that `contents` and `marks` execute."""
         tables = [each.name for each in self._tables]
         rows = [b"select array(select (t.*)::text from only %b t)::text" % each for each in tables]
         rows += [
@@ -161,16 +164,19 @@ class Catalog:
         return tuple(each or b"" for (each,) in control.call(b"contents"))
 
     def marks(self, control: Backend) -> Contents:
-        """Return a value for each part of `contents` that any write to it changes."""
+        """Return a cheap checksum of each table and sequence, which any write to it changes."""
         return tuple(each or b"" for (each,) in control.call(b"marks"))
 
     def can_read(self, control: Backend) -> bool:
-        """Return whether `contents` would not have to wait."""
+        """Return whether all tables can be read now, because none is locked exclusively."""
         return not control.ask(b"select from pg_lock_status() where mode = 'AccessExclusiveLock'"
             b" and locktype = 'relation'")  # fmt: skip
 
     def load(self, control: Backend, contents: Contents, stale: list[int]) -> Contents:
-        """Restore the parts of `contents` that have the positions `stale`. Return the `marks`."""
+        """Restore the tables and sequences of `contents` at the indexes `stale`.
+
+        Return the new checksums, as `marks` does.
+        """
         count = len(self._tables)
         emptied = {self._tables[at].name for at in stale if at < count}
         size = 0
@@ -212,9 +218,10 @@ class Catalog:
 
 
 def leases_in(contents: Contents, now: int) -> tuple[int, ...]:
-    """Return the future timestamps in `contents`.
+    """Return the timestamps in `contents` that are after `now`, as possible lease deadlines.
 
-    If all are past, one may be a heartbeat whose timeout only a query knows. That gets an hour.
+    If all are past, one may be a heartbeat whose timeout only a query knows. The deadline is then
+    assumed to be an hour from now.
     """
     found = set()
     for text in {each for rows in contents for each in _TIMESTAMP.findall(rows)}:

@@ -63,7 +63,10 @@ def find_postgres() -> str | None:
 
 
 class Cluster:
-    """`control` is our own backend, for which no trigger or foreign key is in force."""
+    """A private PostgreSQL postmaster with its files, and a pool of backend processes.
+
+    `control` is happysim's own backend, for which triggers and foreign keys are disabled.
+    """
 
     control: Backend
     # Whether it has changes that only `restart` undoes.
@@ -131,7 +134,10 @@ class Cluster:
             raise self.server.real_clock_error()
 
     def _restore_files(self, image: Mapping[str, bytes | None]) -> None:
-        """Write the files that differ from `image`. Those that we write get the time 0."""
+        """Reset the data folder to `image`, writing only the files that have changed.
+
+        The files that we write get the modification time 0, by which unchanged ones are recognized.
+        """
         intact, owner = set(), self.server.folder.stat()
         for folder, _, names in os.walk(self._data):
             for path in (Path(folder, each) for each in names):
@@ -191,14 +197,18 @@ class Cluster:
         return made
 
     def greeting(self, parameters: Mapping[bytes, bytes]) -> list[wire.Message]:
-        """Return the answer to a startup packet, whatever roles and defaults the database has."""
+        """Return the reply to a startup packet with `parameters`, ignoring roles and defaults."""
         options = b"%b %b" % (_REPORTED_DEFAULTS, parameters.get(b"options", b""))
         backend = self._connect(_startup({**parameters, b"user": SUPERUSER, b"options": options}))
         backend.close()
         return [(kind, bytes(8) if kind == wire.KEY else body) for kind, body in backend.greeting]
 
     def release(self, backend: Backend, is_reusable: bool = True, is_plain: bool = False) -> None:
-        """Roll back and forget all that `backend` has. It must not be waiting."""
+        """Roll back and reset `backend`, which must not be waiting, and return it to the pool.
+
+        It is closed instead unless `is_reusable`. `is_plain` means that it has no session state to
+        reset.
+        """
         found = [] if backend.rest is Rest.ENDED else backend.abort(is_plain)
         if backend.rest is not Rest.ENDED:  # An idle timeout may have been due.
             rows_of(found)

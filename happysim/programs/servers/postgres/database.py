@@ -1,7 +1,7 @@
 """`Database`: runs inputs on the sessions, and knows which of them wait and for how long.
 
 A request is atomic, except that it may wait for a lock, sleep, or stop before its implicit commit.
-It then goes on at an event.
+An event then resumes it.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class Database:
         return next((x for x in self.sessions if x.end == end and not x.is_closed), None)
 
     def open(self, saved: Saved) -> Session:
-        """Open a session, or open it again."""
+        """Open a session with the state `saved`: a new one, or one from a snapshot."""
         ranks = {each.rank for each in self.sessions if each.end == saved.end}
         rank = min(set(range(len(ranks) + 1)) - ranks)
         self.cluster.server.clock.set(saved.idle_since or self.now)
@@ -93,7 +93,11 @@ class Database:
     # -- inputs ----------------------------------------------------------------------------------
 
     def send(self, end: End, startup: bytes, request: bytes, greeting: list[wire.Message]) -> None:
-        """Run `request`. The client has received `greeting`, which knew nothing of its role."""
+        """Run `request` on the connection `end`, which is opened with `startup` if it is new.
+
+        The client has already received `greeting`, so only the parameters that differ for its role
+        are sent.
+        """
         if wire.is_first(request):
             self._cancel(int.from_bytes(request[8:12]))
             self.outcome.replies.append((end, b""))
@@ -116,7 +120,10 @@ class Database:
             self._go_on(session)
 
     def close(self, end: End) -> None:
-        """As in PostgreSQL, a request that waits does not notice that its client has gone."""
+        """Close the connection `end`.
+
+        As in PostgreSQL, a request that waits does not notice that its client has gone.
+        """
         if session := self.find(end):
             self.outcome.session, session.is_closed = session, True
             is_busy = session.is_waiting or session.late
@@ -126,7 +133,7 @@ class Database:
             self._go_on(session)
 
     def fire(self, event: Event) -> None:
-        """Let the session of `event` go on, or notice a timeout."""
+        """Resume the session of `event`: it commits, gets its lock, or notices a timeout."""
         (session,) = (
             x for x in self.sessions for name, _ in self._events_of(x) if name == event.key
         )
@@ -156,7 +163,7 @@ class Database:
             self._go_on(session)
 
     def _go_on(self, session: Session) -> None:
-        """Run the requests of `session` while it can, and then look at the other sessions."""
+        """Run the queued requests of `session` until it blocks, then update the other sessions."""
         while session.backlog and session.backend.rest is Rest.READING and not session.late:
             self._run(session, session.backlog.pop(0))
         if session.is_stateless or (session.is_closed and not (session.is_waiting or session.late)):
@@ -229,7 +236,10 @@ class Database:
     def _offer_late_commit(
         self, session: Session, features: Features, kinds: bytes, messages: list[wire.Message]
     ) -> None:
-        """Give a request outside a transaction its variant, if the commit may release anything."""
+        """Offer the variant in which a request outside a transaction commits in a later step.
+
+        It is offered only if the commit may publish a write or release a lock.
+        """
         outcome = self.outcome
         outcome.notes += [rows.JOINT_COMMIT.note()] * features.copies_in
         is_possible = features.fits_transaction and late_commit.can_stop(kinds)
@@ -276,7 +286,11 @@ class Database:
         has_progressed: bool,
         was_open: bool = False,
     ) -> None:
-        """Process the messages `found` from `session`. `was_open`: it began in a transaction."""
+        """Process the output `found` of `session`, and pass the client's part on.
+
+        `has_progressed` is False if it is still in the same wait. `was_open` means that the request
+        began inside a transaction.
+        """
         outcome, traits, sleep, shown = self.outcome, session.traits, 0, []
         for kind, body in found:
             fields = wire.fields_of(body) if kind in (wire.NOTICE, wire.ERROR) else {}
@@ -364,12 +378,12 @@ class Database:
             yield (*key, name), Event(text, at, is_passive=name == IDLE)
 
     def events(self) -> tuple[Event, ...]:
-        """Return what may happen without a request."""
+        """Return the events that may happen without a request: commits, lock grants, timeouts."""
         ordered = sorted(self.sessions, key=lambda each: (each.end, each.rank))
         return tuple(made._replace(key=key) for x in ordered for key, made in self._events_of(x))
 
     def commits(self) -> list[Event]:
-        """Return those of `events` that commit a statement."""
+        """Return the pending events that are the delayed implicit commit of a statement."""
         return [each for each in self.events() if cast("Any", each.key)[-1] == _COMMITS]
 
     def drop_sessions(self) -> bool:

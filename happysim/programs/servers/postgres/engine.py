@@ -1,4 +1,4 @@
-"""`Postgres`: the `Engine`. It takes snapshots of the database, and goes back to them.
+"""The `Engine` for PostgreSQL. It takes snapshots of the database, and restores them.
 
 A snapshot is loaded again before the next input, so states with equal snapshots are equal down to
 their pages. To undo DDL, all objects are dropped, and the inputs that made the wanted schema are
@@ -49,7 +49,7 @@ _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"d
 
 
 class Postgres(Engine):
-    """See `Engine`."""
+    """The `Engine` for PostgreSQL: a snapshot, plus a log of the inputs since it was taken."""
 
     title, function, port = "PostgreSQL", "postgres_server", 5432
     variable, url = "DATABASE_URL", "postgresql://postgres@{name}/postgres"
@@ -62,10 +62,10 @@ class Postgres(Engine):
         "postgresql-server`, or put the folder with `postgres` and `initdb` on the PATH"
     )
 
-    # The contents that were loaded last, and their marks.
+    # The table contents that were loaded last, and their checksums (`Catalog.marks`).
     _loaded: Contents
     _marks: Contents
-    # The current marks, unless something may have been written since they were read.
+    # The current checksums, or () if something may have been written since they were read.
     _latest: Contents
 
     def __init__(self) -> None:
@@ -147,7 +147,10 @@ class Postgres(Engine):
         return self._effect(*overdue, Input(now, request.end, startup, data))
 
     def _overdue_commits(self, request: Request) -> list[Event]:
-        """Only inputs with a trace count, so that states with one identity behave alike."""
+        """Return the delayed commits to run first, because a client keeps repeating `request`.
+
+        Only observable inputs count as repeats, so that states with one identity behave alike.
+        """
         commits = self._database.commits() if self._log else []
         log = observable_inputs(self._base, self._log, self._database) if commits else []
         sent = [each.given.request for each in log if each.given.end == request.end]
@@ -247,7 +250,7 @@ class Postgres(Engine):
         self._log, self._is_settled = [], True
 
     def _adopt(self, schema: Schema) -> None:
-        """Note that the server has `schema`, and rows in an unknown layout."""
+        """Record that the server now has `schema`, and that its rows have to be loaded again."""
         self._schema, self._database.catalog = schema, schema.catalog
         self._database.has_new_schema = False
         schema.catalog.prepare(self._cluster.control)

@@ -1,4 +1,7 @@
-"""Looks SQL up in the table of `programs/fidelity`, by its words. A false match costs a note."""
+"""Classifies SQL by its words, against the table of exact behaviors in `programs/fidelity`.
+
+A false match only adds a note to the verdict.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ _FIRST_WORD = re.compile(r"[\s(]*(\w+)")
 _WORD, _CALL = re.compile(r"\w+"), re.compile(r"\b(\w+)\s*\(")
 _SETTING = re.compile(r"\s*(?:set|show|reset)\s+(?:(?:local|session)\s+)?([\w.]+)")
 _SETTING_BY_NAME = re.compile(r"\b(?:set_config|current_setting)\s*\(\s*'([^']+)'", _FLAGS)
-# What follows SET or SHOW in their other forms.
+# The words that follow SET or SHOW in their other forms.
 _SYNTAX = frozenset({"all", "characteristics", "constraints", "names", "schema", "time"})
 _SYNTAX |= {"transaction", "role", "authorization"}
 _OF_SYSTEM = re.compile(r"(pg|txid|inet_(client|server))_\w+|current_(database|query)")
@@ -41,7 +44,7 @@ _CONTROL = _ENDS | {"begin", "start", "savepoint", "release", "copy", "discard",
 
 
 class Features(NamedTuple):
-    """What the text of a request shows.
+    """Facts about a request's locks, writes and approximations, inferred from its SQL text.
 
     Attributes:
         notes: The approximations in it.
@@ -61,7 +64,7 @@ class Features(NamedTuple):
 
 
 def features_of(sql: str, definitions: str, volatile: Mapping[str, str]) -> Features:
-    """Inspect `sql` and the `definitions` that it uses.
+    """Return the `Features` of `sql`, which uses the schema objects in `definitions`.
 
     `volatile` has the body of each volatile function, or "" if that is not written in SQL.
     """
@@ -117,7 +120,10 @@ def _unknown_settings(statements: list[tuple[str, str]], text: str) -> Iterator[
 
 
 def _is_unknown(function: str, volatile: Mapping[str, str]) -> bool:
-    """`random()` has a note of its own, which rules out `Holds`."""
+    """Return whether `function` is a volatile or system function that is not known as exact.
+
+    `random()` does not count, because it has a note of its own, which rules out `Holds`.
+    """
     if function in rows.FUNCTIONS.names or function == "random" or volatile.get(function):
         return False
     return function in volatile or bool(_OF_SYSTEM.fullmatch(function))

@@ -1,4 +1,4 @@
-"""The implicit commit of a statement, as a step of its own.
+"""Makes the implicit commit of an autocommit statement a step of its own.
 
 A statement outside a transaction takes its snapshot and its locks before it commits, and another
 session can run in between. To stop there, the extended protocol's Sync is held back. The simple
@@ -32,7 +32,10 @@ def may_hold_something(features: Features, messages: list[wire.Message]) -> bool
 
 
 class LateCommit:
-    """Holds the reply to a request of `kinds` until its commit is over."""
+    """An autocommit request whose commit is a separate step. It holds the reply until then.
+
+    `kinds` has the type byte of each message in the request.
+    """
 
     def __init__(self, kinds: bytes) -> None:
         self._is_simple, self.has_begun = kinds == wire.QUERY, False
@@ -54,7 +57,7 @@ class LateCommit:
         return (wire.QUERY, b"commit\0") if self._is_simple else (wire.SYNC, b"")
 
     def hold(self, messages: list[wire.Message]) -> None:
-        """Keep what the backend has `messages`."""
+        """Buffer the backend's `messages` until the commit is over."""
         (self._after if self.has_begun else self._before).extend(messages)
 
     def reply(self) -> list[wire.Message]:

@@ -1,4 +1,4 @@
-"""What one input has done to a `Database`."""
+"""The result of one input to a `Database`: its replies, and its effect on other sessions."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from happysim.programs.servers.postgres.session import Session
 
 
 class Kind(enum.Enum):
-    """How an input bears on other sessions. All but the last have neither waited nor failed."""
+    """How an input can affect other sessions, which decides the inputs that it commutes with.
+
+    An input that has waited or failed is `OTHER`.
+    """
 
     # It reads no table, in a transaction that has its snapshot already; or it is a whole
     # transaction that only reads, and leaves no predicate locks.
@@ -28,7 +31,7 @@ class Kind(enum.Enum):
 
 @dataclass
 class Outcome:
-    """What one input has done. `session` is the one that it was for."""
+    """The replies, notes and clock use of one input to the database, which was for `session`."""
 
     session: Session | None = None
     replies: list[tuple[End, bytes]] = field(default_factory=list)

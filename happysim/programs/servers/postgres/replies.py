@@ -1,4 +1,4 @@
-"""Removes from PostgreSQL's replies what differs between two runs."""
+"""Removes from PostgreSQL's replies the values that differ between two runs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ _NUMBERED_CODES, _NOT_YET_CODE = (b"40001", b"40P01", b"55P03", b"57014"), b"550
 def scrubbed(
     kind: bytes, body: bytes, fields: dict[bytes, bytes], pids: Mapping[int, int]
 ) -> bytes:
-    """Return a message without the numbers of processes, transactions and tables."""
+    """Return the `body` of a message with process, transaction and table ids made repeatable.
+
+    `fields` are those of an error or a notice. `pids` maps real process ids to the ones that
+    programs see.
+    """
     if kind == wire.NOTIFY:
         return pids.get(int.from_bytes(body[:4]), 0).to_bytes(4) + body[4:]
     if kind == wire.COLUMNS:
@@ -39,6 +43,6 @@ def scrubbed(
 
 
 def with_sorted_rows(messages: list[wire.Message]) -> list[wire.Message]:
-    """Return the messages `messages`, with the rows of each result in order."""
+    """Return `messages` with the rows of each result sorted."""
     runs = groupby(messages, lambda each: each[0] == wire.ROW)
     return [each for are_rows, run in runs for each in (sorted(run) if are_rows else run)]

@@ -32,7 +32,7 @@ _DEFAULTS: WeakKeyDictionary[Backend, Timeouts] = WeakKeyDictionary()
 
 
 class Saved(NamedTuple):
-    """All that is needed to open a session again between two transactions."""
+    """The saved state of a session between two transactions, from which it can be reopened."""
 
     end: End
     startup: bytes
@@ -46,7 +46,11 @@ class Saved(NamedTuple):
 
 
 class Session:
-    """`rank` distinguishes it from waiting sessions of `end` whose client has gone."""
+    """The server's side of one client connection, restored from `saved` on a pooled backend.
+
+    `rank` distinguishes it from blocked sessions of the same `end` whose client has gone. `draws`
+    counts the client's earlier random draws, and varies the seed.
+    """
 
     def __init__(self, cluster: Cluster, saved: Saved, rank: int, draws: int) -> None:
         self.end, self.rank, self.startup = saved.end, rank, saved.startup
@@ -59,7 +63,7 @@ class Session:
         # Whether it has only read since it was opened; whether its transaction has an exact time.
         self.is_reader, self.is_timed = True, False
         self.has_snapshot, self.has_prepared = False, bool(saved.prepared)
-        # The requests that have arrived while it waits, and what the current one may do.
+        # The requests that have arrived while it waits, and the traits of the current one.
         self.backlog: list[bytes] = []
         self.traits: Traits | None = None
         self.late: LateCommit | None = None
@@ -92,12 +96,12 @@ class Session:
 
     @property
     def is_uncommitted(self) -> bool:
-        """Whether it has run a statement, and stopped before the implicit commit."""
+        """Whether the session has run a statement, and stopped before the implicit commit."""
         return self.late is not None and not self.late.has_begun and not self.is_waiting
 
     @property
     def is_idle(self) -> bool:
-        """Whether it is alive, and between two transactions."""
+        """Whether the session is open, and between two transactions."""
         backend = self.backend
         return backend.rest is Rest.READING and backend.is_synced and backend.status == wire.IDLE
 
@@ -107,7 +111,10 @@ class Session:
         return self.is_idle and not has_state
 
     def statements_in(self, found: list[wire.Message]) -> tuple[str, str]:
-        """Note what a request prepares, and return its SQL and its short parameters."""
+        """Track the statements that the messages `found` prepare or close.
+
+        Return their SQL, and their short parameter values as text.
+        """
         texts, values = [], list[bytes]()
         for kind, body in found:
             if kind == wire.QUERY:
@@ -131,7 +138,7 @@ class Session:
         return sql.decode(errors="replace"), b" ".join(values).decode(errors="replace")
 
     def note(self, traits: Traits) -> None:
-        """Prepare for a request that has `traits`."""
+        """Record the timeouts and session state that a request with `traits` may set."""
         self.traits = traits
         self.timeouts |= {each for each in traits.timeouts if each[1]}
         self.may_have_state |= traits.changes_session
@@ -141,7 +148,10 @@ class Session:
     # -- timeouts --------------------------------------------------------------------------------
 
     def _shown(self) -> Timeouts:
-        """SHOW takes no snapshot, so a transaction does not notice it."""
+        """Return the session's current timeouts, as SHOW reports them.
+
+        SHOW takes no snapshot, so a transaction does not notice it.
+        """
         texts = ((each or b"").decode() for (each,) in self._ask(_SHOW))
         values = (microseconds(*re.findall(r"(\d+)(\w*)", each)[0]) for each in texts)
         return frozenset(each for each in zip(TIMEOUTS, values, strict=True) if each[1])
@@ -154,7 +164,7 @@ class Session:
         return rows
 
     def read_timeouts(self) -> None:
-        """Replace the values that the timeouts may have by those that they have, if it can."""
+        """Replace the guessed values of the timeouts by the real ones, if the backend is free."""
         backend = self.backend
         is_free = backend.rest is Rest.READING and backend.is_synced and self.late is None
         if self.may_have_state and is_free and backend.status != wire.FAILED:
@@ -165,7 +175,11 @@ class Session:
         return frozenset((name, start + value) for each, value in self.timeouts if each == name)
 
     def set_deadlines(self, now: int, has_progressed: bool, sleep: int) -> None:
-        """Update the deadlines after a run at `now`. A timer that fires early has no effect."""
+        """Update the deadlines after the backend has run at the time `now`.
+
+        Timeouts restart only if it `has_progressed`, so a timer that fires early has no effect.
+        `sleep` is the length of a `pg_sleep` that it began, in microseconds.
+        """
         backend, self.last_run = self.backend, now
         kept = frozenset(each for each in self.deadlines if each[1] > now)
         if backend.rest is Rest.ENDED or self.is_uncommitted:
@@ -188,7 +202,10 @@ class Session:
     # -- between transactions --------------------------------------------------------------------
 
     def saved(self, has_new_schema: bool) -> Saved | None:
-        """Return its state, or None if that cannot be restored. No other session may be waiting."""
+        """Return the session's state for a snapshot, or None if it could not be restored.
+
+        No other session may be waiting.
+        """
         is_probed = self.may_have_state or self.has_temporary
         if is_probed and self._ask(_UNSAVED):
             return None
@@ -214,7 +231,7 @@ class Session:
         return Saved(self.end, self.startup, (*script,), (*prepared,), custom, listens, since)
 
     def _is_valid(self, statement: Parse) -> bool:
-        """Return whether to prepare `statement` again would give the same result columns."""
+        """Return whether preparing `statement` again would give the same result columns."""
         again = statement._replace(name=b"happysim")
         with suppress(QueryError):
             request = [(wire.DESCRIBE, b"S%b\0" % statement.name), (wire.PARSE, again.body())]

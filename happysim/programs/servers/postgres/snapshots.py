@@ -1,7 +1,7 @@
 """The states of a database: snapshots, the inputs between them, and their identity.
 
 Whenever no transaction is open, the state is a `Snapshot`: the schema, the rows, the sequences and
-what the sessions keep. Any other state is the last snapshot with the inputs since then. A schema is
+the sessions' state. Any other state is the last snapshot with the inputs since then. A schema is
 identified by the inputs that made it.
 """
 
@@ -30,7 +30,10 @@ _PASSES = {
 
 
 class Input(NamedTuple):
-    """A `request`; without one, the closing of `end`; or else an `event`."""
+    """One input to the database at the time `now`: a request, a disconnection or an event.
+
+    With `end` but no `request`, it closes that connection.
+    """
 
     now: int
     end: End | None = None
@@ -42,7 +45,10 @@ class Input(NamedTuple):
 
 
 class Logged(NamedTuple):
-    """`began` is true if the input has found its session between two transactions."""
+    """An input since the last snapshot, with its outcome.
+
+    `began` is true if its session was between two transactions.
+    """
 
     given: Input
     outcome: Outcome
@@ -51,7 +57,10 @@ class Logged(NamedTuple):
 
 @dataclass(frozen=True, eq=False)
 class Schema:
-    """The result of `inputs` on the snapshot `before`, or else the schema of a new cluster."""
+    """A version of the schema, which running `inputs` on the snapshot `before` recreates.
+
+    Without `before`, it is the schema of a new cluster.
+    """
 
     identity: bytes
     catalog: Catalog
@@ -62,7 +71,7 @@ class Schema:
 
 @dataclass(eq=False)
 class Snapshot:
-    """A state in which no transaction is open."""
+    """The schema, rows and session state of the database while no transaction is open."""
 
     schema: Schema
     contents: Contents
@@ -84,7 +93,10 @@ def _hashed(*parts: object) -> bytes:
 
 
 def observable_inputs(base: Snapshot, log: list[Logged], database: Database) -> list[Logged]:
-    """Return the inputs in `log` that leave a trace. An ended session that only read has none."""
+    """Return the inputs in `log`, since `base`, whose effect other sessions could observe.
+
+    Those of a session that has only read, and has ended, are left out.
+    """
     had_state = {each.end for each in base.sessions}
     forgets_readers = _PASSES[database.isolation] and not database.has_waited
 
@@ -99,7 +111,10 @@ def observable_inputs(base: Snapshot, log: list[Logged], database: Database) -> 
 
 
 def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Logged]:
-    """Join each late commit with its statement, if only inputs that cannot notice lie between."""
+    """Merge each delayed commit in `log` with its statement, if no input between could notice.
+
+    `passes` are the kinds of input that a read commutes with.
+    """
     unaware = Kind.NOTHING, Kind.PRIVATE, *[Kind.READ] * bool(passes)
     made: list[Logged] = []
     # The position of the last input that others can notice, if it is an uncommitted statement.
@@ -122,7 +137,7 @@ def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Lo
 
 
 def identity_of(base: Snapshot, log: list[Logged], database: Database) -> bytes:
-    """Return the identity of `base` and the inputs since, which are put in a canonical order.
+    """Return a hash of the snapshot `base` and the inputs in `log`, in a canonical order.
 
     An input that commutes with later ones counts as coming just before the first that it does
     not commute with.

@@ -1,7 +1,8 @@
-"""What the words of a statement reveal. The server decides what it does.
+"""Infers from the words of a statement how it may behave, such as by reading the clock.
 
-A false match only costs time. The text that is searched includes the parameters, and the
-definitions of the functions, views, triggers and defaults that the statement may use.
+The server decides what the statement really does, so a false match only costs time. The text that
+is searched includes the parameters, and the definitions of the functions, views, triggers and
+defaults that the statement may use.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ _LITERAL = re.compile(r"'[^']*'")
 
 
 class Isolation(enum.IntEnum):
-    """An isolation level. A stronger one lets a read leave more traces in the server."""
+    """A transaction isolation level. Under a stronger one, a read leaves more state behind."""
 
     READ_COMMITTED = 0
     REPEATABLE_READ = 1
@@ -74,7 +75,10 @@ def isolation_in(text: str) -> Isolation:
 
 
 class Traits(NamedTuple):
-    """What a request may do. `timeouts` are the values that it may set, in microseconds."""
+    """The possible effects of a request, inferred from its text.
+
+    `timeouts` are the values that it may set, in microseconds.
+    """
 
     reads_clock: bool
     changes_session: bool
@@ -92,7 +96,10 @@ class Traits(NamedTuple):
 
 @lru_cache(maxsize=4096)
 def traits_of(sql: str, values: str, definitions: str) -> Traits:
-    """Inspect `sql`, its parameters and what it uses. Raises `ServerError` if it is rejected."""
+    """Return the `Traits` of `sql`, with its parameter `values` and the `definitions` it uses.
+
+    Raises `ServerError` if it uses a feature that cannot be checked.
+    """
     text, lower = f"{sql};{definitions};{values}", f"{sql} {definitions} {values}".lower()
     # A string is data, unless it is the body of a function or a block.
     code = sql if "$$" in sql or sql.lstrip()[:2].lower() == "do" else _LITERAL.sub("''", sql)
@@ -133,7 +140,7 @@ def _reject(text: str, patterns: list[tuple[re.Pattern[str], str]]) -> None:
 
 
 def microseconds(number: str, unit: str) -> int:
-    """Return a timeout, which PostgreSQL rounds to milliseconds."""
+    """Convert the timeout `number` in `unit` to microseconds, in whole ms as PostgreSQL does."""
     return round(float(number) * _MICROSECONDS[unit.lower()] / 1000) * 1000
 
 

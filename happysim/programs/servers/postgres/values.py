@@ -58,7 +58,10 @@ _DECODERS |= {array: partial(_array, item) for item, array in _TYPES}
 
 
 def decoded(oid: int, data: bytes | None) -> Any:
-    """Return `data` as a value of the type `oid`, or as text if Python has none, as 'infinity'."""
+    """Parse `data`, in text format, as the type `oid`.
+
+    A value that Python cannot represent, such as 'infinity', stays text.
+    """
     if data is None:
         return None
     try:
@@ -68,7 +71,7 @@ def decoded(oid: int, data: bytes | None) -> Any:
 
 
 def encoded(value: Any) -> bytes | None:
-    """Return a parameter in text format."""
+    """Return the query parameter `value` in PostgreSQL's text format."""
     if isinstance(value, bytes):
         return b"\\x" + value.hex().encode()
     if isinstance(value, list | tuple):

@@ -32,7 +32,10 @@ _FIRST_PORT, _PORTS = 32768, 28232
 
 
 class Clients:
-    """The open connections. `retired` counts, by end, the closed ones that had asked for an ID."""
+    """The open connections of all programs, as `CLIENT LIST` and `INFO` should show them.
+
+    `retired` counts, by end, the closed connections that had asked for their ID.
+    """
 
     def __init__(
         self, peers: Peers, sessions: Mapping[End, Session], retired: Mapping[End, int]
@@ -44,7 +47,10 @@ class Clients:
         }
 
     def answer(self, end: End, command: Command, reply: Frame, template: bytes) -> Frame:
-        """Replace the server's `reply` to `end`. `template` is a real line of `CLIENT LIST`."""
+        """Return the reply to `command` from `end`, in place of the private server's `reply`.
+
+        `template` is a real line of `CLIENT LIST`, whose fields are copied.
+        """
         name, own = commands.name_of(command), self._all[end]
         own[b"cmd"] = name.lower()
         if name == b"CLIENT|ID":
@@ -112,7 +118,7 @@ def _type_of(client: Mapping[bytes, bytes]) -> bytes:
 
 
 def _info(reply: Frame, connected: int) -> Frame:
-    """Answer `INFO`. Statistics of the real process are 0."""
+    """Return the `INFO` `reply` with `connected` clients, and 0 for the process's statistics."""
     known = {b"connected_clients": connected, b"tcp_port": 6379, b"hz": 10, b"configured_hz": 10}
     lines = []
     for line in reply.value[len(_like(reply, b"").value) :].split(b"\r\n"):

@@ -1,4 +1,4 @@
-"""What happysim has to know about Redis commands: which block, read the clock, or are random.
+"""Classifies Redis commands: which of them block, read the clock, or are random.
 
 Redis reseeds its hash tables and its generator on each start. So scripts sort what is in the
 order of a hash table, and random commands run as a script that picks from the sorted candidates.
@@ -113,7 +113,7 @@ def name_of(command: Command) -> bytes:
 
 
 def shown(name: bytes) -> str:
-    """Return the `name_of` a command as it is typed."""
+    """Return the command `name` as a user types it: `CLIENT ID` for `CLIENT|ID`."""
     return name.decode(errors="replace").replace("|", " ")
 
 
@@ -165,13 +165,19 @@ def is_open_script(script: bytes) -> bool:
 
 
 def is_unrepeatable(script: bytes, is_open: bool = True) -> bool:
-    """Return whether `script` needs the prelude."""
+    """Return whether the Lua `script` may use randomness or the order of a hash table.
+
+    If `is_open`, a call of a command with a computed name counts too.
+    """
     patterns = _SCRIPT_IS_RANDOM, _SCRIPT_IS_UNORDERED, *[_SCRIPT_IS_OPEN] * is_open
     return any(each.search(script) for each in patterns)
 
 
 def repeatable(command: Command, script: bytes, pick: int) -> Command:
-    """Return what is sent in place of `command`, which runs `script` if any."""
+    """Return a deterministic equivalent of `command`, which runs the Lua `script` if any.
+
+    `pick` selects the outcome of a random command.
+    """
     name = command[0]
     if name in RANDOM and _is_valid_draw(command):
         body = _with_prelude(b"return redis.pcall(unpack(ARGV))", pick)
@@ -191,7 +197,7 @@ def split_scan(command: Command) -> tuple[Command, Command]:
 
 
 def _is_valid_draw(command: Command) -> bool:
-    """The server itself answers an invalid one, with its error."""
+    """Return whether the random `command` has valid arguments. If not, Redis reports that."""
     name, count = command[0], command[2:3]
     if name == b"RANDOMKEY":
         return len(command) == 1
@@ -206,14 +212,14 @@ def _with_prelude(script: bytes, pick: int) -> bytes:
 
 
 def without_password(command: Command) -> Command:
-    """The private server has no password, and accepts any."""
+    """Return `command` without credentials, because the private server has no password."""
     if command[0] == b"HELLO" and command[2:3] and command[2].upper() == b"AUTH":
         return *command[:2], *command[5:]
     return (b"PING",) if command[0] == b"AUTH" else command
 
 
 def scrubbed(command: Command, reply: Frame, is_resp3: bool) -> Frame:
-    """Return the `reply` to `command` without what differs between two starts of the server."""
+    """Return the `reply` to `command` without the parts that differ between server starts."""
     name, value = name_of(command), reply.value
     if reply.is_error or value is None or reply == Frame(b"+", b"QUEUED"):
         return reply
@@ -231,7 +237,7 @@ def _pairs(flat: list[Frame]) -> list[tuple[Frame, Frame]]:
 
 
 def _draw_in_resp3(command: Command, found: list[Frame]) -> Frame:
-    """Give the result of the script the types that the command's own reply has."""
+    """Return `found`, our script's result for the random `command`, in its RESP3 types."""
     if not command[3:]:
         return Frame(b"~" if command[0] == b"SPOP" else b"*", found)
     kind = b"," if command[0] == b"ZRANDMEMBER" else b"$"

@@ -1,8 +1,8 @@
 """The `Engine` for Redis and Valkey.
 
 Redis has one event loop, so it is idle after two round trips on another connection. A state is its
-keys, its scripts, and the connections that watch, block, subscribe or are in a transaction. Without
-such connections it has a snapshot.
+keys, its scripts, and the connections that watch, block, subscribe or are in a transaction. Only a
+state without such connections has a snapshot.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class _Output:
 
 
 class Redis(RedisProtocol):
-    """See `Engine`."""
+    """The `Engine` for Redis and Valkey: one private server, driven one command at a time."""
 
     # -- starting and stopping -------------------------------------------------------------------
 
@@ -168,7 +168,10 @@ class Redis(RedisProtocol):
         return self._control.ask(*words)
 
     def _begin(self, now: int, variant: str | None = None, peers: Peers = ()) -> None:
-        """Move the clock. Keys expire now, and not when Redis happens to look at them."""
+        """Begin an input at the time `now`, and delete the keys that have expired by then.
+
+        Redis itself would delete them whenever it happens to look at them.
+        """
         self._output = _Output(Orders(variant, self._output.orders.reverses_listings), peers)
         if now == self._now:
             return
@@ -254,7 +257,7 @@ class Redis(RedisProtocol):
                 self._scripts[sha] = script
 
     def _note_randomness(self, session: Session, command: Command, script: bytes) -> None:
-        """Make a random command a choice. If that is not possible, the verdict says so."""
+        """Make the outcome of a random `command` a choice, or else add a note to the verdict."""
         name = command[0]
         source = commands.random_in(script) or name.decode() * (name in commands.RANDOM)
         if name in commands.RANDOM and session.queued is None:
@@ -308,7 +311,10 @@ class Redis(RedisProtocol):
         return Size(*self._ask(("EVAL", MEASURE, 0, db, *key))[0])
 
     def _wait_until_idle(self, turns: int = 0) -> None:
-        """Wait until the server has sent all that it can, and collect it."""
+        """Wait until the server is idle, and collect its replies.
+
+        It needs `turns` extra iterations of its loop to read a large request.
+        """
         while True:
             for _ in range(2 + turns):
                 self._ask(("PING",))
@@ -357,7 +363,7 @@ class Redis(RedisProtocol):
         )
 
     def _events(self, keys: tuple[Key, ...]) -> tuple[Event, ...]:
-        """One event for each time at which something expires."""
+        """Return one event for each time at which one of `keys` or a blocked command expires."""
         texts: dict[int, list[str]] = defaultdict(list)
         awaited = set()
         for key in keys:

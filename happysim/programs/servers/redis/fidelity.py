@@ -1,4 +1,4 @@
-"""Looks Redis commands up in the table of `programs/fidelity`."""
+"""Classifies Redis commands as exact, approximated or rejected, by `programs/fidelity`."""
 
 from __future__ import annotations
 

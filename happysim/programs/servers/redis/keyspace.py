@@ -36,7 +36,11 @@ _LEASE_MAX_US = 86_400 * 10**6
 
 
 class Key(NamedTuple):
-    """`value` is a dump, or the members of a set. `expires` is in milliseconds, or 0 for never."""
+    """One key of a Redis server, with enough data to restore it.
+
+    `value` is its DUMP, or the members of a set. `expires` is in milliseconds since 1970, or 0 for
+    never. `shown` is the start of its value, for display.
+    """
 
     db: int
     name: bytes
@@ -89,7 +93,10 @@ def lines(keys: tuple[Key, ...]) -> tuple[str, ...]:
 
 
 def leases(keys: tuple[Key, ...], now: int) -> tuple[int, ...]:
-    """Return the times within the next day that values and scores seem to hold."""
+    """Return the timestamps in the values of `keys` that are within a day after `now`.
+
+    They may be the deadlines of leases.
+    """
     texts = (b" ".join(e.shown) if type(e.shown) is list else e.shown or b"" for e in keys)
     found = (each for text in texts for each in _TIMESTAMP.findall(text))
     times = {(int(whole) + 1) * 10**6 for whole, _ in found}

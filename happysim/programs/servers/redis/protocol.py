@@ -10,7 +10,7 @@ from happysim.programs.servers.redis import commands, resp
 
 
 class RedisProtocol(Engine):
-    """See `Engine`."""
+    """The class methods of the Redis `Engine`, which frame and describe requests and replies."""
 
     title, function = "Redis", "redis_server"
     variable, url, port = "REDIS_URL", "redis://{name}:6379/0", 6379
@@ -32,7 +32,10 @@ class RedisProtocol(Engine):
     @classmethod
     @lru_cache(maxsize=1 << 10)
     def split(cls, data: bytes, handshake: Handshake) -> int:
-        """Queued commands have no effect, so a transaction that is sent at once is one request."""
+        """Return the length of the first request in `data`, or 0 if it is incomplete.
+
+        Queued commands have no effect, so a transaction that is sent at once is one request.
+        """
         is_open, size = False, 0
         for command, size in resp.commands_in(data):  # noqa: B007 - the last one is returned
             is_open = command[0] == b"MULTI" or (is_open and command[0] not in b"EXEC DISCARD")

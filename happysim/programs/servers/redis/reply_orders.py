@@ -1,10 +1,11 @@
-"""Replies in the order of a hash table, which Redis reseeds on each start.
+"""Makes the order of Redis's unordered replies a choice. Redis reseeds its hashes on each start.
 
 Such a reply is sorted, and has variants: the reverse order, and for a scan a second page. Small
-hashes, sorted sets and sets of integers are arrays in a plain server, so they have one order.
+hashes, sorted sets and sets of integers are arrays in a server with default settings, so they have
+one order.
 
-A cursor is a bound on a checksum of the members. So it needs no state, and a scan returns each
-member that is there throughout, as Redis promises.
+A scan's cursor is a bound on a checksum of the members. So it needs no state, and a scan returns
+each member that is there throughout, as Redis promises.
 """
 
 from __future__ import annotations
@@ -57,15 +58,21 @@ class Size(NamedTuple):
     are_integers: int
 
     def is_table(self, kind: bytes) -> bool:
-        """Return whether a plain server keeps a key of `kind` (H, S or Z) in a hash table."""
+        """Return whether a default Redis stores this key in a hash table, and not in an array.
+
+        `kind` is H for a hash, S for a set, and Z for a sorted set.
+        """
         is_array = self.are_integers if kind == b"S" else self.longest <= _BYTES_MAX
         return not is_array or self.members > _MEMBERS_MAX[kind]
 
 
 class Orders:
-    """Arranges the replies of one input. `variant` is None if the input cannot have one.
+    """Orders the unordered replies of one input, and collects the other possible orders.
 
-    `reverses_listings` is the order that the run has for `_LISTINGS`, or None until the first.
+    `variant` names the order to take, or is None if the input cannot have variants.
+
+    `reverses_listings` says whether this run reverses `KEYS`, `HKEYS` and `HVALS`. It is None until
+    the first of them.
     """
 
     def __init__(self, variant: str | None, reverses_listings: bool | None) -> None:
@@ -74,7 +81,10 @@ class Orders:
         self.notes: list[str] = []
 
     def arranged(self, command: Command, reply: Frame, measure: Callable[..., Size]) -> Frame:
-        """Return the `reply` to `command`. `measure(key)` is the size of a key, or of all."""
+        """Return the `reply` to `command` with its members in the chosen order.
+
+        `measure(key)` returns the size of a key, and `measure()` that of the database.
+        """
         name = commands.name_of(command)
         if type(reply.value) is not list:
             return reply
@@ -154,7 +164,7 @@ def _size_of(members: _Members) -> Size:
 
 
 def _checksum(member: tuple[Frame, ...]) -> int:
-    """Return a positive number, because the cursor 0 ends a scan."""
+    """Return a hash of `member` that is positive, because the cursor 0 ends a scan."""
     return 1 + int.from_bytes(blake2b(member[0].value, digest_size=_CHECKSUM_BYTES).digest())
 
 
@@ -163,7 +173,7 @@ def _bound_of(cursor: bytes) -> int:
 
 
 def _first_page(members: _Members, least: int) -> tuple[_Members, int]:
-    """Return the `least` members that a page has after `MATCH`, and the cursor of the rest."""
+    """Split a scan of `members`: return a first page of `least` of them, and the next cursor."""
     bounds = [*sorted(map(_checksum, members)), 2 << 8 * _CHECKSUM_BYTES]
     cursor = bounds[min(max(least, 0), len(members))]
     return [each for each in members if _checksum(each) < cursor], cursor

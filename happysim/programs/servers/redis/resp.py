@@ -17,7 +17,10 @@ _WORD_MAX, _LINE_MAX = 40, 160
 
 
 class Frame(NamedTuple):
-    """`kind` is the first byte. `value` is bytes, a list of frames (a map is flat), or None."""
+    """One RESP value. `kind` is its type byte.
+
+    `value` is bytes, a list of frames (a map is flattened), or None.
+    """
 
     kind: bytes
     value: Any
@@ -38,7 +41,7 @@ class Frame(NamedTuple):
         return b"%b%b\r\n" % (kind, value)
 
     def plain(self) -> Any:
-        """Return it as bytes, integers, lists and None."""
+        """Return this frame as nested lists of bytes, integers and None."""
         if type(self.value) is list:
             return [each.plain() for each in self.value]
         return int(self.value) if self.kind == b":" else self.value
@@ -104,7 +107,7 @@ def commands_of(request: bytes) -> tuple[Command, ...]:
 
 
 def encoded(*words: Any) -> bytes:
-    """Return the command of `words` as it is sent."""
+    """Encode the command `words` as a RESP array of bulk strings."""
     parts = [each if type(each) is bytes else str(each).encode() for each in words]
     return b"*%d\r\n%b" % (len(parts), b"".join(b"$%d\r\n%b\r\n" % (len(e), e) for e in parts))
 

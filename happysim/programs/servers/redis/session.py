@@ -14,7 +14,7 @@ _CHUNK_BYTES = 1 << 18
 
 
 class Connection:
-    """A socket, and what has arrived on it."""
+    """A blocking connection to the private Redis server, which parses the replies."""
 
     def __init__(self, sock: socket.socket) -> None:
         self.sock, self._unread = sock, b""
@@ -51,7 +51,10 @@ class Connection:
 
 
 class Session(Connection):
-    """The connection of a client. It `is_plain` if its handshake says all about it."""
+    """The real connection for one client, with a copy of the state that Redis holds for it.
+
+    It `is_plain` if it has no state beyond its `handshake`, and can then be pooled.
+    """
 
     def __init__(self, sock: socket.socket, handshake: Handshake) -> None:
         super().__init__(sock)
@@ -67,7 +70,7 @@ class Session(Connection):
         self.blocked: Command | None = None
         self.deadline: int | None = None
         self.backlog: list[Command] = []
-        # What `$` meant to a blocked XREAD.
+        # A hash of the keys when an XREAD blocked, which fixes the meaning of its `$`.
         self.blocked_on: Any = None
         [self.id] = self.ask(("CLIENT", "ID"))
         for request in handshake:
@@ -92,7 +95,7 @@ class Session(Connection):
         return self.handshake, held, self.queued, self.is_aborted, waits
 
     def follow(self, command: Command, reply: Frame) -> None:
-        """Record what `command`, which the server has run, has done to this connection."""
+        """Update this session's state after the server has answered `command` with `reply`."""
         name = commands.name_of(command)
         if name in (b"EXEC", b"DISCARD") and self.queued is not None:
             self.queued, self.is_aborted = None, False

@@ -1,4 +1,4 @@
-"""What a counterexample displays of a state: task names, ready tasks, and full await chains."""
+"""The details that a counterexample shows of a state: task names, ready tasks, await chains."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _NOTHING = Details()
 
 
 def details_of(loop: Any) -> Details:
-    """Return the details of the state that `loop` is in."""
+    """Return the task names, ready tasks and logged errors of `loop`, for a counterexample."""
     named = ((each, name) for each in loop.tasks if (name := name_of(each)))
     names = tuple((task_text(each), name) for each, name in named)
     owners = (getattr(each._callback, "__self__", None) for each in loop._ready)
@@ -39,7 +39,7 @@ def details_of(loop: Any) -> Details:
 
 
 def with_waits(at: str, loop: Any, locks: Locks) -> Place:
-    """Add the await chains of the blocked tasks and threads, and the logged errors, to `at`."""
+    """Return the location `at` with the stacks of blocked tasks and threads, and logged errors."""
     ownership = loop.config.ownership
     tasks = [each for each in loop.tasks if isinstance(each, asyncio.Task) and not each.done()]
     stacks = [_task_stack(each, ownership) for each in tasks]
@@ -92,7 +92,7 @@ def chain_of(awaited: Any) -> Iterator[FrameType]:
             continue
         prefix = _PREFIXES.get(kind)
         frame = getattr(awaited, f"{prefix}_frame") if prefix else None
-        # What a running frame awaits cannot be read safely.
+        # The awaited object of a running frame cannot be read safely.
         if frame is None or frame.f_back is not None:
             return
         yield frame

@@ -25,25 +25,25 @@ _STATE = re.compile(r"\._state(?:\['(\w+)'\])?")
 
 
 def shown_frame(task: asyncio.Task[Any]) -> FrameType | None:
-    """Return the frame of the program in which `task` waits; None if it is all framework code."""
+    """Return the program's frame in which `task` waits, or None if it has only framework code."""
     frame = None if task.done() else own_frame(task)
     return frame if frame and is_own(ownership_in(task), frame) else None
 
 
 def is_shown(task: asyncio.Task[Any]) -> bool:
-    """Return True if `task` has a `shown_frame`."""
+    """Return whether counterexamples show `task`, because it waits in the program's code."""
     return shown_frame(task) is not None
 
 
 def task_text(task: asyncio.Task[Any]) -> str:
-    """Describe `task` as `buy, line 12: left=1, item='pear'`, if it is shown."""
+    """Describe `task` as `buy, line 12: left=1, item='pear'`, or return "" if it is hidden."""
     frame = shown_frame(task)
     # A task that is running is paused with its thread.
     return _frame_text(frame, locals_of(frame)) if frame and frame.f_back is None else ""
 
 
 def task_texts(tasks: Iterable[asyncio.Task[Any]]) -> list[str]:
-    """Describe those of `tasks` that are shown, in sorted order."""
+    """Return the sorted descriptions of those `tasks` that wait in the program's code."""
     return sorted(filter(None, map(task_text, tasks)))
 
 
@@ -55,7 +55,7 @@ def thread_texts(threads: ThreadScheduler) -> list[str]:
 
 
 def thread_waits(thread: ProgramThread, ownership: Ownership) -> tuple[FrameType | None, str]:
-    """Return the program's frame in which `thread` is paused, and what that has called."""
+    """Return the program's frame in which `thread` is paused, and the call that it waits in."""
     frames = thread.strand.frames()
     own = nearest_own(frames, ownership)
     if own is None or not is_own(ownership, own):
@@ -65,7 +65,7 @@ def thread_waits(thread: ProgramThread, ownership: Ownership) -> tuple[FrameType
 
 
 def called_in(frame: FrameType) -> str:
-    """Return the name of the function in `frame`; of a shim, that of the real function."""
+    """Return the name of the function in `frame`. A shim is named as the function it replaces."""
     if package_of(frame) != "happysim":
         return f"{frame.f_code.co_qualname}()"
     prefix, function = _EMULATED.get(frame.f_globals["__name__"]), frame.f_code.co_name
@@ -86,7 +86,7 @@ def _frame_text(frame: FrameType, variables: dict[str, Any]) -> str:
 
 
 def globals_text(changes: Iterable[tuple[str, Any]]) -> list[str]:
-    """Format those `changes` that are readable, such as `app.state.sold = ['pear']`."""
+    """Format the short values among the changed globals, as `app.state.sold = ['pear']`."""
     found = []
     for path, value in changes:
         name = _STATE.sub(lambda match: f".{match[1]}" if match[1] else "", path).rstrip("'")
@@ -108,7 +108,7 @@ def waits_for(task: asyncio.Task[Any]) -> str:
 
 
 def _text(value: Any, depth: int = 2) -> str:
-    """Format a small `value` that has no address in it. Return "" for any other."""
+    """Format `value` if it is small, plain data. Return "" otherwise."""
     kind = type(value)
     if kind in FIELD_ATOMS:
         is_short = kind not in (str, bytes) or len(value) <= _LENGTH_MAX

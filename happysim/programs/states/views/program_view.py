@@ -35,7 +35,7 @@ class ProgramView:
         self.is_up, self.is_done, self.tasks = local.is_up, local.is_done, local.tasks
 
     def happysim_local(self) -> LocalState:
-        """Return its state."""
+        """Return the local state that this view shows."""
         return self._local
 
     def __repr__(self) -> str:
@@ -105,7 +105,10 @@ class ProgramView:
         return found
 
     def _instance(self) -> Instance:
-        """Return an instance to read. An app that is down or starting is shown as after startup."""
+        """Return a running instance in this state, from which a property can read.
+
+        For an ASGI app that is down or still starting, the state after its startup is used.
+        """
         local, cache = self._local, self._cache
         for local in startup_states(cache, self._local) if cache.config.is_app else ():
             if local.is_up and is_serving(cache.shown(local).loop):
@@ -132,7 +135,7 @@ def _read_inside(instance: Instance, function: Callable[..., Any], *args: Any) -
 
 
 def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
-    """Return `value` with containers copied, and other mutable objects wrapped in `ObjectProxy`."""
+    """Return `value` with its containers copied, and other mutable objects behind proxies."""
     kind: Any = type(value)
     inside = (*ancestors, id(value))
     if id(value) in ancestors or inspect.isroutine(value):
@@ -152,7 +155,10 @@ def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
 
 
 def _apply(proxy: ObjectProxy, operation: str, function: Callable[..., Any], *args: Any) -> Any:
-    """Return `function(value, *args)` for the value behind `proxy`. `operation` is for the log."""
+    """Return `function(value, *args)` for the value behind `proxy`, and log the read.
+
+    `operation` names the read in the log.
+    """
     found = _read_inside(proxy._happysim_instance, function, proxy, *args)
     if (log := LOG.get()) is not None:
         log.note_use(proxy, operation, args, found)
@@ -171,9 +177,11 @@ def _method(name: str) -> Any:
 
 
 class ObjectProxy(View):
-    """A proxy for an object of a program. Every operation on it is performed inside its run.
+    """A read-only proxy for an object of a program, as a property gets it.
 
-    Each class of objects has a subclass with the same special methods, and no others.
+    Each operation is forwarded while the program's globals are swapped in.
+
+    Each proxied class has its own subclass, with the same special methods and no others.
     """
 
     __slots__ = ("__weakref__", "_happysim_instance", "_happysim_value")
@@ -214,7 +222,7 @@ def _call(self: ObjectProxy, *args: Any, **how: Any) -> Any:
 
 
 def _listed(function: Callable[[Any], Any]) -> Any:
-    """Return a method that iterates inside the run, to the end."""
+    """Return an iteration method for a proxy, which collects all items of `function` at once."""
     items = _forwarded(lambda value: list(function(value)), function.__name__)
     return lambda self: iter(items(self))
 
@@ -249,7 +257,11 @@ def _proxy_class(kind: type) -> type[ObjectProxy]:
 
 
 def _proxy(instance: Instance, value: Any) -> ObjectProxy:
-    """Return the one proxy for an object of a run, so that `is` works. It keeps both alive."""
+    """Return the proxy for the object `value` of `instance`.
+
+    An object has only one proxy, so that `is` works. The proxy keeps the object and the instance
+    alive.
+    """
     found: ObjectProxy | None = instance.proxies.get(id(value))
     if found is None:
         kind: Any = type(value)

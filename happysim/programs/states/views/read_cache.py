@@ -1,9 +1,9 @@
 """Caches the results of `world[name].read(function)` for each local state.
 
 A property is evaluated once for each combination of local states, but a read sees only one. Its
-result depends on that state and on what `function` refers to. So it is cached only if each such
-object is immutable, code, or isolated and thus a part of the state. Modules and classes count as
-code, because a property must not keep state in them.
+result depends on that state and on the objects that `function` refers to. So it is cached only if
+each such object is immutable, code, or isolated and thus a part of the state. Modules and classes
+count as code, because a property must not keep state in them.
 """
 
 from __future__ import annotations
@@ -21,11 +21,16 @@ _CONTAINERS = (list, tuple, set, frozenset, deque)
 
 
 class Uncacheable(Exception):
-    """A function refers to a mutable object outside the program, or a result is not plain data."""
+    """A read cannot be cached.
+
+    Its function refers to a mutable object outside the program, or its result is not plain data.
+    """
 
 
 def key_of(value: Any, isolated: Container[int], callers: tuple[Any, ...] = ()) -> Hashable:
-    """Return a key that is equal for functions that read the same. Raises `Uncacheable`.
+    """Return a cache key for `value`, which is a function or an object that one refers to.
+
+    Functions with equal keys give equal results in one state. Raises `Uncacheable`.
 
     `isolated` has the `id` of each object that belongs to the program's state.
     """
@@ -55,7 +60,7 @@ def key_of(value: Any, isolated: Container[int], callers: tuple[Any, ...] = ()) 
 
 
 class _Same:
-    """Compares by identity, and keeps its object alive."""
+    """Wraps an object for a cache key: compares it by identity, and keeps it alive."""
 
     def __init__(self, value: Any) -> None:
         self.value = value
@@ -68,7 +73,7 @@ class _Same:
 
 
 def plain_copy(value: Any) -> Any:
-    """Return a deep copy of scalars in built-in containers. Raises `Uncacheable` for all else."""
+    """Deep-copy `value`. Raises `Uncacheable` unless it is scalars in built-in containers."""
     kind: Any = type(value)
     if kind in _SCALARS or issubclass(kind, enum.Enum):
         return value

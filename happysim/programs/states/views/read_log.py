@@ -1,4 +1,4 @@
-"""Records what a property reads of each program, so that a diagram can show those values."""
+"""Logs the values that a property reads from each program, so that a diagram can show them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _OF_ONE = {"len": "len({})", "bool": "bool({})", "str": "str({})", "repr": "repr
 
 
 class Source(NamedTuple):
-    """The names of a program and of its state, and an expression such as `app.state.sold`."""
+    """The origin of a value: a program, its state, and an expression like `app.state.sold`."""
 
     program: str
     state: str
@@ -23,14 +23,17 @@ class Source(NamedTuple):
 
 
 class ReadLog:
-    """`values` gets each result that is plain data. A proxy is named by the first way to it."""
+    """Collects in `values` each plain value that a property reads, by the expression for it.
+
+    A proxy is named by the first expression that returned it.
+    """
 
     def __init__(self) -> None:
         self.values: ValuesRead = {}
         self._sources: dict[int, tuple[Source, Any]] = {}
 
     def note(self, source: Source, value: Any) -> None:
-        """Record that `source` gave `value`."""
+        """Record that the expression `source` evaluated to `value`."""
         if issubclass(type(value), View):
             self._sources.setdefault(id(value), (source, value))
             return
@@ -84,7 +87,7 @@ def _items(value: Any) -> list[tuple[Any, Any]]:
 
 
 def _text(value: Any) -> str:
-    """As `repr`, but a set is sorted, so that the hash seed does not show."""
+    """Return the `repr` of `value` with its sets sorted, so that the hash seed has no effect."""
     if type(value) in (set, frozenset) and value:
         return f"{{{', '.join(sorted(map(_text, value)))}}}"
     if type(value) is dict:

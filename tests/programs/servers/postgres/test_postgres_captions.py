@@ -1,4 +1,4 @@
-"""What a trace says about PostgreSQL's requests."""
+"""PostgreSQL's requests have readable one-line texts in traces."""
 
 import pytest
 

@@ -355,7 +355,7 @@ def test_psycopg2_may_close_a_connection_while_an_exception_is_set():
 
 
 def holds_unread_rows(connect):
-    """The rows are only in libpq while the worker makes another request."""
+    """Leave rows unread in libpq while the worker makes another request."""
     with closing(connect(URL)) as db:
         db.autocommit, cursor = True, db.cursor()
         cursor.execute("select count(*) from log")
@@ -410,7 +410,7 @@ def test_sqlalchemys_first_queries_are_no_steps(faults):
 
 
 async def by_asyncpg_pool():
-    """asyncpg asks the server about a type that it does not know."""
+    """Use a pool, in which asyncpg asks the server about a type that it does not know."""
     async with asyncpg.create_pool(URL, min_size=1, max_size=1) as pool:
         await pool.fetchval("select array_agg(wallet) from wallet")
 

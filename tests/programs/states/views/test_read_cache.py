@@ -1,4 +1,4 @@
-"""A property's reads are cached, and a look at a program neither changes nor restarts it."""
+"""A property's reads are cached, and neither change nor restart the program."""
 
 import asyncio
 import re
