@@ -43,7 +43,7 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.spec.stopped import INTERRUPTED, stop_in
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
-from happysim.worlds.program_forms import confirm
+from happysim.worlds.confirmation import confirm
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp

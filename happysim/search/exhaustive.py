@@ -18,13 +18,13 @@ from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan, Search
 from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
-from happysim.model.note import info
 from happysim.sandbox.watchdog import interruptible
 from happysim.search import cut_off
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.dict_order import dict_order_hint
+from happysim.search.exhaustive_verdict import verdict_without_finding
 from happysim.search.kernel_path import choices_along, raising_here
 from happysim.search.nontermination import places_round, way_round
 from happysim.search.property_checker import Finding, PropertyChecker
@@ -32,8 +32,7 @@ from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stopped import Stop
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Verdict
 from happysim.worlds.world import World
 
 # The ways to store a visited state; see `bfs`.
@@ -46,11 +45,6 @@ _PATIENCE = 1.0
 OBJECTS_A_COLLECTION = 200_000
 # The default memory limit, as a share of the machine's memory.
 SHARE_OF_MEMORY = 0.7
-
-NEEDS_END = "; if the state space is infinite, bound it with @bounded(within=...) or max_depth"
-
-# The number of steps that a note shows of a run that never becomes quiescent.
-_SHOWN = 4
 
 # Causes of a stop that depend on the machine or the user. No further work follows them.
 BROKEN_OFF = ("seconds", "memory", "disk full", "disk", "interrupt")
@@ -183,7 +177,9 @@ class Exhaustive(CheckedSearch):
             elif prop in found:
                 verdicts[prop] = self.verdict_found(prop, found[prop], exploration, nearest)
             else:
-                verdicts[prop] = self.verdict_not_found(prop, exploration)
+                verdicts[prop] = verdict_without_finding(
+                    self, prop, exploration, lambda: self.way_round
+                )
         return verdicts
 
     def visit(self, plan: Plan) -> Exploration:
@@ -384,38 +380,6 @@ class Exhaustive(CheckedSearch):
             return "", None
         return self._schedule_to(found, again)
 
-    def verdict_not_found(self, prop: Property, exploration: Exploration) -> Verdict:
-        """Return the verdict on a property that was neither violated nor reached."""
-        if exploration.stopped is not None and exploration.stopped != "done":
-            after = f" after {exploration.worlds:,} states"
-            if exploration.trouble:
-                after += f": {exploration.trouble}"
-            unasked = exploration.stopped == "memory" and self.bounds.memory_mib is None
-            unbounded = self.bounds.max_depth is None and self.bounds.within is None
-            needs_end = unasked or (exploration.stopped == "interrupt" and unbounded)
-            stop = Stop(exploration.stopped, after=after, advice=NEEDS_END * needs_end)
-            return Unknown(prop, reason=stop.reason)
-        if exploration.stopped == "done":
-            return Unknown(prop, reason="the search ended when every other property was decided")
-        raised = self.judge.raised_property
-        if prop is not raised and raised in self.judge.findings:
-            return Unknown(prop, reason="a handler raised, so some states were not explored")
-        if not exploration.worlds or self.tables.gap:
-            return Unknown(
-                prop, reason=self.tables.gap or "no initial state satisfies the constraint `within`"
-            )
-        if prop.sort is Sort.REACHABLE:
-            if exploration.depth_limited or exploration.outside:
-                return Unknown(prop, reason=f"not reached within {self.limits_text(exploration)}")
-            reason = f"none of the {exploration.worlds:,} states satisfies it"
-            within = self.limits_text(exploration)
-            return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
-        bounds, reduction = self.limits_text(exploration), self.reduction_text(exploration)
-        holds = Holds(prop, bounds=bounds, reduction=reduction)
-        if prop.sort is not Sort.QUIESCENT:
-            return holds
-        return self.of_rest(holds, self.way_round if exploration.complete else ())
-
     @cached_property
     def way_round(self) -> Sequence[Choice]:
         """The steps of a cycle that a run can repeat forever, if a short search finds one."""
@@ -440,35 +404,6 @@ class Exhaustive(CheckedSearch):
         self.misses += self.tables.misses - misses  # do not count these calls for the search
         return found
 
-    def of_rest(self, holds: Holds, repeated: Sequence[Choice]) -> Verdict:
-        """Return the verdict on a `quiescent` property that no quiescent state violates.
-
-        `repeated` is a cycle that keeps a run from becoming quiescent, if one was found.
-        """
-        judged, waiting = self.judge.quiescent_worlds, self.judge.waiting_worlds
-        if not self.uses_up:
-            why = "the checkpoint's version kept ignored messages in flight; start a new search"
-            return Unknown(holds.of, reason=why)
-        if holds.of.is_of_deadlock:
-            stops = str(holds.of.__doc__) if judged or waiting else "no run ever stops"
-            return replace(holds, notes=(info(stops),))
-        if judged:
-            worlds = "1 quiescent state was" if judged == 1 else f"{judged:,} quiescent states were"
-            notes = [f"{worlds} checked"]
-            if repeated:
-                steps = ", ".join(dict.fromkeys(map(str, repeated[:_SHOWN])))
-                more = ", ..." * (len(repeated) > _SHOWN)
-                notes.append(
-                    f"some runs never become quiescent, because they can repeat: {steps}{more}"
-                )
-            return replace(
-                holds, waiting=waiting, endless=tuple(repeated), notes=tuple(map(info, notes))
-            )
-        why = "no state is quiescent, so there was nothing to check"
-        if waiting:
-            why += f"; deadlock in {waiting:,} states: a client waits forever"
-        return Unknown(holds.of, reason=why)
-
     def reduction_text(self, exploration: Exploration) -> str:
         if self.symmetry is not None:
             full = "" if exploration.in_full is None else f" of {exploration.in_full:,}"
@@ -479,20 +414,3 @@ class Exhaustive(CheckedSearch):
         if self.reduced.searches == 1:
             return text
         return f"{text} ({self.worlds_in_all:,} in {self.reduced.searches} searches)"
-
-    def limits_text(self, exploration: Exploration) -> str:
-        """Describe the bounds that cut states off, or return "" if none did."""
-        texts = []
-        if exploration.depth_limited:
-            texts.append(f"depth {self.bounds.max_depth}")
-        if exploration.outside:
-            texts.append("the state constraint")
-        if exploration.fingerprint_bits is not None:
-            texts.append(_fingerprints(exploration.worlds, exploration.fingerprint_bits))
-        return " and ".join(texts)
-
-
-def _fingerprints(worlds: int, bits: int) -> str:
-    """Describe the collision probability of `bits`-bit fingerprints, by the birthday bound."""
-    omission = min(1.0, worlds**2 / 2 ** (bits + 1))
-    return f"{bits}-bit fingerprints ({worlds:,} states, collision probability {omission:.1e})"

@@ -15,7 +15,7 @@ from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.cut_off import is_checked
-from happysim.search.evaluation_journal import Journaled, tuples
+from happysim.search.evaluation_journal import Journaled
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import OF_STATES, MemoizedProperty
@@ -279,57 +279,6 @@ class PropertyChecker:
         self.findings[prop] = finding
         is_last = self._asked and is_decided(self.properties, self.findings, self.tables)
         return FOUND | (DONE if is_last else self._done())
-
-    # -- checkpoints -----------------------------------------------------------------------------
-
-    def as_data(self, worlds: int) -> list[Any]:
-        """Return the findings among the first `worlds` states, as JSON data."""
-        return [
-            {
-                "property": self.properties.index(prop),
-                "at": finding.at,
-                "reason": finding.reason,
-                "after": finding.after and self._content(finding.after),
-                "raising": finding.raising and (finding.raising[0], str(finding.raising[1].choice)),
-                **({"cut_off": True} if found is self.cut_off else {}),
-            }
-            for found in (self.findings, self.cut_off)
-            for prop, finding in found.items()
-            # An interrupt may come after a state is checked but before it is stored.
-            if finding.at < worlds or found is self.cut_off
-        ]
-
-    def from_data(self, data: list[Any]) -> None:
-        """Restore the findings from `data`. Raises `KeyError` or similar if it is inconsistent."""
-        findings: dict[Property, Finding] = {}
-        for found in data:
-            after, raising = found["after"], found["raising"]
-            kept = self.cut_off if found.get("cut_off") else findings
-            kept[self.properties[found["property"]]] = Finding(
-                int(found["at"]),
-                str(found["reason"]),
-                after and self._numbers(after),
-                raising and (raising[0], self._raising(raising[0], raising[1], found["reason"])),
-            )
-        self.reopen(findings)
-
-    def _content(self, numbers: Numbers) -> list[Any]:
-        """Return the world `numbers` with its cells by value, as their numbers are not stable."""
-        inside = self.tables.kernel_view.cell_content
-        return [[inside(slot, cell) for slot, cell in enumerate(numbers[:-2])], *numbers[-2:]]
-
-    def _numbers(self, content: list[Any]) -> Numbers:
-        cells, ledger, history = content
-        cell = self.tables.kernel_view.cell_number
-        made = [cell(slot, state, tuples(inbox)) for slot, (state, inbox) in enumerate(cells)]
-        return (*made, int(ledger), int(history))
-
-    def _raising(self, slot: int, choice: str, reason: str) -> Any:
-        """Return the step of process `slot` that has the text `choice` and raises with `reason`."""
-        for effect in self.tables.raising_effects(slot):
-            if (str(effect.choice), str(effect.raised)) == (choice, reason):
-                return effect
-        raise KeyError(choice)
 
     def reads(self) -> tuple[int, ...] | None:
         """See `Checker.reads`."""

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-
-from happysim.errors import NotReproduced, ScenarioError
-from happysim.model.choice import OF_HANDLERS, Choice
+from happysim.errors import ScenarioError
 from happysim.model.node import TIMED
 from happysim.model.program_node import ProgramNode
-from happysim.worlds.lookup import find, find_uncached, run_again
 from happysim.worlds.world import World
 
 
@@ -42,49 +38,3 @@ def deadlock_in(world: World) -> str | None:
     found = (each.happysim_deadlock() for each in nodes if isinstance(each, ProgramNode))
     wrong = next(filter(None, found), None)
     return wrong.reason if wrong is not None and world.is_terminal else None
-
-
-def confirm(
-    world: World,
-    schedule: Iterable[Choice],
-    before_replay: Callable[[World, World], None] | None = None,
-) -> None:
-    """Repeat `schedule` on new instances of the programs and external nodes, without caches.
-
-    `before_replay` is called first, with the states around the last step.
-    Raises `WrongMerge` or `DeterminismError` if they behave differently.
-    """
-    schedule = tuple(schedule)
-    if world.tables.externals:
-        _confirm_externals(world, schedule)
-    if world.tables.programs is None:
-        return
-    before = world
-    with world.tables.using_up(True), world.tables.programs.confirming():
-        for choice in (each for each in schedule if not each.kind.is_timed):
-            found = find_uncached(world, choice)
-            if found is None:
-                raise NotReproduced.of("its property")
-            if getattr(found[2], "raised", None) is None:
-                before, world = world, world.take(*found)
-        if before_replay is not None:
-            before_replay(before, world)
-
-
-def _confirm_externals(world: World, schedule: Iterable[Choice]) -> None:
-    controls = world.tables.externals
-    exchanges: dict[int, list[object]] = {slot: [] for slot in controls}
-    with world.tables.using_up(True):
-        for wanted in (each for each in schedule if not each.kind.is_timed):
-            found = find(world, wanted)
-            if found is None:
-                raise NotReproduced.of("its property")
-            choice, slot, move = found
-            if slot in controls and choice.kind in OF_HANDLERS:
-                with controls[slot].recording() as recorded:
-                    run_again(world, slot, choice)
-                exchanges[slot] += recorded.get(choice.choosing, ())
-            if getattr(move, "raised", None) is None:
-                world = world.take(*found)
-    for slot, control in controls.items():
-        control.confirm(exchanges[slot])

@@ -6,7 +6,7 @@ import pytest
 
 from properties.support.sizes import sized
 
-_SHRINK = importlib.import_module("happysim.search.shrinking.shrink")
+_SHRINK = importlib.import_module("happysim.search.shrinking.delta_debugger")
 
 
 @pytest.fixture(autouse=True)

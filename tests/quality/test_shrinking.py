@@ -29,7 +29,7 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.search.schedule import first_world, follow
-from happysim.search.shrinking.shrink import measure
+from happysim.search.shrinking.shortest import measure
 from properties.crdt.bugs import safety as crdt
 from properties.lock.bugs import single_server as lock
 from properties.raft.bugs import safety as raft
@@ -175,7 +175,7 @@ def followed(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Choice, ...]]:
         found.append(run.schedule)
         return run
 
-    monkeypatch.setattr(sys.modules["happysim.search.shrinking.shrink"], "follow", counted)
+    monkeypatch.setattr(sys.modules["happysim.search.shrinking.delta_debugger"], "follow", counted)
     return found
 
 

@@ -37,7 +37,7 @@ from happysim import (
 from happysim.protocols.lock import FencedStore, LockServer
 from happysim.protocols.raft import RaftNode
 from happysim.search.schedule import follow
-from happysim.search.shrinking.shrink import measure
+from happysim.search.shrinking.shortest import measure
 from happysim.sim.faults.network import Clog, Echo
 from happysim.sim.runtime.event_queue import NS
 from happysim.sim.swarm import PROFILES, Swarm, pace_of

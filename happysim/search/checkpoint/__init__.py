@@ -23,6 +23,7 @@ from typing import Any
 from happysim.errors import CheckpointError
 from happysim.search import evaluation_journal
 from happysim.search.checkpoint.file import read_head
+from happysim.search.checkpoint.findings import findings_as_data, restore_findings
 from happysim.search.checkpoint.module_digests import digests_of_modules
 from happysim.search.property_checker import PropertyChecker
 from happysim.spec.property import Property
@@ -100,7 +101,7 @@ class Checkpointer:
             "journal": journal,
             "digests": self._digests,
             "ledgers": ledgers_as_data(self.tables),
-            "findings": self.judge.as_data(worlds),
+            "findings": findings_as_data(self.judge, worlds),
             "judged": evaluation_journal.as_data(self.tables, self.judge.journaled),
             "uses_up": self.tables.uses_up,
             "crash_points": True,
@@ -169,7 +170,7 @@ class Checkpoint:
         entries = [(int(a), int(b), int(c), int(d)) for a, b, c, d in head["journal"]]
         redo(tables, entries, head["digests"])
         ledgers_from_data(tables, head["ledgers"])
-        judge.from_data(head["findings"])
+        restore_findings(judge, head["findings"])
         judge.quiescent_worlds = int(head["quiescent"])
         judge.waiting_worlds = int(head.get("waiting", 0))
         if "judged" in head:

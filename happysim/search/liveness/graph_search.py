@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.model.note import assumption, vacuous
-from happysim.search.exhaustive import NEEDS_END
+from happysim.search.exhaustive_verdict import NEEDS_END
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
 from happysim.search.liveness.run_search import RunSearch

@@ -24,7 +24,7 @@ from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Verdict
-from happysim.worlds.program_forms import confirm
+from happysim.worlds.confirmation import confirm
 
 
 class RunSearch(CheckedSearch):

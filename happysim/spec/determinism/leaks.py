@@ -14,7 +14,7 @@ from contextlib import suppress
 from happysim.errors import NotReproduced
 from happysim.model.choice import Choice
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.worlds.program_forms import confirm
+from happysim.worlds.confirmation import confirm
 from happysim.worlds.world import World
 
 _READERS = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.QUIESCENT, Sort.EVENTUALLY)

@@ -10,7 +10,7 @@ from happysim.front.reporting import progress, search_listener
 from happysim.model.note import vacuous
 from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import shortest
-from happysim.search.shrinking import shrink as shrinking
+from happysim.search.shrinking import delta_debugger
 from happysim.trace import minimize
 from tests.front.commands.test_check_early_output import AFTER, ENDLESS
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
@@ -98,7 +98,7 @@ def test_a_shortest_run_is_shrunk_in_linear_time(monkeypatch, steps):
         replayed.extend(schedule)
         return follow(world, schedule, *rest, **how)
 
-    monkeypatch.setattr(shrinking, "follow", counting)
+    monkeypatch.setattr(delta_debugger, "follow", counting)
     best = shrink(found)
     assert (best.shortest, best.minimal, len(best.schedule)) == (True, True, steps)
     assert len(replayed) <= 2 * steps

@@ -52,7 +52,8 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.search.schedule import Run, first_world, follow
-from happysim.search.shrinking.shrink import _Shrinker, measure
+from happysim.search.shrinking.delta_debugger import DeltaDebugger
+from happysim.search.shrinking.shortest import measure
 from happysim.spec.property import no_handler_raises
 from properties.support.sizes import sized, thinned
 from tests.support.kernels import one_kernel
@@ -267,7 +268,7 @@ def test_a_choice_is_moved_only_to_reduce_context_switches() -> None:
                 if measure((*rest[:at], schedule[here], *rest[at:])) < measure(schedule)
             ]
             best = SimpleNamespace(best=Run(schedule, (), None))
-            assert [*_Shrinker.places(best, here)] == fewer  # type: ignore[arg-type]
+            assert [*DeltaDebugger.places(best, here)] == fewer  # type: ignore[arg-type]
             found += len(fewer)
     assert found > 200
 
@@ -652,7 +653,7 @@ def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
         return made[-1]
 
     monkeypatch.setattr("happysim.search.run_checker.KEPT_EVERY", every)
-    monkeypatch.setattr("happysim.search.shrinking.shrink.follow", counted)
+    monkeypatch.setattr("happysim.search.shrinking.delta_debugger.follow", counted)
     found = []
     for prop in (never_ten_turns_of_an_iterator, never_ten_turns):
         made.clear()

@@ -1,0 +1,65 @@
+"""Converts the violations that a search has found to and from the JSON of a checkpoint."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.kernel.contract import Numbers
+from happysim.search.evaluation_journal import tuples
+from happysim.search.property_checker import Finding, PropertyChecker
+from happysim.spec.property import Property
+from happysim.worlds.tables.tables import Tables
+
+
+def findings_as_data(checker: PropertyChecker, worlds: int) -> list[Any]:
+    """Return the findings of `checker` among the first `worlds` states, as JSON data."""
+    return [
+        {
+            "property": checker.properties.index(prop),
+            "at": finding.at,
+            "reason": finding.reason,
+            "after": finding.after and _world_as_data(checker.tables, finding.after),
+            "raising": finding.raising and (finding.raising[0], str(finding.raising[1].choice)),
+            **({"cut_off": True} if found is checker.cut_off else {}),
+        }
+        for found in (checker.findings, checker.cut_off)
+        for prop, finding in found.items()
+        # An interrupt may come after a state is checked but before it is stored.
+        if finding.at < worlds or found is checker.cut_off
+    ]
+
+
+def restore_findings(checker: PropertyChecker, data: list[Any]) -> None:
+    """Restore the findings of `checker`. Raises `KeyError` or similar if `data` is inconsistent."""
+    tables, findings = checker.tables, dict[Property, Finding]()
+    for found in data:
+        after, raising = found["after"], found["raising"]
+        kept = checker.cut_off if found.get("cut_off") else findings
+        kept[checker.properties[found["property"]]] = Finding(
+            int(found["at"]),
+            str(found["reason"]),
+            after and _world_from_data(tables, after),
+            raising and (raising[0], _raising(tables, raising[0], raising[1], found["reason"])),
+        )
+    checker.reopen(findings)
+
+
+def _world_as_data(tables: Tables, numbers: Numbers) -> list[Any]:
+    """Return a world with its cells by value, because cell numbers differ between processes."""
+    inside = tables.kernel_view.cell_content
+    return [[inside(slot, cell) for slot, cell in enumerate(numbers[:-2])], *numbers[-2:]]
+
+
+def _world_from_data(tables: Tables, data: list[Any]) -> Numbers:
+    cells, ledger, history = data
+    cell = tables.kernel_view.cell_number
+    made = [cell(slot, state, tuples(inbox)) for slot, (state, inbox) in enumerate(cells)]
+    return (*made, int(ledger), int(history))
+
+
+def _raising(tables: Tables, slot: int, choice: str, reason: str) -> Any:
+    """Return the step of process `slot` that has the text `choice` and raises with `reason`."""
+    for effect in tables.raising_effects(slot):
+        if (str(effect.choice), str(effect.raised)) == (choice, reason):
+            return effect
+    raise KeyError(choice)

@@ -1,0 +1,109 @@
+"""The verdict on a property for which an exhaustive search found nothing, and its wording."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from happysim.kernel.contract import Exploration
+from happysim.model.choice import Choice
+from happysim.model.note import info
+from happysim.search.checked_search import CheckedSearch
+from happysim.spec.property import Property, Sort
+from happysim.spec.stopped import Stop
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+
+NEEDS_END = "; if the state space is infinite, bound it with @bounded(within=...) or max_depth"
+
+# The number of steps that a note shows of a run that never becomes quiescent.
+_SHOWN = 4
+
+
+def verdict_without_finding(
+    search: CheckedSearch,
+    prop: Property,
+    exploration: Exploration,
+    endless_cycle: Callable[[], Sequence[Choice]],
+) -> Verdict:
+    """Return the verdict on `prop`, which the exhaustive `search` neither violated nor reached.
+
+    `exploration` has its counts. `endless_cycle` returns the steps of a cycle that keeps a run from
+    becoming quiescent, or none. It is called only if the verdict needs it.
+    """
+    if exploration.stopped is not None and exploration.stopped != "done":
+        after = f" after {exploration.worlds:,} states"
+        if exploration.trouble:
+            after += f": {exploration.trouble}"
+        unasked = exploration.stopped == "memory" and search.bounds.memory_mib is None
+        unbounded = search.bounds.max_depth is None and search.bounds.within is None
+        needs_end = unasked or (exploration.stopped == "interrupt" and unbounded)
+        stop = Stop(exploration.stopped, after=after, advice=NEEDS_END * needs_end)
+        return Unknown(prop, reason=stop.reason)
+    if exploration.stopped == "done":
+        return Unknown(prop, reason="the search ended when every other property was decided")
+    raised = search.judge.raised_property
+    if prop is not raised and raised in search.judge.findings:
+        return Unknown(prop, reason="a handler raised, so some states were not explored")
+    if not exploration.worlds or search.tables.gap:
+        return Unknown(
+            prop, reason=search.tables.gap or "no initial state satisfies the constraint `within`"
+        )
+    if prop.sort is Sort.REACHABLE:
+        if exploration.depth_limited or exploration.outside:
+            return Unknown(prop, reason=f"not reached within {_limits_text(search, exploration)}")
+        reason = f"none of the {exploration.worlds:,} states satisfies it"
+        within = _limits_text(search, exploration)
+        return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
+    bounds, reduction = _limits_text(search, exploration), search.reduction_text(exploration)
+    holds = Holds(prop, bounds=bounds, reduction=reduction)
+    if prop.sort is not Sort.QUIESCENT:
+        return holds
+    return _quiescent_verdict(search, holds, endless_cycle() if exploration.complete else ())
+
+
+def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[Choice]) -> Verdict:
+    """Return the verdict on a `quiescent` property that no quiescent state violates.
+
+    `repeated` is a cycle that keeps a run from becoming quiescent, if one was found.
+    """
+    judged, waiting = search.judge.quiescent_worlds, search.judge.waiting_worlds
+    if not search.uses_up:
+        why = "the checkpoint's version kept ignored messages in flight; start a new search"
+        return Unknown(holds.of, reason=why)
+    if holds.of.is_of_deadlock:
+        stops = str(holds.of.__doc__) if judged or waiting else "no run ever stops"
+        return replace(holds, notes=(info(stops),))
+    if judged:
+        worlds = "1 quiescent state was" if judged == 1 else f"{judged:,} quiescent states were"
+        notes = [f"{worlds} checked"]
+        if repeated:
+            steps = ", ".join(dict.fromkeys(map(str, repeated[:_SHOWN])))
+            more = ", ..." * (len(repeated) > _SHOWN)
+            notes.append(
+                f"some runs never become quiescent, because they can repeat: {steps}{more}"
+            )
+        return replace(
+            holds, waiting=waiting, endless=tuple(repeated), notes=tuple(map(info, notes))
+        )
+    why = "no state is quiescent, so there was nothing to check"
+    if waiting:
+        why += f"; deadlock in {waiting:,} states: a client waits forever"
+    return Unknown(holds.of, reason=why)
+
+
+def _limits_text(search: CheckedSearch, exploration: Exploration) -> str:
+    """Describe the bounds that cut states off, or return "" if none did."""
+    texts = []
+    if exploration.depth_limited:
+        texts.append(f"depth {search.bounds.max_depth}")
+    if exploration.outside:
+        texts.append("the state constraint")
+    if exploration.fingerprint_bits is not None:
+        texts.append(_fingerprints(exploration.worlds, exploration.fingerprint_bits))
+    return " and ".join(texts)
+
+
+def _fingerprints(worlds: int, bits: int) -> str:
+    """Describe the collision probability of `bits`-bit fingerprints, by the birthday bound."""
+    omission = min(1.0, worlds**2 / 2 ** (bits + 1))
+    return f"{bits}-bit fingerprints ({worlds:,} states, collision probability {omission:.1e})"

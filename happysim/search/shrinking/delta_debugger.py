@@ -1,0 +1,364 @@
+"""Shrinks a schedule that violates a property, by delta debugging.
+
+A schedule fully determines a run, so shrinking edits only schedules. Each candidate is replayed
+from the initial state. Choices that are no longer enabled, or that leave the search's bound, are
+skipped, and the run ends at the first violation. The steps actually taken become the candidate's
+schedule, so each candidate that violates the property is a valid counterexample.
+
+Shrinking is deterministic, because candidates are tried in a fixed order. It terminates, because
+one is kept only if its measure (faults, choices, delayed messages, switches between nodes) is
+lexicographically smaller, and a tuple of natural numbers cannot decrease forever.
+
+The result is 1-minimal: deleting any one choice, with those that this disables, removes the
+violation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import accumulate, chain, takewhile
+from typing import Any
+
+from happysim.errors import NotReproduced, ProtocolError
+from happysim.model.choice import Choice, Kind
+from happysim.model.raised import site_of
+from happysim.search.run_checker import ResumableMonitor
+from happysim.search.schedule import Run, first_world, follow
+from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.delayed import count_delayed, less_delayed
+from happysim.search.shrinking.local_search import LocalSearch
+from happysim.search.shrinking.shortest import measure
+from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.verdict import Broken
+from happysim.worlds.world import World
+
+# Up to this length, choices that are no longer enabled are skipped instead of replaced.
+_LONG = 40
+# Above this length, shrinking first tries to delete whole processes.
+_VERY_LONG = 200
+# The first, coarse pass deletes spans of at least 1/`_PARTS` of a schedule, and `_COARSE` steps.
+_PARTS, _COARSE = 32, 8
+# The most steps to replay just for reordering.
+_REORDERING_MAX = 40_000
+# The most steps to spend on reducing delayed messages: by reordering, and by searching.
+_DELAYS_BY_ORDER, _DELAYS_BY_SEARCH = 4_000, 1_000
+
+
+class _SpentError(Exception):
+    """The limit on replayed steps or on time has been reached."""
+
+
+def _delayed(run: Run) -> int:
+    return count_delayed(run) if len(run.schedule) <= _LONG else 0
+
+
+def _is_better(run: Run, best: Run) -> bool:
+    new, old = measure(run.schedule), measure(best.schedule)
+    if new[:2] != old[:2]:
+        return new < old
+    return (_delayed(run), new) < (_delayed(best), old)
+
+
+def _moves(schedule: Sequence[Choice]) -> Iterator[tuple[int, list[Choice]]]:
+    """Yield `schedule` with one delivery moved earlier or one timer later.
+
+    Each comes with the number of leading steps that are unchanged.
+    """
+    for here, choice in enumerate(schedule):
+        later = range(len(schedule) - 1, here, -1) if choice.kind is Kind.FIRE else ()
+        for there in range(here) if choice.kind is Kind.DELIVER else later:
+            moved = list(schedule)
+            moved.insert(there, moved.pop(here))
+            yield min(here, there), moved
+
+
+def _last(known: str, name: str) -> str:
+    return name or known
+
+
+class DeltaDebugger:
+    """Shrinks the schedule of `broken` by deleting and moving steps, while it still fails.
+
+    `progress` is called with each better schedule. It replays at most `effort_max` steps.
+    """
+
+    def __init__(
+        self,
+        broken: Broken,
+        progress: Callable[[tuple[Choice, ...]], None] | None,
+        effort_max: int,
+        deadline: Deadline,
+    ) -> None:
+        self.broken, self.deadline = broken, deadline
+        self.prop: Property = broken.of
+        self.world: World = first_world(broken.of.scenario, broken.start)
+        self.progress = progress
+        self.tried: set[tuple[Choice, ...]] = set()
+        # The steps replayed so far, and their limit.
+        self.effort, self.effort_max = 0, effort_max
+        self.reordering = 0  # the part of the effort spent on reordering
+        self.hastening_left = _DELAYS_BY_ORDER
+        self.hastened: set[tuple[Choice, ...]] = set()
+        # Whether a choice that is no longer enabled is replaced by a similar one.
+        self.similar = False
+        # A candidate must end in a happysim error if and only if the original does.
+        self.errors = broken.of.scenario.errors or {}
+        self.is_error = broken.reason in self.errors
+        assert broken.schedule is not None
+        # A simulation is bounded only by its duration.
+        in_time = broken.of.scenario.loose
+        self.within = broken.within or (None if in_time else broken.of.scenario.bounds.within)
+        # Deleting a choice invalidates the timestamps of a simulation.
+        untimed = [replace(each, at=None) for each in broken.schedule if not each.kind.is_timed]
+        # Snapshots of the monitor along the best run, by the number of steps.
+        self.kept: dict[int, Any] = {}
+        judge = self.judge(0)
+        self.best = self.follow(self.world, untimed, judge)
+        self.kept = judge.kept if judge is not None else {}
+        # No step can be deleted from a run that a search has proved shortest.
+        self.is_shortest = broken.shortest and len(self.best.schedule) == len(broken.schedule)
+        # A schedule that raises must go on raising in the same handler.
+        self.site = site_of(broken.reason) or site_of(self.best.wrong)
+        if not self.breaks(self.best):
+            raise NotReproduced.of(self.prop.name)
+
+    def follow(
+        self, world: World, schedule: Sequence[Choice], judge: ResumableMonitor | None
+    ) -> Run:
+        """Replay `schedule` from `world`, within the bound of the original search."""
+        run = follow(
+            world,
+            schedule,
+            self.prop,
+            skip_missing=True,
+            similar=self.similar,
+            within=self.within,
+            judge=judge,
+        )
+        self.effort += len(run.schedule)
+        return run
+
+    def judge(self, same: int) -> ResumableMonitor | None:
+        """Return the monitor for a candidate that shares its first `same` steps with the best.
+
+        It resumes from the latest snapshot at or before that step. Other properties need none.
+        """
+        if self.prop.sort is not Sort.MONITOR:
+            return None
+        at = max((at for at in self.kept if at <= same), default=0)
+        return ResumableMonitor(self.prop, at, self.kept.get(at))
+
+    def breaks(self, run: Run) -> bool:
+        if run.wrong is None or self.is_error != (run.wrong in self.errors):
+            return False
+        return site_of(run.wrong) == self.site
+
+    def shrunk(self) -> Broken:
+        """Return the verdict with the best schedule that the effort and the time allow."""
+        try:
+            self.run()
+            is_minimal = self.effort < self.effort_max
+        except _SpentError:
+            is_minimal = False
+        schedule, reason = self.best.schedule, self.best.wrong or ""
+        return replace(self.broken, schedule=schedule, reason=reason, minimal=is_minimal)
+
+    def searched_locally(self, effort_max: int) -> Broken:
+        """Return the shrunk result of a local search, or the same verdict if it finds nothing."""
+        start = self.best
+        search = LocalSearch(start, self.prop, self.breaks, self.within)
+        with suppress(_SpentError):
+            for schedule in search.improvements(effort_max, self.deadline):
+                self.attempt(0, schedule)
+        return self.broken if self.best is start else self.shrunk()
+
+    def run(self) -> None:
+        """Apply the shrinking passes until none of them improves the schedule."""
+        passes: list[Callable[[], bool]] = [self.simplify_crashes, self.hasten, self.reorder]
+        if not self.is_shortest:
+            self.shorten()
+            passes = [self.delete_faults, self.simplify_crashes, self.delete, *passes[1:]]
+        elif len(self.best.schedule) > _VERY_LONG:
+            passes.pop()  # reordering is quadratic, and only the last steps are drawn
+        while any(each() for each in passes):
+            pass
+
+    def shorten(self) -> None:
+        """Quickly shorten a schedule that stays long when spans of choices are simply deleted.
+
+        Deleting a step changes the values in later messages, such as a term or an index. So here,
+        disabled choices are replaced by similar ones. Each attempt replays the rest of the run, so
+        this deletes whole processes first, then spans of at least 1/32 of the schedule.
+        """
+        self.delete_faults()
+        if len(self.best.schedule) > _VERY_LONG:
+            self.similar = True
+            while self.delete_processes():
+                pass
+            self.similar = False
+        self.delete(least=max(_COARSE, len(self.best.schedule) // _PARTS))
+        self.similar = improved = True
+        while improved and len(self.best.schedule) > _LONG:
+            improved = self.delete_processes() or self.delete_faults() or self.delete()
+        self.similar = False
+        self.tried.clear()
+
+    def delete_processes(self) -> bool:
+        """Try to delete each process's steps, along with the deliveries of its messages."""
+        schedule = self.best.schedule
+        names = sorted({name for choice in schedule for name in (choice.node, choice.source)})
+        improved = [self.delete_process(name) for name in names if name]
+        return any(improved)
+
+    def delete_process(self, name: str) -> bool:
+        kept = [c for c in self.best.schedule if name not in (c.node, c.source)]
+        return self.attempt(0, kept)
+
+    # -- passes ----------------------------------------------------------------------------------
+
+    def delete_faults(self) -> bool:
+        """Try to delete faults: all at once, then in ever smaller groups."""
+        improved = False
+        size = sum(choice.is_fault for choice in self.best.schedule)
+        while size:
+            at = 0
+            while True:
+                faults = [i for i, c in enumerate(self.best.schedule) if c.is_fault]
+                if at >= len(faults):
+                    break
+                doomed = set(faults[at : at + size])
+                kept = [c for i, c in enumerate(self.best.schedule) if i not in doomed]
+                if self.attempt(min(doomed), kept):
+                    improved = True
+                else:
+                    at += size
+            size //= 2
+        return improved
+
+    def simplify_crashes(self) -> bool:
+        """Replace a step with a crash inside it by the whole step, or by the crash alone."""
+        schedule = self.best.schedule
+        return any(
+            self.attempt(at, [*schedule[:at], simpler, *schedule[at + 1 :]])
+            for at, choice in enumerate(schedule)
+            if choice.crashing
+            for simpler in (replace(choice, crashing=""), Choice(Kind.CRASH, choice.node))
+        )
+
+    def delete(self, least: int = 1) -> bool:
+        """Try to delete spans of at least `least` choices, longest first and from the end."""
+        improved = False
+        size = len(self.best.schedule) // 2 or 1
+        while size >= least:
+            end = len(self.best.schedule)
+            while end > 0:
+                begin = max(0, end - size)
+                schedule = self.best.schedule
+                if self.attempt(begin, [*schedule[:begin], *schedule[end:]]):
+                    improved = True
+                    end = min(begin + size, len(self.best.schedule))
+                    if begin == 0:
+                        break
+                else:
+                    end = begin
+            size //= 2
+        return improved
+
+    def hasten(self) -> bool:
+        """Try to delay fewer messages, by moving one choice or finding another run as short."""
+        best, stop = self.best, self.effort + self.hastening_left
+        if best.schedule in self.hastened or not _delayed(best):
+            return False
+        self.hastened.add(best.schedule)
+        candidates = _moves(best.schedule)
+        # A monitor cannot check a step alone, and the steps of a program are slow.
+        if self.prop.sort is not Sort.MONITOR and not self.world.tables.has_programs:
+            others = less_delayed(best, lambda w, c: self.follow(w, [c], None), _DELAYS_BY_SEARCH)
+        else:
+            others = iter(())
+        # Other runs may meet other bugs in the user's code, which are not the one to show.
+        with suppress(ProtocolError, PropertyError):
+            for same, schedule in takewhile(lambda _: self.effort < stop, candidates):
+                if self.attempt(same, schedule):
+                    break
+            self.hastening_left = stop - self.effort
+            return self.best is not best or any(self.attempt(0, each) for each in others)
+        return False
+
+    def reorder(self) -> bool:
+        """Move choices next to others of the same node, so that the run is easier to read.
+
+        The effort is limited, because a long run is not read line by line anyway.
+        """
+        improved = False
+        while self.reordering < _REORDERING_MAX:
+            before = self.effort
+            moved = sum(self.move(here) for here in range(len(self.best.schedule)))
+            self.reordering += self.effort - before
+            if not moved:
+                break
+            improved = True
+        return improved
+
+    def move(self, here: int) -> bool:
+        """Try to move the choice at `here` so that there are fewer switches between nodes."""
+        for there in self.places(here):
+            schedule = list(self.best.schedule)
+            schedule.insert(there, schedule.pop(here))
+            if self.attempt(min(here, there), schedule):
+                return True
+        return False
+
+    def places(self, here: int) -> Iterator[int]:
+        """Yield the positions next to other steps of the same node to move the choice `here` to.
+
+        A position is skipped unless it would reduce the switches if the run went as planned.
+        """
+        nodes = [choice.node for choice in self.best.schedule]
+        if here >= len(nodes) or not nodes[here]:
+            return
+        node = nodes.pop(here)
+        # The nodes before and after each position.
+        before = [*accumulate(["", *nodes], _last)]
+        behind = [*accumulate(["", *reversed(nodes)], _last)][::-1]
+
+        def switches(place: int) -> int:
+            """Return how many switches the choice adds if it is inserted at `place`."""
+            one, other = before[place], behind[place]
+            known = sum(each not in ("", node) for each in (one, other))
+            return known - ("" not in (one, other) and one != other)
+
+        earlier = (there + 1 for there in range(here - 1) if nodes[there] == node)
+        later = (there for there in range(here + 1, len(nodes)) if nodes[there] == node)
+        now = switches(here)
+        yield from (there for there in chain(earlier, later) if switches(there) < now)
+
+    # -- one candidate ---------------------------------------------------------------------------
+
+    def attempt(self, same: int, schedule: list[Choice]) -> bool:
+        """Replay `schedule`, whose first `same` steps are the best's. Keep it if it is better."""
+        if tuple(schedule) in self.tried:
+            return False
+        if self.effort >= self.effort_max or self.deadline.has_passed():
+            raise _SpentError
+        self.tried.add(tuple(schedule))
+        # Start after the common prefix. It has no violation, or the best run would be shorter.
+        judge = self.judge(same)
+        same = same if judge is None else judge.seen
+        tail = self.follow(self.best.worlds[same], schedule[same:], judge)
+        run = Run(
+            (*self.best.schedule[:same], *tail.schedule),
+            (*self.best.worlds[:same], *tail.worlds),
+            tail.wrong,
+            judged=tail.judged,
+        )
+        if not self.breaks(run) or not _is_better(run, self.best):
+            return False
+        self.best = run
+        if judge is not None:
+            self.kept = {at: each for at, each in self.kept.items() if at <= same} | judge.kept
+        if self.progress is not None:
+            self.progress(run.schedule)
+        return True
