@@ -28,7 +28,7 @@ from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
 from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.initial_states import with_initial_states
-from happysim.search.liveness.policies import with_runs
+from happysim.search.liveness.dispatch import with_runs
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes

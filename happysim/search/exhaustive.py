@@ -19,7 +19,7 @@ from happysim.kernel.memory import machine_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
 from happysim.sandbox.watchdog import interruptible
-from happysim.search import cut_off
+from happysim.search import outside_bound
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.dead_messages import ReducedModel
@@ -349,7 +349,7 @@ class Exhaustive(CheckedSearch):
         warnings: Sequence[str] = (),
     ) -> Report:
         cut_offs = [
-            cut_off.warning(prop, finding.reason, *self._way_out(prop, finding, exploration))
+            outside_bound.warning(prop, finding.reason, *self._way_out(prop, finding, exploration))
             for prop, finding in self.judge.cut_off.items()
             if not verdicts[prop].broken
         ]
@@ -364,7 +364,7 @@ class Exhaustive(CheckedSearch):
         if exploration.stopped in BROKEN_OFF or not (self._plan and self.bounds.within):
             return "", None
         if finding.after is None:
-            prop, within = cut_off.past_the_bound(prop, self.bounds.within)
+            prop, within = outside_bound.past_the_bound(prop, self.bounds.within)
             judge = self._judge_within([prop], within)
         else:
             judge = self.checker_of([prop])

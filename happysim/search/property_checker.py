@@ -14,8 +14,8 @@ from typing import Any
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.search.cut_off import is_checked
 from happysim.search.evaluation_journal import Journaled
+from happysim.search.outside_bound import is_checked
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import OF_STATES, MemoizedProperty

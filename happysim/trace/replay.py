@@ -11,7 +11,7 @@ from happysim.errors import NoClock, ProtocolError
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import follow_lasso, stuttering_step
-from happysim.search.liveness.piles import can_pile_up
+from happysim.search.liveness.piled_messages import can_pile_up
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.trace.changes import changes, raised

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from happysim.step.local_step import NodeState
 from happysim.worlds.past import Past, index_of, not_kept
-from happysim.worlds.tables.past_keeper import PastKeeper
+from happysim.worlds.tables.past_updater import PastKeeper
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 

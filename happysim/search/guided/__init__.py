@@ -11,7 +11,7 @@ such schedules without knowing the protocol:
   Go-Explore.
 
 An *episode* is a series of runs with one archive. It is a function of the seed and its number, so
-episodes can run anywhere, and memory is bounded by that of one (`episode.py`, `sampler.py`).
+episodes can run anywhere, and memory is bounded by that of one (`episode.py`, `guided_search.py`).
 
 `model.py`, `values.py` and `checker.py` describe the scenario in small integers. The loop on top of
 them is `stepper.py`, `bursts.py`, `novelty.py` and `archive.py`. It also exists in Rust, in

@@ -11,7 +11,7 @@ from happysim.kernel.contract import DONE, FOUND, Numbers
 from happysim.model.network import Inbox
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
-from happysim.search.liveness.memory import Memory
+from happysim.search.liveness.monitor_state import Memory
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty

@@ -14,7 +14,7 @@ from typing import Any
 
 from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
-from happysim.search.liveness.space import Space, State
+from happysim.search.liveness.product_space import Space, State
 from happysim.search.property_checker import PropertyChecker
 from happysim.spec.remember import MemoizedProperty
 

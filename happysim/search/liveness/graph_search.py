@@ -12,7 +12,7 @@ from happysim.model.note import assumption, vacuous
 from happysim.search.exhaustive_verdict import NEEDS_END
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
-from happysim.search.liveness.run_search import RunSearch
+from happysim.search.liveness.temporal_search import RunSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.sampler import HEAD_START, Sampler

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import Choice
-from happysim.search.liveness.space import Space
+from happysim.search.liveness.product_space import Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.schedule import Run, first_world, follow
 from happysim.search.shrinking.deadline import Deadline

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, Debts
-from happysim.search.liveness.space import Offer, Space, State
+from happysim.search.liveness.product_space import Offer, Space, State
 
 # A cycle that closes only modulo a view is accepted after this many repetitions.
 ROUNDS = 32

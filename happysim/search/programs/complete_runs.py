@@ -28,8 +28,8 @@ from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Walked
-from happysim.search.programs.mix import Mix, Profile
-from happysim.search.programs.scripts import Script
+from happysim.search.programs.mixed_scheduler import Mix, Profile
+from happysim.search.programs.run_script import Script
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

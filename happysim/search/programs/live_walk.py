@@ -19,7 +19,7 @@ from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, Offe
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.programs.scripts import Scribe, Script
+from happysim.search.programs.run_script import Scribe, Script
 from happysim.search.property_checker import Finding, PropertyChecker, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled

@@ -18,7 +18,7 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.delegated import also_of_runs
+from happysim.search.liveness_routing import also_of_runs
 from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at

@@ -18,7 +18,7 @@ from happysim.model.program_runs import OfferKind, PickKind
 from happysim.model.raised import site_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
-from happysim.search.programs.scripts import Actor, Script, Turn
+from happysim.search.programs.run_script import Actor, Script, Turn
 from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.property import Sort
 from happysim.spec.scenario import Bounds

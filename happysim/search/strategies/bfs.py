@@ -20,9 +20,9 @@ from happysim.search.checkpoint import (
     read,
 )
 from happysim.search.checkpoint.file import check_writable
-from happysim.search.delegated import also_of_runs
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
+from happysim.search.liveness_routing import also_of_runs
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report

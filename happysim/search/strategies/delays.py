@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from happysim.content.prng import Random
 from happysim.model.program_runs import Guide
-from happysim.search.programs.guides import StrandDelays
+from happysim.search.programs.strand_schedulers import StrandDelays
 from happysim.search.runs.random_runs import RandomRuns, check_counts, check_seed
 from happysim.search.runs.walk import Enabled, Picker
 from happysim.spec.policy import register_policy

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration, Plan
-from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
+from happysim.search.liveness_routing import also_of_runs
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report

@@ -12,9 +12,9 @@ from happysim.cluster.executors import check_executor
 from happysim.errors import ScenarioError
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.delegated import also_of_runs
 from happysim.search.guided.episode import Limits, Tally
-from happysim.search.guided.sampler import GuidedSearch, Options, explored_by
+from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
+from happysim.search.liveness_routing import also_of_runs
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, announcer_of, register_policy

@@ -23,10 +23,10 @@ from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.checkpoint import Checkpoint
-from happysim.search.delegated import also_of_runs
 from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
 from happysim.search.guided.episode import Limits
-from happysim.search.guided.sampler import GuidedSearch, Options
+from happysim.search.guided.guided_search import GuidedSearch, Options
+from happysim.search.liveness_routing import also_of_runs
 from happysim.search.programs.rounds import ProgramRounds, has_programs
 from happysim.search.property_checker import OF_WORLDS
 from happysim.search.runs.mixed_runs import MixedRuns

@@ -13,7 +13,11 @@ from happysim.model.node import Node
 from happysim.model.note import Note, NoteKind, vacuous
 from happysim.search.vacuity.absent_classes import absent_classes, classes_in
 from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
-from happysim.search.vacuity.slips import dropped_generators, slips_in, unchanging_globals
+from happysim.search.vacuity.ineffective_code import (
+    dropped_generators,
+    slips_in,
+    unchanging_globals,
+)
 from happysim.search.vacuity.sources import (
     attributes_read_by,
     ignores_arguments,

@@ -31,7 +31,7 @@ from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.envelopes import Envelopes
 from happysim.worlds.tables.journal import DELIVER, OWN, Entry
-from happysim.worlds.tables.past_keeper import PastKeeper
+from happysim.worlds.tables.past_updater import PastKeeper
 from happysim.worlds.tables.rows import (
     COST_OF,
     COSTS,

@@ -11,7 +11,7 @@ from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Faults, Kind, unlimite
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past
-from happysim.worlds.tables.past_keeper import PastKeeper
+from happysim.worlds.tables.past_updater import PastKeeper
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World

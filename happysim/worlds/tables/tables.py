@@ -25,11 +25,11 @@ from happysim.step.process import NodeProcess, Process
 from happysim.worlds.client_history.history_table import HistoryTable
 from happysim.worlds.symmetry.symmetry import Symmetry
 from happysim.worlds.symmetry.symmetry_check import SymmetryCheck
-from happysim.worlds.tables.by_number import FieldsByCell, LetterLines
 from happysim.worlds.tables.fault_budgets import FaultBudgets
 from happysim.worlds.tables.journal import RECORD
 from happysim.worlds.tables.kernel_view import KernelView
 from happysim.worlds.tables.local_steps import LocalSteps
+from happysim.worlds.tables.lookup_caches import FieldsByCell, LetterLines
 from happysim.worlds.tables.rows import (
     DROP,
     DUPLICATE,

@@ -14,7 +14,7 @@ from happysim.model.node import Node
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.tracked_node import NO_CONTENT
-from happysim.worlds.tables.by_number import FieldsByCell
+from happysim.worlds.tables.lookup_caches import FieldsByCell
 from happysim.worlds.views.view_class import NodeView as NodeView  # noqa: PLC0414 - its public home
 from happysim.worlds.views.view_class import view_class
 

@@ -12,7 +12,7 @@ from happysim.search.liveness.lassos import lasso_of
 from happysim.search.schedule import follow
 from tests.models import livelocks
 from tests.models.broken import livelocks as broken
-from tests.search.liveness import test_piles, test_renewals
+from tests.search.liveness import test_piled_messages, test_timer_resets
 from tests.support.project import Project
 
 STATED = """
@@ -139,7 +139,7 @@ def test_an_unfair_cycle_is_not_a_counterexample() -> None:
 
 
 def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> None:
-    source = Path(test_renewals.__file__).read_text(encoding="utf-8")
+    source = Path(test_timer_resets.__file__).read_text(encoding="utf-8")
     project.write("p.py", source)
     path = str(project.trace("p.py::stands"))
     assert "as recorded" in project.run("replay", path).out
@@ -148,7 +148,7 @@ def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> N
 
 
 def test_a_cycle_in_which_messages_pile_up_replays(project: Project) -> None:
-    project.write("p.py", Path(test_piles.__file__).read_text(encoding="utf-8"))
+    project.write("p.py", Path(test_piled_messages.__file__).read_text(encoding="utf-8"))
     said = project.run("replay", str(project.trace("p.py::answered"))).out
     assert "as recorded" in said
     assert "pile up" in said

@@ -9,8 +9,7 @@ from happysim import Node, World, action, always, check, explore, shrink
 from happysim.front.reporting import progress, search_listener
 from happysim.model.note import vacuous
 from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
-from happysim.search.shrinking import shortest
-from happysim.search.shrinking import delta_debugger
+from happysim.search.shrinking import delta_debugger, shortest
 from happysim.trace import minimize
 from tests.front.commands.test_check_early_output import AFTER, ENDLESS
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
@@ -92,7 +91,7 @@ class Counter(Node):
 @pytest.mark.parametrize("steps", [100, 400])
 def test_a_shortest_run_is_shrunk_in_linear_time(monkeypatch, steps):
     found = check(always(World.of(Counter("c")))(lambda world: world["c"].n < steps))
-    replayed, follow = [], shrinking.follow
+    replayed, follow = [], delta_debugger.follow
 
     def counting(world, schedule, *rest, **how):
         replayed.extend(schedule)

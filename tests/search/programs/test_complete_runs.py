@@ -38,7 +38,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs import complete_runs
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import LiveWalker
-from happysim.search.programs.mix import Mix, Profile
+from happysim.search.programs.mixed_scheduler import Mix, Profile
 from happysim.search.programs.until_raised import until_raised
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.spec.stopped import stop_in

@@ -22,7 +22,7 @@ from happysim import (
     replay,
     shrink,
 )
-from happysim.search.guided import episode, sampler
+from happysim.search.guided import episode, guided_search
 from happysim.search.liveness import graph_search
 from happysim.search.strategies.portfolio import Portfolio
 from tests.external.support import election, one_wins
@@ -51,7 +51,7 @@ def outcome(*properties, **options):
 @pytest.fixture
 def short_episodes(monkeypatch):
     monkeypatch.setattr(episode, "_STEPS_MAX", 400)
-    monkeypatch.setattr(sampler, "_STEPS_BEFORE_WORKERS", 100)
+    monkeypatch.setattr(guided_search, "_STEPS_BEFORE_WORKERS", 100)
 
 
 @pytest.mark.slow
@@ -228,7 +228,7 @@ def test_the_default_makes_guided_runs_before_it_has_expanded_its_head_start():
 
 
 def test_the_time_limit_holds_before_workers_start(monkeypatch):
-    monkeypatch.setattr(sampler, "_STEPS_BEFORE_WORKERS", 10**9)
+    monkeypatch.setattr(guided_search, "_STEPS_BEFORE_WORKERS", 10**9)
     report = explore(dials, below(2000), by=guided(workers=1), seconds=1e-9)
     assert (report.stopped, report.runs) == ("seconds", 0)
 
@@ -240,7 +240,7 @@ def test_the_portfolios_workers_apply_to_monitors_too(monkeypatch):
         asked.append(workers)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(sampler, "results", results)
+    monkeypatch.setattr(guided_search, "results", results)
     monkeypatch.setattr(episode, "_STEPS_MAX", 20)
     monkeypatch.setattr(graph_search, "HEAD_START", 200)
     monkeypatch.setattr(graph_search, "_WORK_A_STATE", 1000)

@@ -42,7 +42,7 @@ def also_of_runs(explore: _Explore) -> _Explore:
             return cast(Report, given.by.explore(scenario, some, given, progress))
 
         # Imported late, because that module imports the strategies.
-        with_runs = import_module("happysim.search.liveness.policies").with_runs
+        with_runs = import_module("happysim.search.liveness.dispatch").with_runs
         return cast(Report, with_runs(properties, replace(bounds, by=self), search))
 
     return cast(_Explore, routed)

@@ -172,4 +172,6 @@ def dies():
 
 def test_an_exception_that_ends_a_thread_is_a_warning_with_its_line():
     said = warnings(no_deadlock(World.of(program("p", dies))))
-    assert said.startswith("program p raised IndexError in a thread (test_slips.py, line ")
+    assert said.startswith(
+        "program p raised IndexError in a thread (test_ineffective_code.py, line "
+    )

@@ -15,7 +15,7 @@ from typing import Any
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.graph_search import GraphSearch
-from happysim.search.liveness.run_search import RunSearch
+from happysim.search.liveness.temporal_search import RunSearch
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.spec.policy import LivenessSearch, capabilities
 from happysim.spec.property import Property, Sort

@@ -18,7 +18,7 @@ from itertools import compress
 
 from happysim.content.prng import Random
 from happysim.model.program_runs import Offer, OfferKind, PickKind
-from happysim.search.programs.guides import Picking
+from happysim.search.programs.strand_schedulers import Picking
 
 # A program that polls never lets time pass, so all biases are dropped after at least this many
 # steps.

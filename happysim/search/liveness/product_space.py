@@ -22,8 +22,8 @@ from happysim.model.choice import Choice, Kind, unlimited
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels
-from happysim.search.liveness.memory import Memory
-from happysim.search.liveness.piles import but_for_piles, can_pile_up
+from happysim.search.liveness.monitor_state import Memory
+from happysim.search.liveness.piled_messages import but_for_piles, can_pile_up
 from happysim.search.property_checker import bound
 from happysim.search.run_checker import moves_a_process
 from happysim.spec.property import Property, PropertyError, Sort

@@ -14,8 +14,8 @@ from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.exhaustive import SHARE_OF_MEMORY
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
-from happysim.search.liveness.memory import shared_by
-from happysim.search.liveness.space import Offer, Space
+from happysim.search.liveness.monitor_state import shared_by
+from happysim.search.liveness.product_space import Offer, Space
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns
