@@ -114,7 +114,7 @@ class FieldKernel:
 
     def start(self, state: State) -> None:
         """Visit an initial state."""
-        self._arrive(state, -1, 1)
+        self._visit(state, -1, 1)
 
     def expand(self, count: int) -> None:
         """Expand the next `count` states, or fewer if the search ends."""
@@ -129,11 +129,11 @@ class FieldKernel:
 
     def count(self, found: Exploration) -> None:
         """Copy the counts so far into `found`, with the reason why the search stopped, if any."""
-        mine = self._found
+        own = self._found
         found.worlds, found.waiting = len(self._states), len(self._queue)
-        found.steps, found.depth = mine.steps, mine.depth
-        found.outside, found.depth_limited = mine.outside, mine.depth_limited
-        found.stopped = mine.stopped or found.stopped
+        found.steps, found.depth = own.steps, own.depth
+        found.outside, found.depth_limited = own.outside, own.depth_limited
+        found.stopped = own.stopped or found.stopped
 
     def state(self, index: int) -> State:
         """Return the state that was visited as number `index`."""
@@ -154,17 +154,17 @@ class FieldKernel:
             found.depth_limited |= is_moving
         else:
             for after in successors:
-                is_inside = after in self._seen or self._arrive(after, index, depth + 1)
+                is_inside = after in self._seen or self._visit(after, index, depth + 1)
                 found.steps += is_inside
                 checks = _STEPS if is_inside else _STEPS_OUT
                 is_checked = self._checks[checks] and (is_inside or found.stopped is None)
                 if is_checked and not self._passes(checks, state + after):
-                    self._conclude(self._heard(model.step(index, state + after)))
+                    self._stop_if_done(self._reload_checks(model.step(index, state + after)))
             for step in raising:
                 found.steps += 1
-                self._conclude(self._heard(model.raised(index, step)))
+                self._stop_if_done(self._reload_checks(model.raised(index, step)))
         if not is_moving and model.judges_quiescence:
-            self._conclude(self._heard(model.quiescent(index, state)))
+            self._stop_if_done(self._reload_checks(model.quiescent(index, state)))
 
     def _successors(self, state: State) -> tuple[Sequence[State], Sequence[Any]]:
         successors = []
@@ -183,21 +183,21 @@ class FieldKernel:
                 successors.append(tuple(after))
         return successors, ()
 
-    def _arrive(self, state: State, parent: int, depth: int) -> bool:
+    def _visit(self, state: State, parent: int, depth: int) -> bool:
         """Visit `state` if it is new. Return False if it is outside the bound or the limit."""
         if state in self._seen:
             return True
         found, index = self._found, len(self._states)
-        checks, said = (_INSIDE, 0) if self._passes(_BOUND, state) else (_OUTSIDE, OUTSIDE)
+        checks, bits = (_INSIDE, 0) if self._passes(_BOUND, state) else (_OUTSIDE, OUTSIDE)
         if not self._passes(checks, state):
-            said = self._heard(self._model.world(index, state))
-        if said & OUTSIDE:
+            bits = self._reload_checks(self._model.world(index, state))
+        if bits & OUTSIDE:
             found.outside = True
             return False
         if index == self._plan.worlds:
             found.stopped = found.stopped or "worlds"
             return False
-        self._conclude(said)
+        self._stop_if_done(bits)
         self._seen.add(state)
         self._parents.append(parent)
         self._states.append(state)
@@ -216,11 +216,11 @@ class FieldKernel:
                 return False
         return True
 
-    def _heard(self, said: int) -> int:
+    def _reload_checks(self, bits: int) -> int:
         """Reload the undecided checks after the model has returned `bits`, and return `bits`."""
         self._checks = self._model.checks()
-        return said
+        return bits
 
-    def _conclude(self, said: int) -> None:
-        if said & DONE:
+    def _stop_if_done(self, bits: int) -> None:
+        if bits & DONE:
             self._found.stopped = "done"

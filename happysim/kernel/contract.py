@@ -58,16 +58,16 @@ class Model(Protocol):
     def put(self, slot: int, cell: int, batch: int) -> int:
         """Return the cell that results if the messages of `batch` are added to its inbox."""
 
-    def pay(self, ledger: int, cost: int) -> int:
+    def pay(self, fault_state: int, cost: int) -> int:
         """Return the fault state after a fault of this `cost`, or -1 if its budget is used up."""
 
     def record(self, history: int, batch: int) -> int:
         """Return the history after the records of `batch` are appended to `history`."""
 
-    def ledger_moves(self, ledger: int) -> Sequence[int]:
+    def ledger_moves(self, fault_state: int) -> Sequence[int]:
         """Return the fault states that a partition or a heal leads to from `fault_state`."""
 
-    def blocked(self, ledger: int, source: int, target: int) -> bool:
+    def blocked(self, fault_state: int, source: int, target: int) -> bool:
         """Return whether a partition blocks messages from `source` to `target`."""
 
     @property
@@ -161,7 +161,7 @@ class Symmetry(Protocol):
     def world(self, swap: int, numbers: Numbers) -> Numbers:
         """Return the image of the world `numbers`. A history of -1 stays -1."""
 
-    def ledger(self, swap: int, ledger: int) -> int:
+    def ledger(self, swap: int, fault_state: int) -> int:
         """Return the number of the fault state that `swap` maps `fault_state` to."""
 
     def history(self, swap: int, history: int) -> int:

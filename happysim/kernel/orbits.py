@@ -58,9 +58,9 @@ class Orbits:
         that give it.
         """
         numbers = self.sorted(numbers, colours)
-        tie, told_apart = self.first_tie(colours), 0
-        while tie is not None and told_apart < len(set(colours)):
-            told_apart = len(set(colours))
+        tie, colour_count = self.first_tie(colours), 0
+        while tie is not None and colour_count < len(set(colours)):
+            colour_count = len(set(colours))
             colours = self.refined(numbers, colours)
             numbers = self.sorted(numbers, colours)
             tie = self.first_tie(colours)

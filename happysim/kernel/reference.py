@@ -37,20 +37,20 @@ name = "reference"
 _BITS = 29
 _MASK = (1 << _BITS) - 1
 # States expanded between checks of the time and memory limits and calls of `progress`.
-_WORLDS_A_TICK = 512
+_WORLDS_PER_TICK = 512
 
 # A precomputed move: the increment of the world, the increment of `local`, and the messages sent.
-Plain = tuple[int, int, tuple[tuple[int, int], ...]]
+SimpleMove = tuple[int, int, tuple[tuple[int, int], ...]]
 
 
-class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
+class _MoveCache(dict[int, tuple[list[SimpleMove], list[Any], list[Any]]]):
     """The moves of one process by cell, computed on demand: simple ones, others, and faults."""
 
     def __init__(self, model: Model, slot: int, partitions: bool) -> None:
         super().__init__()
         self.model, self.slot, self.partitions = model, slot, partitions
 
-    def __missing__(self, cell: int) -> tuple[list[Plain], list[Any], list[Any]]:
+    def __missing__(self, cell: int) -> tuple[list[SimpleMove], list[Any], list[Any]]:
         free, faults = self.model.moves(self.slot, cell)
         plain, other = [], []
         for move in free:
@@ -63,7 +63,7 @@ class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
         self[cell] = made
         return made
 
-    def prepare(self, cell: int, move: Any) -> Plain:
+    def prepare(self, cell: int, move: Any) -> SimpleMove:
         if move.cell < 0:
             return 0, 0, ()
         shift = _BITS * self.slot
@@ -72,7 +72,7 @@ class _Row(dict[int, tuple[list[Plain], list[Any], list[Any]]]):
         return (move.cell - cell) << shift, change << shift, move.sends
 
 
-class _Put(dict[int, dict[int, int]]):
+class _ArrivalCache(dict[int, dict[int, int]]):
     """Maps a cell and a batch of arriving messages to the amount to add to the packed world."""
 
     def __init__(self, model: Model, slot: int) -> None:
@@ -80,12 +80,12 @@ class _Put(dict[int, dict[int, int]]):
         self.model, self.slot = model, slot
 
     def __missing__(self, cell: int) -> dict[int, int]:
-        made = self[cell] = _PutCell(self, cell)
+        made = self[cell] = _CellArrivals(self, cell)
         return made
 
 
-class _PutCell(dict[int, int]):
-    def __init__(self, owner: _Put, cell: int) -> None:
+class _CellArrivals(dict[int, int]):
+    def __init__(self, owner: _ArrivalCache, cell: int) -> None:
         super().__init__()
         self.owner, self.cell = owner, cell
 
@@ -122,22 +122,22 @@ class _SeenOrbits(set[int]):
         super().add(self.key(numbers))
 
 
-class _Search:
+class ReferenceSearch:
     """One exhaustive search in Python. It implements `Search`; `advance` is its main loop."""
 
     def __init__(
         self,
         model: Model,
         starts: Sequence[Numbers],
-        judge: Checker,
+        checker: Checker,
         plan: Plan,
         progress: Callable[[Exploration], None] | None,
     ) -> None:
-        self.model, self.judge, self.plan, self.progress = model, judge, plan, progress
+        self.model, self.checker, self.plan, self.progress = model, checker, plan, progress
         slots = self.slots = len(starts[0]) - 2
-        self.at_ledger, self.at_history = _BITS * slots, _BITS * (slots + 1)
-        self.rows = [_Row(model, slot, plan.partitions) for slot in range(slots)]
-        self.puts = [_Put(model, slot) for slot in range(slots)]
+        self.fault_state_shift, self.history_shift = _BITS * slots, _BITS * (slots + 1)
+        self.rows = [_MoveCache(model, slot, plan.partitions) for slot in range(slots)]
+        self.puts = [_ArrivalCache(model, slot) for slot in range(slots)]
         self.shifts = [_BITS * slot for slot in range(slots)]
         self.found = Exploration(path=self.path)
         self.seen: set[int] = set()
@@ -153,43 +153,43 @@ class _Search:
             {} if plan.depth_first and plan.depth is not None else None
         )
         self.expanded: set[int] = set()
-        self.ended: set[int] = set()
-        self.fine: set[int] = set()
-        self.fine_steps: set[tuple[int, int]] = set()
+        self.checked_quiescent: set[int] = set()
+        self.passed: set[int] = set()
+        self.passed_steps: set[tuple[int, int]] = set()
         # Outside the bounds: values of `local` that are always outside, and individual worlds.
-        self.beyond: set[int] = set()
+        self.outside_locals: set[int] = set()
         self.outside: set[int] = set()
         self.started = time.perf_counter()
         for start in starts:
             history = start[-1] if plan.histories else 0
-            key, local = self.key((*start[:-1], history)), history << self.at_history
+            key, local = self.key((*start[:-1], history)), history << self.history_shift
             for slot, cell in enumerate(start[:-2]):
                 local += model.state(slot, cell) << self.shifts[slot]
             if key not in self.seen:
-                self.meet(key, local, -1, 1)
+                self.visit(key, local, -1, 1)
 
     # -- visiting a state ------------------------------------------------------------------------
 
-    def meet(self, key: int, local: int, parent: int, depth: int) -> bool:
+    def visit(self, key: int, local: int, parent: int, depth: int) -> bool:
         """Visit the new state `key`. Return False if it is outside the bounds or the limit."""
-        said = LOCAL
-        if local not in self.fine:
-            if local in self.beyond or key in self.outside:
+        bits = LOCAL
+        if local not in self.passed:
+            if local in self.outside_locals or key in self.outside:
                 return False
-            said = self.judge.world(len(self.keys), self.numbers(key))
-            if said & OUTSIDE:
+            bits = self.checker.world(len(self.keys), self.numbers(key))
+            if bits & OUTSIDE:
                 self.found.outside = True
-                if said & LOCAL:
-                    self.beyond.add(local)
+                if bits & LOCAL:
+                    self.outside_locals.add(local)
                 else:
                     self.outside.add(key)
                 return False
         if len(self.keys) == self.plan.worlds:
             self.found.stopped = self.found.stopped or "worlds"
             return False
-        self.conclude(said)
-        if said & LOCAL and not said & DONE:
-            self.fine.add(local)
+        self.stop_if_done(bits)
+        if bits & LOCAL and not bits & DONE:
+            self.passed.add(local)
         index = len(self.keys)
         self.seen.add(key)
         self.keys.append(key)
@@ -200,7 +200,7 @@ class _Search:
             self.nearest[self.representative(key)] = (index, depth)
         return True
 
-    def meet_again(self, key: int, local: int, parent: int, depth: int) -> None:
+    def revisit(self, key: int, local: int, parent: int, depth: int) -> None:
         """Requeue the visited state `key` if a depth-limited DFS reaches it at a smaller depth."""
         assert self.nearest is not None
         orbit = self.representative(key)
@@ -213,35 +213,35 @@ class _Search:
             self.keys[index] = key
             self.queue.append((key, local, index, depth))
 
-    def judge_step(self, index: int, key: int, after: int, local: int, local_after: int) -> None:
+    def check_step(self, index: int, key: int, after: int, local: int, local_after: int) -> None:
         """Check the step from `key` to `after`, unless it is cached as passing."""
         pair = (local, local_after)
-        if pair not in self.fine_steps:
-            said = self.judge.step(index, self.numbers(key), self.numbers(after))
-            self.conclude(said)
-            if said & LOCAL and not said & DONE:
-                self.fine_steps.add(pair)
+        if pair not in self.passed_steps:
+            bits = self.checker.step(index, self.numbers(key), self.numbers(after))
+            self.stop_if_done(bits)
+            if bits & LOCAL and not bits & DONE:
+                self.passed_steps.add(pair)
 
-    def judge_end(self, index: int, key: int) -> None:
+    def check_quiescent(self, index: int, key: int) -> None:
         """Check a state in which only faults are enabled: once, even if it is expanded again."""
-        if self.judge.judges_quiescence and index not in self.ended:
+        if self.checker.judges_quiescence and index not in self.checked_quiescent:
             if self.nearest is not None:
-                self.ended.add(index)
-            self.conclude(self.judge.quiescent(index, self.numbers(key)))
+                self.checked_quiescent.add(index)
+            self.stop_if_done(self.checker.quiescent(index, self.numbers(key)))
 
-    def conclude(self, said: int) -> None:
+    def stop_if_done(self, bits: int) -> None:
         """Stop the search if the checker's `bits` say that every property is decided."""
-        if said & DONE:
+        if bits & DONE:
             self.found.stopped = "done"
 
     def numbers(self, key: int) -> Numbers:
         """Unpack `key` into the numbers of a world."""
-        ledger, history = key >> self.at_ledger & _MASK, key >> self.at_history
-        return (*[key >> shift & _MASK for shift in self.shifts], ledger, history)
+        fault_state, history = key >> self.fault_state_shift & _MASK, key >> self.history_shift
+        return (*[key >> shift & _MASK for shift in self.shifts], fault_state, history)
 
     def key(self, numbers: Numbers) -> int:
         """Pack the `numbers` of a world into one integer."""
-        shifts = (*self.shifts, self.at_ledger, self.at_history)
+        shifts = (*self.shifts, self.fault_state_shift, self.history_shift)
         return sum(number << shift for number, shift in zip(numbers, shifts, strict=True))
 
     def representative(self, key: int) -> int:
@@ -266,7 +266,7 @@ class _Search:
             while self.queue and found.stopped is None:
                 if expanded is not None and found.expanded >= expanded:
                     break
-                for _ in range(_WORLDS_A_TICK):
+                for _ in range(_WORLDS_PER_TICK):
                     if not self.queue or found.stopped is not None:
                         break
                     self.expand(*self.take())
@@ -284,7 +284,7 @@ class _Search:
         if self.nearest is not None:
             # Some states at the depth limit were reached again at a smaller depth.
             at_limit = [key for key, (_, depth) in self.nearest.items() if depth == self.plan.depth]
-            self.found.depth_limited = any(map(self.leads_on, at_limit))
+            self.found.depth_limited = any(map(self.has_step, at_limit))
             self.found.depth = max((depth for _, depth in self.nearest.values()), default=0)
         self.count()
         return self.found
@@ -294,50 +294,50 @@ class _Search:
     ) -> None:
         """Take every enabled step from the state `key`."""
         if depth == self.plan.depth:
-            self.judge_at_limit(key, index)
+            self.check_at_limit(key, index)
             return
         depth += 1
         cells = [key >> shift & _MASK for shift in self.shifts]
         rows, puts, seen = self.rows, self.puts, self.seen
-        judges_steps, cut_depth_first = self.judge.judges_steps, self.nearest is not None
-        steps, moving, special = 0, False, []
-        if cut_depth_first:
+        judges_steps, is_depth_limited_dfs = self.checker.judges_steps, self.nearest is not None
+        steps, is_active, special = 0, False, []
+        if is_depth_limited_dfs:
             # If it was expanded before at a greater depth, its steps are already counted.
             steps_before = self.found.steps if index in self.expanded else -1
             self.expanded.add(index)
         for slot, cell in enumerate(cells):
             plain, other, faults = rows[slot][cell]
             if plain:
-                moving = True
+                is_active = True
             for change, local_change, sends in plain:
                 after = key + change
                 for target, batch in sends:
                     after += puts[target][cells[target]][batch]
                 steps += 1
                 if after not in seen:
-                    if not self.meet(after, local + local_change, index, depth):
+                    if not self.visit(after, local + local_change, index, depth):
                         steps -= 1
                         if self.found.stopped is not None:
                             continue
-                elif cut_depth_first:
-                    self.meet_again(after, local + local_change, index, depth)
+                elif is_depth_limited_dfs:
+                    self.revisit(after, local + local_change, index, depth)
                 if judges_steps:
-                    self.judge_step(index, key, after, local, local + local_change)
+                    self.check_step(index, key, after, local, local + local_change)
             if other:
-                moving = True
+                is_active = True
                 special += [(slot, *move) for move in other]
             if faults:
                 special += [(slot, *move) for move in faults]
         self.found.steps += steps
         if special:
             self.special_steps(key, local, index, depth, cells, special)
-        ledger = key >> self.at_ledger & _MASK
-        for ledger_after in self.model.ledger_moves(ledger):
-            change = (ledger_after - ledger) << self.at_ledger
-            self.arrive(key, local, index, depth, key + change, local)
-        if not moving:
-            self.judge_end(index, key)
-        if cut_depth_first and steps_before >= 0:
+        fault_state = key >> self.fault_state_shift & _MASK
+        for faults_after in self.model.ledger_moves(fault_state):
+            change = (faults_after - fault_state) << self.fault_state_shift
+            self.take_step(key, local, index, depth, key + change, local)
+        if not is_active:
+            self.check_quiescent(index, key)
+        if is_depth_limited_dfs and steps_before >= 0:
             self.found.steps = steps_before
 
     def special_steps(
@@ -345,31 +345,33 @@ class _Search:
     ) -> None:
         """Take the steps that raise, or that need the fault state or the history."""
         model = self.model
-        ledger, history = key >> self.at_ledger & _MASK, key >> self.at_history
+        fault_state, history = key >> self.fault_state_shift & _MASK, key >> self.history_shift
         for slot, change, local_change, sends, move in special:
             paid = 0
-            if move.source >= 0 and model.blocked(ledger, move.source, slot):
+            if move.source >= 0 and model.blocked(fault_state, move.source, slot):
                 continue
             if move.cost:
-                ledger_after = model.pay(ledger, move.cost)
-                if ledger_after < 0:
+                faults_after = model.pay(fault_state, move.cost)
+                if faults_after < 0:
                     continue
-                paid = (ledger_after - ledger) << self.at_ledger
+                paid = (faults_after - fault_state) << self.fault_state_shift
             if move.cell < 0:
                 self.found.steps += 1
-                self.conclude(self.judge.raised(index, slot, move))
+                self.stop_if_done(self.checker.raised(index, slot, move))
                 continue
             recorded = 0
             if move.record and self.plan.histories:
-                recorded = (model.record(history, move.record) - history) << self.at_history
+                recorded = (model.record(history, move.record) - history) << self.history_shift
             after = key + change + paid + recorded
             for target, batch in sends:
                 after += self.puts[target][cells[target]][batch]
             # Step properties do not see a delivery that only consumes an ignored message.
-            is_judged = not (move.cost and move.source >= 0 and move.is_ignored)
-            self.arrive(key, local, index, depth, after, local + local_change + recorded, is_judged)
+            is_checked_step = not (move.cost and move.source >= 0 and move.is_ignored)
+            self.take_step(
+                key, local, index, depth, after, local + local_change + recorded, is_checked_step
+            )
 
-    def arrive(
+    def take_step(
         self,
         key: int,
         local: int,
@@ -377,40 +379,42 @@ class _Search:
         depth: int,
         after: int,
         local_after: int,
-        is_judged: bool = True,
+        is_checked_step: bool = True,
     ) -> None:
         """Count and check a step to `after`, and visit `after` if it is new."""
         is_inside = True
         if after not in self.seen:
-            is_inside = self.meet(after, local_after, index, depth)
+            is_inside = self.visit(after, local_after, index, depth)
         elif self.nearest is not None:
-            self.meet_again(after, local_after, index, depth)
+            self.revisit(after, local_after, index, depth)
         if not is_inside and self.found.stopped is not None:
             return
         self.found.steps += is_inside
-        if is_judged and self.judge.judges_steps:
-            self.judge_step(index, key, after, local, local_after)
+        if is_checked_step and self.checker.judges_steps:
+            self.check_step(index, key, after, local, local_after)
 
-    def judge_at_limit(self, key: int, index: int) -> None:
+    def check_at_limit(self, key: int, index: int) -> None:
         """Check a state at the depth limit without expanding it."""
         # Computing these steps could dominate the search, so do it only if they are needed.
-        if self.judge.judges_quiescence:
+        if self.checker.judges_quiescence:
             rows = [self.rows[slot][key >> shift & _MASK] for slot, shift in enumerate(self.shifts)]
             if not any(plain or other for plain, other, _ in rows):
-                self.judge_end(index, key)
+                self.check_quiescent(index, key)
         if self.nearest is None and not self.found.depth_limited:
-            self.found.depth_limited = self.leads_on(key)
+            self.found.depth_limited = self.has_step(key)
 
-    def leads_on(self, key: int) -> bool:
+    def has_step(self, key: int) -> bool:
         """Return whether the state `key` has an enabled step, which a depth limit would omit."""
-        ledger = key >> self.at_ledger & _MASK
+        fault_state = key >> self.fault_state_shift & _MASK
         for slot, shift in enumerate(self.shifts):
             plain, other, faults = self.rows[slot][key >> shift & _MASK]
-            open_to = [m[-1] for m in (*other, *faults)]
-            open_to = [m for m in open_to if not self.model.blocked(ledger, m.source, slot)]
-            if plain or any(not m.cost or self.model.pay(ledger, m.cost) >= 0 for m in open_to):
+            moves = [m[-1] for m in (*other, *faults)]
+            unblocked = [m for m in moves if not self.model.blocked(fault_state, m.source, slot)]
+            if plain or any(
+                not m.cost or self.model.pay(fault_state, m.cost) >= 0 for m in unblocked
+            ):
                 return True
-        return bool(self.model.ledger_moves(ledger))
+        return bool(self.model.ledger_moves(fault_state))
 
     def tick(self) -> None:
         """Check the time and memory limits, and report progress."""
@@ -442,7 +446,7 @@ def start(
     Counts are exact, because whole states are compared even if `plan` allows fingerprints. The path
     to each state is kept.
     """
-    return _Search(model, starts, judge, plan or Plan(), progress)
+    return ReferenceSearch(model, starts, judge, plan or Plan(), progress)
 
 
 def explore(

@@ -25,10 +25,10 @@ from happysim.model.program_control import WrongMerge
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
-from happysim.search.exhaustive import OBJECTS_A_COLLECTION, SHARE_OF_MEMORY
+from happysim.search.exhaustive import OBJECTS_PER_COLLECTION, SHARE_OF_MEMORY
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.initial_states import with_initial_states
-from happysim.search.liveness.dispatch import with_runs
+from happysim.search.liveness.dispatch import search_with_liveness
 from happysim.search.programs.sampling import with_samples
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain, starts_of, with_vacuity_notes
@@ -129,7 +129,7 @@ def group_by_scenario(
             )
         except FreezeError:
             arguments = (id(scenario),)  # It cannot be compared with other scenarios.
-        key = (scenario.function, arguments, _is_refused(prop, by), _apart(prop, by))
+        key = (scenario.function, arguments, _is_rejected(prop, by), _own_search_key(prop, by))
         groups.setdefault(key, (scenario, []))[1].append(prop)
     return list(groups.values())
 
@@ -205,9 +205,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if can.seconds_max is not None:  # The watchdog enforces it too.
         bounds = replace(bounds, seconds=min(can.seconds_max, bounds.seconds or math.inf))
     for prop in properties:
-        if _is_refused(prop, policy):
+        if _is_rejected(prop, policy):
             raise PropertyError(
-                f"{prop.name} can only be checked in a simulation; {_how_in_time(prop)}"
+                f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
             )
     for each in (subject, *(prop.scenario for prop in properties)):
         each.renew()
@@ -217,11 +217,11 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     def search(given: Scenario, limits: Bounds, progress: Progress | None = None) -> Report:
         # Rounds, samples and audits make many objects between the searches, too.
-        with rare_collection(OBJECTS_A_COLLECTION if can.uses_tables else 0):
+        with rare_collection(OBJECTS_PER_COLLECTION if can.uses_tables else 0):
             of_some = partial(_search_with_witnesses, given, limits, progress)
             return with_initial_states(given, properties, limits, of_some)
 
-    with children_stopped(), Watchdog(bounds.seconds, budget_mib) as watch, ExitStack() as stack:
+    with children_stopped(), Watchdog(bounds.seconds, budget_mib) as watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:
                 ownership = ownership_of(subject, _tables(subject), properties)
@@ -232,16 +232,16 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
                 report = audited(report, used)
             starts = starts_of(report)
         except OutOfBudget:
-            if watch.ended is None:
+            if watchdog.ended is None:
                 raise
-            report = _nothing_known(subject, properties, watch.lasted)
+            report = _empty_report(subject, properties, watchdog.lasted)
     if can.uses_tables and report.worlds:
         tables = _tables(subject)
         covered = coverage_of(tables, traced) if coverage else None
         # Workers have tables of their own.
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         report = replace(report, handlers=handlers_run(tables) | ran, coverage=covered)
-    report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watch)
+    report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watchdog)
     _warn_if_dropped(report.verdicts.values())
     return report
 
@@ -255,7 +255,9 @@ def _search_with_witnesses(
 ) -> Report:
     witnesses = Witnesses(scenario, properties, bounds)
     one = partial(_search, scenario, progress=witnesses.hidden_from(progress))
-    return witnesses.applied(with_runs((*properties, *witnesses.companions), bounds, one))
+    return witnesses.applied(
+        search_with_liveness((*properties, *witnesses.companions), bounds, one)
+    )
 
 
 def _search(
@@ -327,18 +329,18 @@ def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
     return report
 
 
-def _nothing_known(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:
+def _empty_report(scenario: Scenario, properties: Sequence[Property], seconds: float) -> Report:
     """Return the report of a search that was stopped before it had any result."""
     verdicts = {prop: Unknown(prop, reason=INTERRUPTED) for prop in properties}
     return Report(scenario, verdicts, 0, 0, 0, seconds, complete=False, stopped="interrupt")
 
 
-def _with_stop_cause(report: Report, watch: Watchdog) -> Report:
+def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
     """Replace "interrupted" by the budget that the watchdog enforced, if it ended the search."""
-    if report.stopped != "interrupt" or watch.ended is None:
+    if report.stopped != "interrupt" or watchdog.ended is None:
         return report
-    cause = watch.ended
-    while_ = f", while {watch.during}" if watch.during else ""
+    cause = watchdog.ended
+    while_ = f", while {watchdog.during}" if watchdog.during else ""
 
     def reworded(verdict: Verdict) -> Verdict:
         if not isinstance(verdict, Unknown):
@@ -346,15 +348,15 @@ def _with_stop_cause(report: Report, watch: Watchdog) -> Report:
         stop = stop_in(verdict.reason)
         if stop is None:
             return replace(verdict, reason=verdict.reason + while_)
-        advice = "" if watch.during else stop.advice
+        advice = "" if watchdog.during else stop.advice
         stop = replace(stop, cause=cause, after=stop.after + while_, advice=advice)
         return replace(verdict, reason=stop.reason)
 
     verdicts = {prop: reworded(verdict) for prop, verdict in report.verdicts.items()}
-    return replace(report, verdicts=verdicts, stopped=watch.ended)
+    return replace(report, verdicts=verdicts, stopped=watchdog.ended)
 
 
-def _is_refused(prop: Property, by: Policy | None) -> bool:
+def _is_rejected(prop: Property, by: Policy | None) -> bool:
     """Return whether `prop` is a monitor or liveness property that the policy cannot check.
 
     The policy is `by`, or else the scenario's own.
@@ -365,7 +367,7 @@ def _is_refused(prop: Property, by: Policy | None) -> bool:
     return not can.judges_runs and can.liveness_search is None
 
 
-def _apart(prop: Property, by: Policy | None) -> Property | None:
+def _own_search_key(prop: Property, by: Policy | None) -> Property | None:
     """Return `prop` if it shares its search with no other property, else None."""
     if not prop.sort.is_of_runs:
         return None
@@ -373,8 +375,8 @@ def _apart(prop: Property, by: Policy | None) -> Property | None:
     return prop if can.liveness_search is not None or not prop.liveness.in_time else None
 
 
-def _how_in_time(prop: Property) -> str:
-    if not _is_refused(prop, None):
+def _simulation_advice(prop: Property) -> str:
+    if not _is_rejected(prop, None):
         return f"use the search strategy of its scenario, {prop.scenario}"
     return (
         "write by=simulated() or by=swarm(seed), or declare it over a separate scenario "

@@ -49,14 +49,14 @@ class CheckedSearch:
         self.tables = next(iter(self.starts.values())).tables
         record_hidden_state(scenario, self.tables, properties)
         # The fault budgets that may be used in steps that this search omits.
-        self.hidden: tuple[str, ...] = ()
+        self.unseen_faults: tuple[str, ...] = ()
         # Coverage and checkpoints are read from the tables, which must then hold every step of each
         # local state, and not only the steps that were taken.
         self.needs_all_steps = bounds.coverage
         self.began, self.misses = time.perf_counter(), self.tables.misses
 
     @cached_property
-    def judge(self) -> PropertyChecker:
+    def checker(self) -> PropertyChecker:
         """The property checker of this search."""
         return self.checker_of(self.properties)
 
@@ -64,7 +64,7 @@ class CheckedSearch:
         """Return a new checker of `properties` for the states of this search."""
         return PropertyChecker(self.tables, properties, self.bounds.within, self.history)
 
-    def looking(self) -> AbstractContextManager[None]:
+    def setting_uses_up(self) -> AbstractContextManager[None]:
         """Return a context that sets whether consuming an ignored message counts as a step."""
         return self.tables.using_up(self.uses_up)
 
@@ -81,7 +81,7 @@ class CheckedSearch:
         """
         check_hidden_state(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
-            self.judge.check_stateless()
+            self.checker.check_stateless()
         return Report(
             self.scenario,
             verdicts,
@@ -92,9 +92,9 @@ class CheckedSearch:
             exploration.complete,
             exploration.stopped,
             self.tables.misses - self.misses,
-            self.judge.evaluations,
-            self.judge.quiescent_worlds,
-            (*self.tables.assumptions, *warnings, *self.vacuous(exploration)),
+            self.checker.evaluations,
+            self.checker.quiescent_worlds,
+            (*self.tables.assumptions, *warnings, *self.vacuity_warnings(exploration)),
             self.reduction_text(exploration),
             exploration.in_full,
             self.starts_outside(exploration),
@@ -140,20 +140,24 @@ class CheckedSearch:
             within=self.bounds.within,
         )
 
-    def _fell(self) -> bool:
+    def _was_a_node_down(self) -> bool:
         """Return whether a node was down in any state. A full disk need not cause a crash."""
-        return any(ledger.down for ledger in self.tables.fault_budgets.values)
+        return any(fault_state.down for fault_state in self.tables.fault_budgets.values)
 
-    def vacuous(self, exploration: Exploration) -> tuple[str, ...]:
+    def vacuity_warnings(self, exploration: Exploration) -> tuple[str, ...]:
         """Return warnings for faults never injected, and for properties with nothing to check."""
         if not exploration.complete:
             return ()
         found = []
         first = self.tables.faults.budgets
         for at, name in enumerate(BUDGETS):
-            if name == "restarts" and self.tables.faults.fills and not self._fell():
+            if name == "restarts" and self.tables.faults.fills and not self._was_a_node_down():
                 continue
-            if first[at] and not self.tables.fault_budgets.was_paid(at) and name not in self.hidden:
+            if (
+                first[at]
+                and not self.tables.fault_budgets.was_paid(at)
+                and name not in self.unseen_faults
+            ):
                 found.append(vacuous(f"{budget_text(name, first[at])} was never injected"))
         sorts = {prop.sort for prop in self.properties}
         histories = self.tables.histories.values

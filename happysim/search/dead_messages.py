@@ -63,7 +63,7 @@ class ReducedModel:
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
         self.searches = 0
-        self._learnt = [_Learnt(tables, slot) for slot in range(len(tables.processes))]
+        self._dead = [_DeadMessages(tables, slot) for slot in range(len(tables.processes))]
         # The methods of `Model` that the reduction does not change.
         self.state, self.pay, self.record = tables.state, tables.pay, tables.record
         self.ledger_moves, self.blocked = tables.ledger_moves, tables.blocked
@@ -71,12 +71,12 @@ class ReducedModel:
     def begin(self) -> None:
         """Start a search. The set of messages assumed dead does not change until it ends."""
         self.searches += 1
-        for learnt in self._learnt:
-            learnt.begin()
+        for dead in self._dead:
+            dead.begin()
 
     def learn(self) -> bool:
         """End a pass. Return whether all omitted messages were dead, and record the others."""
-        settled = [learnt.learn() for learnt in self._learnt]
+        settled = [dead.learn() for dead in self._dead]
         return all(settled)
 
     def numbers(self, numbers: Numbers) -> Numbers:
@@ -92,7 +92,7 @@ class ReducedModel:
         return self.tables.cells[slot].number(Cell(cell.state, inbox))
 
     def _inbox(self, slot: int, state: int, inbox: Inbox) -> Inbox:
-        network, forgets = self.tables.network, self._learnt[slot].forgets
+        network, forgets = self.tables.network, self._dead[slot].forgets
         for envelope, copies in network.waiting(inbox):
             for _ in range(copies if forgets(state, envelope) else 0):
                 inbox = network.drop(inbox, envelope, NOWHERE)
@@ -103,13 +103,14 @@ class ReducedModel:
     def moves(self, slot: int, cell: int) -> tuple[Sequence[Move], Sequence[Move]]:
         """See `Model.moves`."""
         free, faults = self.tables.moves(slot, cell)
-        state, learnt = self.tables.state(slot, cell), self._learnt[slot]
-        learnt.expanded.add(state)
+        state, dead = self.tables.state(slot, cell), self._dead[slot]
+        dead.expanded.add(state)
         leading = [move.cell for move in (*free, *faults) if move.cell >= 0]
-        learnt.note(state, (self.tables.state(slot, after) for after in leading))
-        return [self._lead(slot, move) for move in free], [self._lead(slot, e) for e in faults]
+        dead.note(state, (self.tables.state(slot, after) for after in leading))
+        reduced = [self._reduced_move(slot, move) for move in free]
+        return reduced, [self._reduced_move(slot, move) for move in faults]
 
-    def _lead(self, slot: int, move: Move) -> Move:
+    def _reduced_move(self, slot: int, move: Move) -> Move:
         return move if move.cell < 0 else move._replace(cell=self._reduced(slot, move.cell))
 
     def put(self, slot: int, cell: int, batch: int) -> int:
@@ -121,7 +122,7 @@ class ReducedModel:
     @property
     def kernel_view(self) -> ReducedView:
         """The same model, as local transitions."""
-        return ReducedView(self.tables, self._learnt)
+        return ReducedView(self.tables, self._dead)
 
 
 class ReducedView(KernelView):
@@ -129,33 +130,33 @@ class ReducedView(KernelView):
 
     forgetful = True
 
-    def __init__(self, tables: Tables, learnt: Sequence[_Learnt]) -> None:
+    def __init__(self, tables: Tables, dead: Sequence[_DeadMessages]) -> None:
         super().__init__(tables)
-        self.learnt = learnt
+        self.dead = dead
 
     def forgets(self, slot: int, state: int, envelope: int) -> bool:
         """See `contract.KernelView.forgets`."""
-        return self.learnt[slot].forgets(state, envelope)
+        return self.dead[slot].forgets(state, envelope)
 
     def receives(self, slot: int, state: int) -> bool:
         """See `contract.KernelView.receives`. It is called for each expanded local state."""
-        self.learnt[slot].expanded.add(state)
+        self.dead[slot].expanded.add(state)
         return super().receives(slot, state)
 
     def delivery(self, slot: int, state: int, envelope: int) -> list[Effect]:
         """See `contract.KernelView.delivery`."""
         effects = super().delivery(slot, state, envelope)
-        self.learnt[slot].note(state, (each.state for each in effects))
+        self.dead[slot].note(state, (each.state for each in effects))
         return effects
 
     def own(self, slot: int, state: int) -> tuple[list[Effect], list[Effect], tuple[bool, ...]]:
         """See `contract.KernelView.own`."""
         free, faults, cuts = super().own(slot, state)
-        self.learnt[slot].note(state, (each.state for each in (*free, *faults)))
+        self.dead[slot].note(state, (each.state for each in (*free, *faults)))
         return free, faults, cuts
 
 
-class _Learnt:
+class _DeadMessages:
     """One process's local steps seen so far, and which messages are assumed dead in each state."""
 
     def __init__(self, tables: Tables, slot: int) -> None:
@@ -164,7 +165,7 @@ class _Learnt:
         self.expanded: set[int] = set()
         self.steps: defaultdict[int, set[int]] = defaultdict(set)
         # The known pairs in which the message has an effect, and those that can reach such a pair.
-        self.wakes: set[_Pair] = set()
+        self.effective: set[_Pair] = set()
         self.live: set[_Pair] = set()
         # The answers of `forgets` in the current search.
         self.known: dict[_Pair, bool] = {}
@@ -181,24 +182,24 @@ class _Learnt:
         pair = state, envelope
         known = self.known.get(pair)
         if known is None:
-            known = self.known[pair] = pair not in self.live and not self.does(pair)
+            known = self.known[pair] = pair not in self.live and not self.has_effect(pair)
         return known
 
-    def does(self, pair: _Pair) -> bool:
+    def has_effect(self, pair: _Pair) -> bool:
         """Return whether delivering the message of `pair` in its local state is a step."""
         tables, (state, envelope) = self.tables, pair
-        if pair in self.wakes:
+        if pair in self.effective:
             return True
         try:
-            does = tables.receives(self.slot, state) and bool(
+            has_effect = tables.receives(self.slot, state) and bool(
                 tables.delivery_effects(self.slot, state, envelope)
             )
         except HappysimError:
             # This pair may be unreachable. If it is reachable, the search reports the error.
-            does = True
-        if does:
-            self.wakes.add(pair)
-        return does
+            has_effect = True
+        if has_effect:
+            self.effective.add(pair)
+        return has_effect
 
     def learn(self) -> bool:
         """Return whether every omitted message is dead, according to the steps seen so far.
@@ -209,13 +210,13 @@ class _Learnt:
         left_out = [pair for pair, out in self.known.items() if out]
         for envelope, states in _by_envelope(left_out).items():
             for state in _reached(states, self.steps) & self.expanded:
-                self.does((state, envelope))
+                self.has_effect((state, envelope))
         before: defaultdict[int, set[int]] = defaultdict(set)
         for state, after in self.steps.items():
             for each in after:
                 before[each].add(state)
-        waking = [pair for pair in self.wakes if pair[0] in self.expanded]
-        for envelope, states in _by_envelope(waking).items():
+        known_effective = [pair for pair in self.effective if pair[0] in self.expanded]
+        for envelope, states in _by_envelope(known_effective).items():
             self.live.update((state, envelope) for state in _reached(states, before))
         return self.live.isdisjoint(left_out)
 

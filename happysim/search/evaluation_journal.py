@@ -19,35 +19,35 @@ from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 
-class Journaled(MemoizedProperty):
+class JournaledProperty(MemoizedProperty):
     """A cached property that logs each evaluation: the number of its result, and its worlds."""
 
     def __init__(self, *of: Any) -> None:
         super().__init__(*of)
-        self.judgements = Numbering()
-        self.asked: list[tuple[int, tuple[Numbers, ...]]] = []
+        self.results = Numbering()
+        self.log: list[tuple[int, tuple[Numbers, ...]]] = []
 
     def _evaluate(self, worlds: tuple[World, ...]) -> Evaluation:
         made = super()._evaluate(worlds)
-        number = self.judgements.number(made)
-        self.asked.append((number, tuple([world.numbers for world in worlds])))
+        number = self.results.number(made)
+        self.log.append((number, tuple([world.numbers for world in worlds])))
         return made
 
 
-def as_data(tables: Tables, properties: Sequence[Journaled]) -> dict[str, Any]:
+def as_data(tables: Tables, properties: Sequence[JournaledProperty]) -> dict[str, Any]:
     """Return the recorded evaluations of `properties` as JSON data."""
     return {
         "cells": [cells.values for cells in tables.cells],
         "properties": [
-            {"judgements": each.judgements.values, "asked": each.asked} for each in properties
+            {"judgements": each.results.values, "asked": each.log} for each in properties
         ],
     }
 
 
 def restore(
-    tables: Tables, properties: Sequence[Journaled], data: dict[str, Any], ask_again: bool
+    tables: Tables, properties: Sequence[JournaledProperty], data: dict[str, Any], reevaluate: bool
 ) -> None:
-    """Restore the recorded evaluations from `data`, or repeat them if `ask_again` is set.
+    """Restore the recorded evaluations from `data`, or repeat them if `reevaluate` is set.
 
     Raises `CheckpointError` if a property now gives another result.
     """
@@ -57,23 +57,23 @@ def restore(
     ]
 
     def numbers_now(world: list[int]) -> Numbers:
-        *local, ledger, history = world
-        return (*[known[at] for known, at in zip(cells, local, strict=True)], ledger, history)
+        *local, fault_state, history = world
+        return (*[known[at] for known, at in zip(cells, local, strict=True)], fault_state, history)
 
     for prop, saved in zip(properties, data["properties"], strict=True):
-        judgements = [Evaluation(*tuples(each)) for each in saved["judgements"]]
-        asked = [(int(said), tuple(map(numbers_now, worlds))) for said, worlds in saved["asked"]]
-        if ask_again:
-            for said, worlds in asked:
-                _ask_again(tables, prop, worlds, judgements[said])
+        results = [Evaluation(*tuples(each)) for each in saved["judgements"]]
+        log = [(int(result), tuple(map(numbers_now, worlds))) for result, worlds in saved["asked"]]
+        if reevaluate:
+            for result, worlds in log:
+                _reevaluate(tables, prop, worlds, results[result])
         else:
-            for each in judgements:
-                prop.judgements.number(each)
-            prop.asked = asked
+            for each in results:
+                prop.results.number(each)
+            prop.log = log
 
 
-def _ask_again(
-    tables: Tables, prop: Journaled, worlds: tuple[Numbers, ...], before: Evaluation
+def _reevaluate(
+    tables: Tables, prop: JournaledProperty, worlds: tuple[Numbers, ...], before: Evaluation
 ) -> None:
     now = prop(*[World(tables, world[:-2], world[-2], world[-1]) for world in worlds])
     if now.wrong != before.wrong or not set(now.reads) <= set(before.reads):

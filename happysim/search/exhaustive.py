@@ -25,8 +25,8 @@ from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.dead_messages import ReducedModel
 from happysim.search.dict_order import dict_order_hint
 from happysim.search.exhaustive_verdict import verdict_without_finding
-from happysim.search.kernel_path import choices_along, raising_here
-from happysim.search.nontermination import places_round, way_round
+from happysim.search.kernel_path import choices_along, enabled_raising_choice
+from happysim.search.nontermination import cyclic_components, endless_cycle
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
@@ -42,12 +42,12 @@ Memory = Literal["exact", "fingerprint", "fingerprint without traces"]
 _PATIENCE = 1.0
 # The allocations between garbage collections. The tables only grow, and collecting at the usual
 # rate would take a third of a short search.
-OBJECTS_A_COLLECTION = 200_000
+OBJECTS_PER_COLLECTION = 200_000
 # The default memory limit, as a share of the machine's memory.
 SHARE_OF_MEMORY = 0.7
 
 # Causes of a stop that depend on the machine or the user. No further work follows them.
-BROKEN_OFF = ("seconds", "memory", "disk full", "disk", "interrupt")
+EXTERNAL_STOPS = ("seconds", "memory", "disk full", "disk", "interrupt")
 
 
 def check_memory(policy: str, memory: Memory) -> Memory:
@@ -86,22 +86,22 @@ class Exhaustive(CheckedSearch):
         self.progress, self.memory, self.checkpointed = progress, memory, checkpointed
         self.reduced = self.reduced_model() if reduce and not self.tables.joint else None
         # Symmetry reduction is not combined with dead-message elimination.
-        is_folded = bounds.symmetry and self.reduced is None
-        self.symmetry = self.tables.symmetry if is_folded else None
+        uses_symmetry = bounds.symmetry and self.reduced is None
+        self.symmetry = self.tables.symmetry if uses_symmetry else None
         # With `reduce`: whether all omitted messages are known to be dead, and the total number of
         # states in all passes.
         self.settled, self.worlds_in_all = True, 0
         if self.reduced is not None:
             # These faults may affect only dead messages, which this search does not see.
-            self.hidden = ("drops", "duplicates")
+            self.unseen_faults = ("drops", "duplicates")
         self._plan: Plan | None = None
 
     def checker_of(self, properties: Sequence[Property]) -> PropertyChecker:
-        judge = self._judge_within(properties, self.bounds.within)
-        judge.checks_cut_off = True
-        return judge
+        checker = self._checker_within(properties, self.bounds.within)
+        checker.checks_cut_off = True
+        return checker
 
-    def _judge_within(
+    def _checker_within(
         self, properties: Sequence[Property], within: Callable[[World], bool] | None
     ) -> PropertyChecker:
         return PropertyChecker(
@@ -152,7 +152,7 @@ class Exhaustive(CheckedSearch):
         self,
         exploration: Exploration,
         plan: Plan,
-        nearest: bool,
+        is_shortest: bool,
         decided: Mapping[Property, Verdict] = MappingProxyType({}),
     ) -> dict[Property, Verdict]:
         """Return the verdict on each property after `exploration`, the result of `plan`.
@@ -164,7 +164,7 @@ class Exhaustive(CheckedSearch):
         # An interrupt may come after a state is checked but before it is stored.
         found = {
             prop: finding
-            for prop, finding in self.judge.findings.items()
+            for prop, finding in self.checker.findings.items()
             if finding.at < exploration.worlds and prop not in decided
         }
         if found and not plan.traces:
@@ -175,10 +175,10 @@ class Exhaustive(CheckedSearch):
             if prop in decided:
                 verdicts[prop] = decided[prop]
             elif prop in found:
-                verdicts[prop] = self.verdict_found(prop, found[prop], exploration, nearest)
+                verdicts[prop] = self.verdict_found(prop, found[prop], exploration, is_shortest)
             else:
                 verdicts[prop] = verdict_without_finding(
-                    self, prop, exploration, lambda: self.way_round
+                    self, prop, exploration, lambda: self.endless_cycle
                 )
         return verdicts
 
@@ -190,7 +190,7 @@ class Exhaustive(CheckedSearch):
         """
         if self.reduced is None:
             return self._visit_all(plan)
-        began, found = time.perf_counter(), dict(self.judge.findings)
+        began, found = time.perf_counter(), dict(self.checker.findings)
         while True:
             left = plan.seconds and max(1e-9, plan.seconds - (time.perf_counter() - began))
             explored = self._visit_all(replace(plan, seconds=left))
@@ -198,10 +198,10 @@ class Exhaustive(CheckedSearch):
             self.settled = self.reduced.learn()
             if self.settled:
                 return explored
-            if explored.stopped in BROKEN_OFF:
-                self.judge.forget(Sort.QUIESCENT)
+            if explored.stopped in EXTERNAL_STOPS:
+                self.checker.forget(Sort.QUIESCENT)
                 return explored
-            self.judge.reopen(found)
+            self.checker.reopen(found)
 
     def _visit_all(self, plan: Plan) -> Exploration:
         with self.start(plan) as search:
@@ -215,73 +215,73 @@ class Exhaustive(CheckedSearch):
         Runs that share the tables belong inside it too, so that their steps are checked for
         symmetry and the watchdog ends them. With `reduce` one pass may not suffice; use `visit`.
         """
-        progress = self.telling(plan) if self.reduced is None else self.progress
+        progress = self._announcing_progress(plan) if self.reduced is None else self.progress
 
         def start_kernel(attempt: Plan) -> Search:
             if self.reduced is not None:
                 self.reduced.begin()
-            return self._start_kernel(self.judge, progress, attempt)
+            return self._start_kernel(self.checker, progress, attempt)
 
         with self._searching(plan, _PATIENCE):
-            yield Traversal(start_kernel, plan, self.judge, self._has_whole_orbits)
+            yield Traversal(start_kernel, plan, self.checker, self._has_whole_orbits)
 
-    def telling(self, plan: Plan) -> Progress | None:
+    def _announcing_progress(self, plan: Plan) -> Progress | None:
         """Return the progress callback, which also passes new verdicts to `progress.found`.
 
         A kernel gives paths only after it has ended. So each early verdict needs a second search up
         to its state. Together, these never take longer than the main search has so far.
         """
-        progress, tell = self.progress, getattr(self.progress, "found", None)
-        if progress is None or tell is None:
+        progress, announce = self.progress, getattr(self.progress, "found", None)
+        if progress is None or announce is None:
             return progress
         again = replace(plan, checkpointer=None, resume=None, disk=None)
         noticed: dict[Property, float] = {}
-        told: set[Property] = set()
+        announced: set[Property] = set()
         began, spent = time.perf_counter(), 0.0
 
         def verdict(prop: Property, finding: Finding) -> Verdict:
             nonlocal spent
             asked = time.perf_counter()
             visited = self.visit_again(again, finding.at)
-            made = self.verdict_found(prop, finding, visited, nearest=not plan.depth_first)
+            made = self.verdict_found(prop, finding, visited, is_shortest=not plan.depth_first)
             spent += time.perf_counter() - asked
             return made
 
-        def look(explored: Exploration) -> None:
+        def report_progress(explored: Exploration) -> None:
             progress(explored)
-            for prop, finding in [*self.judge.findings.items()]:
+            for prop, finding in [*self.checker.findings.items()]:
                 lasted = time.perf_counter() - began
                 took = noticed.setdefault(prop, lasted)
-                is_due = prop not in told and finding.at < explored.worlds
+                is_due = prop not in announced and finding.at < explored.worlds
                 if is_due and spent + took <= lasted:
-                    told.add(prop)
-                    tell(prop, partial(verdict, prop, finding))
+                    announced.add(prop)
+                    announce(prop, partial(verdict, prop, finding))
 
-        return look
+        return report_progress
 
     @contextmanager
     def _searching(self, plan: Plan, patience: float) -> Iterator[None]:
         """Set up the tables, the garbage collector and the watchdog for a kernel."""
         with (
-            rare_collection(OBJECTS_A_COLLECTION),
-            self.looking(),
+            rare_collection(OBJECTS_PER_COLLECTION),
+            self.setting_uses_up(),
             self.tables.checking_symmetry(plan.symmetric),
             interruptible(patience),
         ):
             yield
 
     def _start_kernel(
-        self, judge: PropertyChecker, progress: Progress | None, plan: Plan
+        self, checker: PropertyChecker, progress: Progress | None, plan: Plan
     ) -> Search:
-        return self._start_on(self.kernel_for(plan), judge, progress, plan)
+        return self._start_on(self.kernel_for(plan), checker, progress, plan)
 
     def _start_on(
-        self, kernel: Any, judge: PropertyChecker, progress: Progress | None, plan: Plan
+        self, kernel: Any, checker: PropertyChecker, progress: Progress | None, plan: Plan
     ) -> Search:
         model, starts = self.tables if self.reduced is None else self.reduced, self._initial()
-        start: Callable[..., Search] = partial(kernel.start, model, starts, judge)
+        start: Callable[..., Search] = partial(kernel.start, model, starts, checker)
         if self.is_by_field(plan) and kernel is kernel_for(plan):
-            return OneNodeSearch(start, starts, judge, plan, progress)
+            return OneNodeSearch(start, starts, checker, plan, progress)
         return start(plan, progress)
 
     def is_by_field(self, plan: Plan) -> bool:
@@ -291,7 +291,7 @@ class Exhaustive(CheckedSearch):
 
     def _initial(self) -> list[Numbers]:
         """Return the initial states as a kernel sees them."""
-        return [self.shown(world.numbers) for world in self.starts.values()]
+        return [self.reduced_state(world.numbers) for world in self.starts.values()]
 
     def _has_whole_orbits(self) -> bool:
         """Return False if an initial state has a symmetric image that is not an initial state."""
@@ -301,7 +301,7 @@ class Exhaustive(CheckedSearch):
         """Return the kernel that runs `plan`."""
         return reference if self.tables.joint else kernel_for(plan)
 
-    def shown(self, numbers: Numbers) -> Numbers:
+    def reduced_state(self, numbers: Numbers) -> Numbers:
         """Return the world `numbers` as the kernel sees it, that is, after any reduction."""
         return numbers if self.reduced is None else self.reduced.numbers(numbers)
 
@@ -317,11 +317,11 @@ class Exhaustive(CheckedSearch):
         return visited
 
     def verdict_found(
-        self, prop: Property, finding: Finding, exploration: Exploration, nearest: bool
+        self, prop: Property, finding: Finding, exploration: Exploration, is_shortest: bool
     ) -> Verdict:
         """Return the verdict on a property that was violated or reached."""
         start, schedule = self._schedule_to(finding, exploration)
-        return self.verdict(prop, finding, schedule, start, shortest=nearest)
+        return self.verdict(prop, finding, schedule, start, shortest=is_shortest)
 
     def _schedule_to(
         self, finding: Finding, exploration: Exploration
@@ -334,12 +334,12 @@ class Exhaustive(CheckedSearch):
         start, world = next(
             (name, world)
             for name, world in self.starts.items()
-            if self.shown(world.numbers)[:end] == path[0][:end]
+            if self.reduced_state(world.numbers)[:end] == path[0][:end]
         )
-        schedule = choices_along(world, path, self.history, self.shown)
+        schedule = choices_along(world, path, self.history, self.reduced_state)
         if finding.raising is not None:
             end_of_path = world.after(*schedule)
-            schedule.append(raising_here(end_of_path, finding.raising[1].choice))
+            schedule.append(enabled_raising_choice(end_of_path, finding.raising[1].choice))
         return start, tuple(schedule)
 
     def report(
@@ -349,57 +349,59 @@ class Exhaustive(CheckedSearch):
         warnings: Sequence[str] = (),
     ) -> Report:
         cut_offs = [
-            outside_bound.warning(prop, finding.reason, *self._way_out(prop, finding, exploration))
-            for prop, finding in self.judge.cut_off.items()
+            outside_bound.warning(
+                prop, finding.reason, *self._path_to_cut_off(prop, finding, exploration)
+            )
+            for prop, finding in self.checker.cut_off.items()
             if not verdicts[prop].broken
         ]
         report = super().report(exploration, verdicts, (*warnings, *cut_offs))
         hint = dict_order_hint(self.tables) if exploration.complete else None
         return report if hint is None else replace(report, held_fixed=(*report.held_fixed, hint))
 
-    def _way_out(
+    def _path_to_cut_off(
         self, prop: Property, finding: Finding, exploration: Exploration
     ) -> tuple[str, tuple[Choice, ...] | None]:
         """Search again for the steps to a violation outside the bound, if there is time."""
-        if exploration.stopped in BROKEN_OFF or not (self._plan and self.bounds.within):
+        if exploration.stopped in EXTERNAL_STOPS or not (self._plan and self.bounds.within):
             return "", None
         if finding.after is None:
-            prop, within = outside_bound.past_the_bound(prop, self.bounds.within)
-            judge = self._judge_within([prop], within)
+            prop, within = outside_bound.widened_search(prop, self.bounds.within)
+            checker = self._checker_within([prop], within)
         else:
-            judge = self.checker_of([prop])
+            checker = self.checker_of([prop])
         plan = replace(self._plan, traces=True, checkpointer=None, resume=None)
         plan = replace(plan, worlds=exploration.worlds + 1)
         with self._searching(plan, _PATIENCE):
             # In this process, even if the first search ran on workers.
-            search = self._start_on(Exhaustive.kernel_for(self, plan), judge, None, plan)
+            search = self._start_on(Exhaustive.kernel_for(self, plan), checker, None, plan)
             search.advance()
             again = search.finish()
-        found = (judge.findings | judge.cut_off).get(prop)
+        found = (checker.findings | checker.cut_off).get(prop)
         if found is None or found.at >= again.worlds:
             return "", None
         return self._schedule_to(found, again)
 
     @cached_property
-    def way_round(self) -> Sequence[Choice]:
+    def endless_cycle(self) -> Sequence[Choice]:
         """The steps of a cycle that a run can repeat forever, if a short search finds one."""
         # With symmetry reduction, some local states were seen on only one of the processes. A
         # search by fields has left most of them out of the tables.
         is_local = not (self.symmetry or self.tables.joint or self.tables.first_states)
-        places = places_round(self.tables, self.history) if is_local else None
-        if places == []:
+        local_components = cyclic_components(self.tables, self.history) if is_local else None
+        if local_components == []:
             return ()
         model: Any = self.tables if self.reduced is None else self.reduced
-        judge = self.checker_of([])
+        checker = self.checker_of([])
         starts = self._initial()
         misses = self.tables.misses
-        with self.looking():
-            found = way_round(
+        with self.setting_uses_up():
+            found = endless_cycle(
                 model,
                 starts,
-                places,
+                local_components,
                 self.history,
-                lambda numbers: bool(judge.world(0, numbers) & OUTSIDE),
+                lambda numbers: bool(checker.world(0, numbers) & OUTSIDE),
             )
         self.misses += self.tables.misses - misses  # do not count these calls for the search
         return found

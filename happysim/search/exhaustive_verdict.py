@@ -13,7 +13,9 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
-NEEDS_END = "; if the state space is infinite, bound it with @bounded(within=...) or max_depth"
+INFINITE_SPACE_ADVICE = (
+    "; if the state space is infinite, bound it with @bounded(within=...) or max_depth"
+)
 
 # The number of steps that a note shows of a run that never becomes quiescent.
 _SHOWN = 4
@@ -37,12 +39,12 @@ def verdict_without_finding(
         unasked = exploration.stopped == "memory" and search.bounds.memory_mib is None
         unbounded = search.bounds.max_depth is None and search.bounds.within is None
         needs_end = unasked or (exploration.stopped == "interrupt" and unbounded)
-        stop = Stop(exploration.stopped, after=after, advice=NEEDS_END * needs_end)
+        stop = Stop(exploration.stopped, after=after, advice=INFINITE_SPACE_ADVICE * needs_end)
         return Unknown(prop, reason=stop.reason)
     if exploration.stopped == "done":
         return Unknown(prop, reason="the search ended when every other property was decided")
-    raised = search.judge.raised_property
-    if prop is not raised and raised in search.judge.findings:
+    raised = search.checker.raised_property
+    if prop is not raised and raised in search.checker.findings:
         return Unknown(prop, reason="a handler raised, so some states were not explored")
     if not exploration.worlds or search.tables.gap:
         return Unknown(
@@ -66,15 +68,15 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
 
     `repeated` is a cycle that keeps a run from becoming quiescent, if one was found.
     """
-    judged, waiting = search.judge.quiescent_worlds, search.judge.waiting_worlds
+    checked, waiting = search.checker.quiescent_worlds, search.checker.waiting_worlds
     if not search.uses_up:
         why = "the checkpoint's version kept ignored messages in flight; start a new search"
         return Unknown(holds.of, reason=why)
     if holds.of.is_of_deadlock:
-        stops = str(holds.of.__doc__) if judged or waiting else "no run ever stops"
+        stops = str(holds.of.__doc__) if checked or waiting else "no run ever stops"
         return replace(holds, notes=(info(stops),))
-    if judged:
-        worlds = "1 quiescent state was" if judged == 1 else f"{judged:,} quiescent states were"
+    if checked:
+        worlds = "1 quiescent state was" if checked == 1 else f"{checked:,} quiescent states were"
         notes = [f"{worlds} checked"]
         if repeated:
             steps = ", ".join(dict.fromkeys(map(str, repeated[:_SHOWN])))

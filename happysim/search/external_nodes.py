@@ -44,19 +44,19 @@ def audited(report: Report, used: Collection[ExternalControl]) -> Report:
             for child in THIS_THREAD.children.values():
                 child.repeat()
         return report
-    resting = [
+    unconfirmed = [
         prop
         for prop, verdict in report.verdicts.items()
         if not verdict.unknown and verdict.schedule is None
     ]
-    if not used or not resting:
+    if not used or not unconfirmed:
         return report
     try:
         with interruptible():
             for control in used:
                 control.audit()
     except KeyboardInterrupt:
-        unknown = {prop: Unknown(prop, reason=_AUDIT_INTERRUPTED) for prop in resting}
+        unknown = {prop: Unknown(prop, reason=_AUDIT_INTERRUPTED) for prop in unconfirmed}
         verdicts = {**report.verdicts, **unknown}
         return replace(report, verdicts=verdicts, complete=False, stopped="interrupt")
     if any(control.has_merged for control in used):
@@ -78,14 +78,15 @@ def errors_traced(
         yield
     except ExternalError as error:
         if scenario.errors is None and "worlds" in vars(scenario):
-            noting = replace(scenario, errors={})
-            vars(noting)["worlds"] = scenario.worlds
-            noting = noting.with_new_tables()
-            next(iter(noting.worlds.values())).tables.errors = noting.errors
+            recording = replace(scenario, errors={})
+            vars(recording)["worlds"] = scenario.worlds
+            recording = recording.with_new_tables()
+            next(iter(recording.worlds.values())).tables.errors = recording.errors
             # The error at hand matters more than one in this search.
             with suppress(HappysimError):
                 seconds = time.perf_counter() - began + _SECONDS_MIN
-                for verdict in search(noting, replace(bounds, seconds=seconds)).verdicts.values():
+                report = search(recording, replace(bounds, seconds=seconds))
+                for verdict in report.verdicts.values():
                     if verdict.broken and verdict.reason == str(error):
                         steps = "".join(f"\n    {each}" for each in verdict.schedule)
                         error.args = (f"{error}\n  the steps that led to it:{steps}",)

@@ -17,17 +17,17 @@ def choices_along(
     start: World,
     path: Sequence[Numbers],
     histories: bool,
-    shown: Callable[[Numbers], Numbers] = lambda numbers: numbers,
+    reduced_state: Callable[[Numbers], Numbers] = lambda numbers: numbers,
 ) -> list[Choice]:
     """Return the choices that lead from `start` along `path`, a list of numbered states.
 
-    `shown` maps a state to the reduced state that the kernel saw. The steps of a reduced state are
-    also steps of the full one. With symmetry reduction, a step of `path` may hold only up to a
-    permutation, so the choices lead through symmetric images of the states of `path`.
+    `reduced_state` maps a state to the one that the kernel saw. The steps of a reduced
+    state are also steps of the full one. With symmetry reduction, a step of `path` may hold only up
+    to a permutation, so the choices lead through symmetric images of the states of `path`.
     """
     end = None if histories else -1
     symmetry = start.tables.symmetry
-    world, swaps = _bare(start, shown), list[int]()
+    world, swaps = _reduced_world(start, reduced_state), list[int]()
     taken: list[Choice] = []
     for wanted in path[1:]:
         numbers = wanted
@@ -38,7 +38,7 @@ def choices_along(
         for choice, slot, move in world.enabled():
             if not isinstance(move, Move) or move.raised is None:
                 after = world.take(choice, slot, move)
-                steps.setdefault(shown(after.numbers)[:end], (choice, after))
+                steps.setdefault(reduced_state(after.numbers)[:end], (choice, after))
         found = steps.get(numbers[:end])
         if found is None and symmetry is not None:
             more, reached = _swaps_to(symmetry, numbers, steps.keys(), end)
@@ -47,13 +47,13 @@ def choices_along(
         if found is None:
             raise AssertionError("a path of the kernel holds a step that the world does not have")
         taken.append(found[0])
-        world = _bare(found[1], shown)
+        world = _reduced_world(found[1], reduced_state)
     return taken
 
 
-def _bare(world: World, shown: Callable[[Numbers], Numbers]) -> World:
+def _reduced_world(world: World, reduced_state: Callable[[Numbers], Numbers]) -> World:
     """Return `world` as the kernel saw it, so that omitted messages do not affect later steps."""
-    cells = shown(world.numbers)[:-2]
+    cells = reduced_state(world.numbers)[:-2]
     return World(world.tables, cells, world.ledger, world.history_number)
 
 
@@ -61,21 +61,21 @@ def _swaps_to(
     symmetry: Symmetry, numbers: Numbers, wanted: Collection[Numbers], end: int | None
 ) -> tuple[list[int], Numbers]:
     """Return the swaps that map `numbers` into `wanted`, and the image; no swaps if impossible."""
-    met: dict[Numbers, list[int]] = {numbers: []}
+    paths: dict[Numbers, list[int]] = {numbers: []}
     waiting = deque([numbers])
     while waiting:
         here = waiting.popleft()
         if here[:end] in wanted:
-            return met[here], here
+            return paths[here], here
         for swap in range(len(symmetry.swaps)):
             image = symmetry.world(swap, here)
-            if image not in met:
-                met[image] = [*met[here], swap]
+            if image not in paths:
+                paths[image] = [*paths[here], swap]
                 waiting.append(image)
     return [], numbers
 
 
-def raising_here(world: World, wanted: Choice) -> Choice:
+def enabled_raising_choice(world: World, wanted: Choice) -> Choice:
     """Return the raising step `wanted` if `world` enables it, or else another that raises."""
     if find(world, wanted) is not None:
         return wanted

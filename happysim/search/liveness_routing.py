@@ -16,7 +16,7 @@ from happysim.spec.scenario import Bounds, Scenario
 _Explore = TypeVar("_Explore", bound=Callable[..., Report])
 
 
-def also_of_runs(explore: _Explore) -> _Explore:
+def routes_liveness(explore: _Explore) -> _Explore:
     """Decorate a strategy's `explore`, so that it passes monitors and liveness to their own search.
 
     A user's strategy may hand any property to a built-in one, which would otherwise ignore these.
@@ -42,7 +42,7 @@ def also_of_runs(explore: _Explore) -> _Explore:
             return cast(Report, given.by.explore(scenario, some, given, progress))
 
         # Imported late, because that module imports the strategies.
-        with_runs = import_module("happysim.search.liveness.dispatch").with_runs
-        return cast(Report, with_runs(properties, replace(bounds, by=self), search))
+        dispatch = import_module("happysim.search.liveness.dispatch").search_with_liveness
+        return cast(Report, dispatch(properties, replace(bounds, by=self), search))
 
     return cast(_Explore, routed)

@@ -21,17 +21,17 @@ from happysim.worlds.tables.tables import Tables
 _WORLDS_MAX = 1_000
 
 # For each process: the strongly connected component of each local state.
-Places = list[list[int]]
+LocalComponents = list[list[int]]
 
 
-def places_round(tables: Tables, histories: bool) -> Places:
+def cyclic_components(tables: Tables, histories: bool) -> LocalComponents:
     """Return the components of local states that a cycle can stay in, or [] if there is no cycle.
 
     Call it after a search. With `histories`, a step that extends the history cannot be in a cycle.
     """
-    found: Places = [[] for _ in tables.processes]
+    found: LocalComponents = [[] for _ in tables.processes]
     left = [
-        [each for each in tables.free_effects(slot) if _leads_on(each[2], histories)]
+        [each for each in tables.free_effects(slot) if _may_repeat(each[2], histories)]
         for slot in range(len(found))
     ]
     while True:
@@ -55,14 +55,14 @@ def places_round(tables: Tables, histories: bool) -> Places:
             return found
 
 
-def _leads_on(effect: Effect, histories: bool) -> bool:
+def _may_repeat(effect: Effect, histories: bool) -> bool:
     return effect.state >= 0 and not (histories and effect.record)
 
 
-def way_round(
+def endless_cycle(
     model: Model,
     starts: Sequence[Numbers],
-    places: Places | None,
+    local_components: LocalComponents | None,
     histories: bool,
     is_outside: Callable[[Numbers], bool],
 ) -> list[Choice]:
@@ -72,13 +72,15 @@ def way_round(
     gives up after `_WORLDS_MAX` states.
     """
     # Search depth first along steps that may be in a cycle. Queue the targets of the others.
-    waiting, met = list(starts), set[Numbers]()
+    waiting, visited = list(starts), set[Numbers]()
     while waiting:
         start = waiting.pop()
-        if start in met or is_outside(start):
+        if start in visited or is_outside(start):
             continue
-        met.add(start)
-        path, taken, place = [_steps(model, start, places, histories)], list[Choice](), {start: 0}
+        visited.add(start)
+        path = [_steps(model, start, local_components, histories)]
+        taken = list[Choice]()
+        place = {start: 0}
         while path:
             step = next(path[-1], None)
             if step is None:
@@ -91,27 +93,27 @@ def way_round(
                 waiting.append(after)
             elif after in place:
                 return [*taken[place[after] :], choice]
-            elif after not in met and not is_outside(after):
-                if len(met) >= _WORLDS_MAX:
+            elif after not in visited and not is_outside(after):
+                if len(visited) >= _WORLDS_MAX:
                     return []
-                met.add(after)
+                visited.add(after)
                 place[after] = len(path)
                 taken.append(choice)
-                path.append(_steps(model, after, places, histories))
+                path.append(_steps(model, after, local_components, histories))
     return []
 
 
 def _steps(
-    model: Model, numbers: Numbers, places: Places | None, histories: bool
+    model: Model, numbers: Numbers, local_components: LocalComponents | None, histories: bool
 ) -> Iterator[tuple[Choice | None, Numbers]]:
     """Yield each step from `numbers` and its target. The choice is None if it is in no cycle."""
-    *cells, ledger, history = numbers
+    *cells, fault_state, history = numbers
     for slot, cell in enumerate(cells):
         free, other = model.moves(slot, cell)
         for move in (*free, *other):
             assert isinstance(move, Move)
-            paid = model.pay(ledger, move.cost) if move.cost else ledger
-            is_held = move.source >= 0 and model.blocked(ledger, move.source, slot)
+            paid = model.pay(fault_state, move.cost) if move.cost else fault_state
+            is_held = move.source >= 0 and model.blocked(fault_state, move.source, slot)
             if move.cell < 0 or paid < 0 or is_held:
                 continue
             after = cells.copy()
@@ -120,9 +122,9 @@ def _steps(
                 after[target] = model.put(target, after[target], batch)
             known = model.record(history, move.record) if histories and move.record else history
             may_return = move.cost in (FREE, IGNORED)
-            if places is not None:
+            if local_components is not None:
                 at, to = model.state(slot, cell), model.state(slot, move.cell)
-                may_return = may_return and places[slot][at] == places[slot][to]
+                may_return = may_return and local_components[slot][at] == local_components[slot][to]
             yield move.choice if may_return else None, (*after, paid, known)
-    for moved in model.ledger_moves(ledger):
+    for moved in model.ledger_moves(fault_state):
         yield None, (*cells, moved, history)

@@ -22,7 +22,7 @@ def is_checked(prop: Property) -> bool:
     return is_cheap and not prop.must_break and prop.sort is not Sort.REACHABLE
 
 
-def past_the_bound(
+def widened_search(
     prop: Property, within: Callable[[World], bool]
 ) -> tuple[Property, Callable[[World], bool]]:
     """Return an invariant and a wider constraint that find the path to a cut-off violation.

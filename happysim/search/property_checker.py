@@ -14,7 +14,7 @@ from typing import Any
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
-from happysim.search.evaluation_journal import Journaled
+from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -27,8 +27,8 @@ from happysim.worlds.world_parts import IgnoredNotUsedUp
 
 # The parts of a world that include messages in flight.
 _IN_FLIGHT = frozenset({"inbox", "all"})
-Asked = MemoizedProperty | SymmetricProperty
-OF_WORLDS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
+CachedProperty = MemoizedProperty | SymmetricProperty
+STATE_SORTS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, Sort.ISOLATED)
 
 
 @dataclass(frozen=True)
@@ -65,35 +65,35 @@ class PropertyChecker:
         # With symmetry reduction, a property must give the same result throughout an orbit.
         self._symmetry = tables.symmetry if symmetric else None
         # For checkpoints: the properties that record their evaluations.
-        self.journaled: list[Journaled] = []
-        self._kind = Journaled if journaled else MemoizedProperty
+        self.journaled: list[JournaledProperty] = []
+        self._cache_class = JournaledProperty if journaled else MemoizedProperty
         self.properties = list(properties)
         self.findings: dict[Property, Finding] = {}
         # The first violation of each property in a state outside `within`, or on a step to one.
         self.cut_off: dict[Property, Finding] = {}
         self.checks_cut_off = False
         self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
-        self._of_worlds = self._open(properties, *OF_WORLDS)
-        self._of_steps = self._open(properties, Sort.STEP_ALWAYS)
-        ends = self._open(properties, Sort.QUIESCENT)
-        self._of_ends = [each for each in ends if not each[0].is_of_deadlock]
-        self._of_deadlocks = [each for each in ends if each[0].is_of_deadlock]
+        self._state_checks = self._checks_of(properties, *STATE_SORTS)
+        self._step_checks = self._checks_of(properties, Sort.STEP_ALWAYS)
+        ends = self._checks_of(properties, Sort.QUIESCENT)
+        self._quiescent_checks = [each for each in ends if not each[0].is_of_deadlock]
+        self._deadlock_checks = [each for each in ends if each[0].is_of_deadlock]
         self._within = (
-            None if within is None else self._remember(self._kind("within", bound(within)))
+            None if within is None else self._register(self._cache_class("within", bound(within)))
         )
-        lists = self._of_worlds, self._of_steps, self._of_ends, self._of_deadlocks
-        self._opened = [(asked, tuple(asked)) for asked in lists]
-        every = [each for asked in lists for each in asked]
-        self._remembered = [remembered for _, remembered in every]
+        lists = self._state_checks, self._step_checks, self._quiescent_checks, self._deadlock_checks
+        self._check_lists = [(undecided, tuple(undecided)) for undecided in lists]
+        every = [each for undecided in lists for each in undecided]
+        self._cached = [cached for _, cached in every]
         if self._within is not None:
-            self._remembered.append(self._within)
-        self.judges_steps, self.judges_quiescence = bool(self._of_steps), bool(ends)
+            self._cached.append(self._within)
+        self.judges_steps, self.judges_quiescence = bool(self._step_checks), bool(ends)
         self.judges_quiescence |= bool(tables.joint)
         # A kernel does not see that a step of one program changes the local states of the others.
         self._local = 0 if tables.joint else LOCAL
         # Nor does it see that a world is terminal if a permanent partition blocks its steps.
         faults = tables.faults
-        self._may_stay_cut = bool(self._of_deadlocks) and faults.partitions > (faults.heals or 0)
+        self._may_stay_cut = bool(self._deadlock_checks) and faults.partitions > (faults.heals or 0)
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
         # The number of states in which nothing can happen, but a client awaits a response.
@@ -107,34 +107,37 @@ class PropertyChecker:
         self._contents: list[Numbering] = []
         # Every search checks `no_handler_raises`. If the caller also asked for it, it is listed
         # twice.
-        self._asks_raised = sum(p.sort is Sort.NO_RAISE for p in properties) > 1
-        self._asked = len(properties) - (self.raised_property is not None)
+        self._wants_no_raise = sum(p.sort is Sort.NO_RAISE for p in properties) > 1
+        self._requested_count = len(properties) - (self.raised_property is not None)
 
-    def _open(self, properties: Sequence[Property], *sorts: Sort) -> list[tuple[Property, Asked]]:
+    def _checks_of(
+        self, properties: Sequence[Property], *sorts: Sort
+    ) -> list[tuple[Property, CachedProperty]]:
         return [
-            (each, self._remember(self._kind.of(each))) for each in properties if each.sort in sorts
+            (each, self._register(self._cache_class.of(each)))
+            for each in properties
+            if each.sort in sorts
         ]
 
-    def _remember(self, remembered: MemoizedProperty) -> Asked:
-        if isinstance(remembered, Journaled):
-            self.journaled.append(remembered)
-        return (
-            remembered if self._symmetry is None else SymmetricProperty(remembered, self._symmetry)
-        )
+    def _register(self, cached: MemoizedProperty) -> CachedProperty:
+        if isinstance(cached, JournaledProperty):
+            self.journaled.append(cached)
+        return cached if self._symmetry is None else SymmetricProperty(cached, self._symmetry)
 
     def reopen(self, findings: Mapping[Property, Finding]) -> None:
         """Reset the checker so that only `findings` count as found."""
         self.findings = dict(findings)
         self.quiescent_worlds = self.waiting_worlds = 0
-        for asked, every in self._opened:
-            asked[:] = [each for each in every if each[0] not in findings]
+        for undecided, every in self._check_lists:
+            undecided[:] = [each for each in every if each[0] not in findings]
 
     def fork(self) -> PropertyChecker:
         """Return a checker without findings that shares this one's cached results."""
         other = copy(self)
-        other._opened = [([], every) for _, every in self._opened]
-        lists = (asked for asked, _ in other._opened)
-        other._of_worlds, other._of_steps, other._of_ends, other._of_deadlocks = lists
+        other._check_lists = [([], every) for _, every in self._check_lists]
+        lists = [undecided for undecided, _ in other._check_lists]
+        other._state_checks, other._step_checks = lists[:2]
+        other._quiescent_checks, other._deadlock_checks = lists[2:]
         other._read, other.cut_off, other.checks_cut_off = [], {}, False
         other.reopen({})
         return other
@@ -146,7 +149,7 @@ class PropertyChecker:
     @property
     def evaluations(self) -> int:
         """The number of calls of property functions, that is, of cache misses."""
-        return sum(each.evaluations for each in self._remembered)
+        return sum(each.evaluations for each in self._cached)
 
     @property
     def last_reads(self) -> Sequence[tuple[tuple[Any, ...], ...]]:
@@ -155,7 +158,7 @@ class PropertyChecker:
 
     def check_stateless(self) -> None:
         """Evaluate some cached results again. Raise `PropertyError` if one has changed."""
-        for each in self._remembered:
+        for each in self._cached:
             each.check_stateless()
 
     def open_checks(self) -> list[list[MemoizedProperty]]:
@@ -164,15 +167,17 @@ class PropertyChecker:
         It must not be called with symmetry reduction.
         """
 
-        def parts(asked: Iterable[tuple[Property, Any]]) -> list[MemoizedProperty]:
-            return [part for _, each in asked for part in getattr(each, "parts", [each])]
+        def parts(undecided: Iterable[tuple[Property, Any]]) -> list[MemoizedProperty]:
+            return [part for _, each in undecided for part in getattr(each, "parts", [each])]
 
-        def cut_off(asked: list[tuple[Property, Asked]]) -> list[MemoizedProperty]:
-            left = (each for each in asked if self.checks_cut_off and each[0] not in self.cut_off)
+        def cut_off(undecided: list[tuple[Property, CachedProperty]]) -> list[MemoizedProperty]:
+            left = (
+                each for each in undecided if self.checks_cut_off and each[0] not in self.cut_off
+            )
             return parts(each for each in left if is_checked(each[0]))
 
         bound = [self._within] if isinstance(self._within, MemoizedProperty) else []
-        worlds, steps = self._of_worlds, self._of_steps
+        worlds, steps = self._state_checks, self._step_checks
         return [bound, parts(worlds), cut_off(worlds), parts(steps), cut_off(steps)]
 
     def world_of(self, numbers: Numbers) -> World:
@@ -192,44 +197,50 @@ class PropertyChecker:
                 self._check_reads("the state constraint `within`", ())
             self._read.append(reads)
             if outside is not None:
-                local &= self._ask_cut_off(self._of_worlds, index, world)
+                local &= self._evaluate_cut_off(self._state_checks, index, world)
                 return OUTSIDE | (self._local if local else 0)
             bits &= local
-        said = self._ask(self._of_worlds, index, world) & (bits | DONE | FOUND)
-        if self._may_stay_cut and self._of_deadlocks:
-            self._check_reads(self._of_deadlocks[0][0].name, ())
+        result = self._evaluate(self._state_checks, index, world) & (bits | DONE | FOUND)
+        if self._may_stay_cut and self._deadlock_checks:
+            self._check_reads(self._deadlock_checks[0][0].name, ())
             self._read.append(((0, "all"),))
-            said = said & ~LOCAL | (self._ask_deadlocks(index, world) if world.partition else 0)
-        return said
+            result = result & ~LOCAL | (
+                self._check_deadlocks(index, world) if world.partition else 0
+            )
+        return result
 
-    def _ask_deadlocks(self, index: int, world: World) -> int:
-        if not self._of_deadlocks or not world.is_terminal:
+    def _check_deadlocks(self, index: int, world: World) -> int:
+        if not self._deadlock_checks or not world.is_terminal:
             return 0
-        return self._ask(self._of_deadlocks, index, world) & (FOUND | DONE)
+        return self._evaluate(self._deadlock_checks, index, world) & (FOUND | DONE)
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
         """See `Checker.step`."""
         worlds = self.world_of(before), self.world_of(after)
         self._read.clear()
         if self._within is None or self._within(worlds[1]).wrong is None:
-            return self._ask(self._of_steps, index, *worlds, after=after)
-        return self._local if self._ask_cut_off(self._of_steps, index, *worlds, after=after) else 0
+            return self._evaluate(self._step_checks, index, *worlds, after=after)
+        return (
+            self._local
+            if self._evaluate_cut_off(self._step_checks, index, *worlds, after=after)
+            else 0
+        )
 
-    def _ask_cut_off(
+    def _evaluate_cut_off(
         self,
-        properties: list[tuple[Property, Asked]],
+        properties: list[tuple[Property, CachedProperty]],
         index: int,
         *worlds: World,
         after: Numbers | None = None,
     ) -> bool:
         """Record violations outside `within`. Return whether only local states were read."""
         is_local = True
-        for prop, remembered in properties:
+        for prop, cached in properties:
             is_wanted = self.checks_cut_off and prop not in self.cut_off and is_checked(prop)
             if not is_wanted and after is None:
                 continue
             try:
-                wrong, local, reads = remembered(*worlds)
+                wrong, local, reads = cached(*worlds)
                 if not local:
                     self._check_reads(prop.name, reads)
             except PropertyError as error:  # The bound may be there to keep it from raising.
@@ -249,35 +260,35 @@ class PropertyChecker:
         """See `Checker.quiescent`."""
         world = self.world_of(numbers)
         self._read.clear()
-        said = self._ask_deadlocks(index, world)
+        result = self._check_deadlocks(index, world)
         prop = self.raised_property
-        is_open = prop is not None and prop not in self.findings and not said & DONE
+        is_open = prop is not None and prop not in self.findings and not result & DONE
         if self.tables.joint and prop is not None and is_open and (why := deadlock_in(world)):
             self.findings[prop] = Finding(index, why)
-            said |= FOUND | self._done()
+            result |= FOUND | self._done()
         if not world.is_quiescent:
             self.waiting_worlds += 1
-            return said
-        said |= self._ask(self._of_ends, index, world)
+            return result
+        result |= self._evaluate(self._quiescent_checks, index, world)
         # Count last: after an interrupt the state is checked again, but must count only once.
         self.quiescent_worlds += 1
-        return said
+        return result
 
     def raised(self, index: int, slot: int, move: Any) -> int:
         """See `Checker.raised`."""
-        finding, said = Finding(index, move.raised.reason, raising=(slot, move)), 0
-        if move.raised.is_deadlock and self._opened[-1][1]:
-            said = FOUND if self._of_deadlocks else 0
-            self.findings |= {prop: finding for prop, _ in self._of_deadlocks}
-            self._of_deadlocks.clear()
+        finding, result = Finding(index, move.raised.reason, raising=(slot, move)), 0
+        if move.raised.is_deadlock and self._check_lists[-1][1]:
+            result = FOUND if self._deadlock_checks else 0
+            self.findings |= {prop: finding for prop, _ in self._deadlock_checks}
+            self._deadlock_checks.clear()
             # If no other property is open, none needs to be marked as incompletely explored.
             if self._done():
-                return said | DONE
+                return result | DONE
         prop = self.raised_property
         if prop is None or prop in self.findings:
-            return said
+            return result
         self.findings[prop] = finding
-        is_last = self._asked and is_decided(self.properties, self.findings, self.tables)
+        is_last = self._requested_count and is_decided(self.properties, self.findings, self.tables)
         return FOUND | (DONE if is_last else self._done())
 
     def reads(self) -> tuple[int, ...] | None:
@@ -317,22 +328,22 @@ class PropertyChecker:
         world = World(self.tables, (number,) * len(self.tables.processes), number, number)
         return self._contents[part].number(world.mark(key))
 
-    def _ask(
+    def _evaluate(
         self,
-        properties: list[tuple[Property, Asked]],
+        properties: list[tuple[Property, CachedProperty]],
         index: int,
         *worlds: World,
         after: Numbers | None = None,
     ) -> int:
         bits = self._local
         found = []
-        for prop, remembered in properties:
-            wrong, local, reads = remembered(*worlds)
+        for prop, cached in properties:
+            wrong, local, reads = cached(*worlds)
             if not local:
                 self._check_reads(prop.name, reads)
             if wrong is not None:
                 self.findings[prop] = Finding(index, wrong, after)
-                found.append((prop, remembered))
+                found.append((prop, cached))
             else:
                 bits &= local
                 self._read.append(reads)
@@ -361,9 +372,9 @@ class PropertyChecker:
         end.
         """
         found = len(self.findings) - (
-            self.raised_property in self.findings and not self._asks_raised
+            self.raised_property in self.findings and not self._wants_no_raise
         )
-        return DONE if self._asked and found == self._asked else 0
+        return DONE if self._requested_count and found == self._requested_count else 0
 
 
 def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:
@@ -381,7 +392,7 @@ def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
     redirect_type_calls([within])
     is_inside = without_randomness(within)
 
-    def judge(world: World) -> str | None:
+    def check(world: World) -> str | None:
         try:
             inside = is_inside(world)
         except (Exception, SystemExit) as error:
@@ -392,4 +403,4 @@ def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
             )
         return None if inside else "outside"
 
-    return judge
+    return check

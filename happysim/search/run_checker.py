@@ -98,18 +98,18 @@ class _DeadlockChecker(RunChecker):
 
 class _MonitorChecker(RunChecker):
     def __init__(self, prop: Property) -> None:
-        self.prop, self.watch = prop, prop.function()
+        self.prop, self.monitor = prop, prop.function()
 
     def first(self, world: World) -> str | None:
-        said = (self._ask(world, name) for name in world.tables.names)
-        return next((wrong for wrong in said if wrong is not None), None)
+        messages = (self._ask(world, name) for name in world.tables.names)
+        return next((wrong for wrong in messages if wrong is not None), None)
 
     def step(self, before: World, choice: Choice, after: World) -> str | None:
         return self._ask(after, choice.node) if moves_a_process(choice) else None
 
     def _ask(self, world: World, name: str) -> str | None:
         try:
-            return self.prop.ask(self.watch, world, name)
+            return self.prop.ask(self.monitor, world, name)
         except PropertyError as error:
             return noted(error, world)
 
@@ -120,23 +120,23 @@ class ResumableMonitor(RunChecker):
     To resume after `seen` steps, pass the `snapshot` from there. It is not modified.
     """
 
-    def __init__(self, prop: Property, seen: int = 0, watch: Snapshot | None = None) -> None:
-        self.judge = _MonitorChecker(prop)
-        self.kept: dict[int, Snapshot] = {}
+    def __init__(self, prop: Property, seen: int = 0, snapshot: Snapshot | None = None) -> None:
+        self.checker = _MonitorChecker(prop)
+        self.snapshots: dict[int, Snapshot] = {}
         self.seen = seen
-        if watch is not None:
-            self.judge.watch = watch.copy()
+        if snapshot is not None:
+            self.checker.monitor = snapshot.copy()
 
     def first(self, world: World) -> str | None:
-        return None if self.seen else self.judge.first(world)
+        return None if self.seen else self.checker.first(world)
 
     def step(self, before: World, choice: Choice, after: World) -> str | None:
         self.seen += 1
-        said = self.judge.step(before, choice, after)
+        message = self.checker.step(before, choice, after)
         if self.seen % KEPT_EVERY == 0:
             with suppress(FreezeError):
-                self.kept[self.seen] = snapshot_of(self.judge.watch)
-        return said
+                self.snapshots[self.seen] = snapshot_of(self.checker.monitor)
+        return message
 
 
 def checker_of(prop: Property | None) -> RunChecker:

@@ -58,7 +58,7 @@ class Run:
         printer.text(repr(self))
 
 
-def first_world(scenario: Scenario, start: str) -> World:
+def initial_world(scenario: Scenario, start: str) -> World:
     """Return the initial state named `start`. Raises `ScenarioError` if there is none."""
     worlds = scenario.worlds
     if start not in worlds:
@@ -75,7 +75,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
     skip_missing: bool = False,
     similar: bool = False,
     within: Callable[[World], bool] | None = None,
-    judge: RunChecker | None = None,
+    checker: RunChecker | None = None,
 ) -> Run:
     """Replay `schedule` from `world` until `prop` is violated or reached, and return the run.
 
@@ -83,16 +83,16 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
     timestamp, if it does not matter whether it consumes its message; see `_left_in_flight`. Any
     other choice that is not enabled, or that leads to a state where `within` is False, raises
     `ScheduleError`. With `skip_missing` it is skipped instead. With `similar`, a choice that is not
-    enabled is replaced by a similar one if possible; see `stand_in`. Pass `judge` to continue with
-    a checker that has already seen the start of the run.
+    enabled is replaced by a similar one if possible; see `similar_choice`. Pass `checker` to
+    continue with one that has already seen the start of the run.
     """
     taken: list[Choice] = []
     schedule = list(schedule)
     has_times = any(getattr(each, "at", None) is not None for each in schedule[:1])
     world = at_time(world, getattr(world, "now", 0) if has_times else None)
     worlds = [world]
-    judge = judge or checker_of(prop)
-    wrong = judge.first(world)
+    checker = checker or checker_of(prop)
+    wrong = checker.first(world)
     left_in_flight = _left_in_flight(world, schedule, prop)
     for number, wanted in enumerate(schedule, 1):
         if wrong is not None:
@@ -104,7 +104,7 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
             continue
         found = None if parsed is None else find(world, parsed)
         if found is None and similar and parsed is not None:
-            found = stand_in(world, parsed)
+            found = similar_choice(world, parsed)
         if found is None:
             if skip_missing:
                 continue
@@ -130,10 +130,10 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
             continue
         taken.append(choice)
         worlds.append(after)
-        wrong = judge.step(world, choice, after)
+        wrong = checker.step(world, choice, after)
         world = after
     if wrong is None:
-        wrong = judge.last(world)
+        wrong = checker.last(world)
     return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
 
 
@@ -166,7 +166,7 @@ def _is_whole(world: World, schedule: Sequence[Choice | str]) -> bool:
     return True
 
 
-def stand_in(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
+def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
     """Return an enabled choice similar to `wanted`, in the form of `lookup.find`, or None.
 
     For a delivery, that is a message of the same class from the same sender. The one whose text has
@@ -204,14 +204,14 @@ def _other_fault(world: World, wanted: Choice) -> tuple[Choice, int, Move | int]
     like = [text for text in texts if _word_and_budget(text) == _word_and_budget(wanted.what)]
     if not like:
         return None
-    return find(world, replace(wanted, what=_likest(like, wanted.what)))
+    return find(world, replace(wanted, what=_most_similar(like, wanted.what)))
 
 
 def _word_and_budget(what: str) -> tuple[str, str]:
     return what.split(" ", 1)[0], budget_of(what)
 
 
-def _likest(texts: Sequence[str], wanted: str) -> str:
+def _most_similar(texts: Sequence[str], wanted: str) -> str:
     """Return the first of `texts` whose numbers are closest to those in `wanted`."""
     numbers = [int(each) for each in _NUMBER.findall(wanted)]
 

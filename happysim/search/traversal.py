@@ -19,7 +19,7 @@ class Traversal:
     Args:
         start: Starts a kernel's search with a plan.
         plan: The plan of the first attempt.
-        judge: The checker that the kernel calls. Its findings are reset for a further attempt.
+        checker: The property checker that the kernel calls. A restart resets its findings.
         has_whole_orbits: Returns whether every state of a visited orbit is reachable. If not, the
             number of states without symmetry reduction is unknown.
     """
@@ -28,12 +28,12 @@ class Traversal:
         self,
         start: Callable[[Plan], Search],
         plan: Plan,
-        judge: PropertyChecker,
+        checker: PropertyChecker,
         has_whole_orbits: Callable[[], bool],
     ) -> None:
         self._has_whole_orbits = has_whole_orbits
-        self._start, self._plan, self._judge = start, plan, judge
-        self._findings = dict(judge.findings)
+        self._start, self._plan, self._checker = start, plan, checker
+        self._findings = dict(checker.findings)
         self._began, self._prompt_seconds = time.perf_counter(), PROMPT.seconds
         self._search = start(plan)
 
@@ -45,7 +45,7 @@ class Traversal:
             if explored.stopped != "seconds" or self._prompt_seconds == PROMPT.seconds or left <= 0:
                 return explored
             self._search.finish()
-            self._judge.reopen(self._findings)
+            self._checker.reopen(self._findings)
             self._prompt_seconds = PROMPT.seconds
             self._search = self._start(replace(self._plan, seconds=left))
 

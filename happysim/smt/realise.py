@@ -16,7 +16,7 @@ from typing import Any
 
 from happysim.model.choice import Choice
 from happysim.model.network import reject_causal
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.smt.solver import Effort, SolverMissingError, fresh_z3, z3_error
 from happysim.smt.timed.precedence import precedence
 from happysim.smt.timed.schedule_formula import ScheduleFormula
@@ -98,7 +98,7 @@ def realise(
     """
     if not isinstance(found, Broken | Holds) or found.schedule is None:
         raise ValueError(f"{found.of.name} has no schedule: {found}")
-    world = first_world(found.of.scenario, found.start)
+    world = initial_world(found.of.scenario, found.start)
     return realise_schedule(world, found.schedule, timing, seconds=seconds, reorder=reorder)
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from happysim.model.choice import Choice
 from happysim.model.note import NoteKind
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.programs import script_of
 from happysim.search.shrinking.shrink import shrink
@@ -61,7 +61,7 @@ def shrink_and_prove(
         best = shrink_in_time(verdict, progress=progress, seconds=seconds)
         is_late = any(note.kind is NoteKind.STOPPED for note in best.notes)
         return best if is_late else shortened(best, deadline.seconds_left)
-    if first_world(verdict.of.scenario, verdict.start).tables.has_programs:
+    if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:
         limits: dict[str, Any] = {"prove_worlds": _WORLDS_OF_PROGRAMS, "seconds": seconds}
         if script_of(verdict) is not None and len(verdict.schedule) > _LONG_OF_PROGRAMS:
             limits["effort_max"] = _EFFORT_OF_PROGRAMS
@@ -93,7 +93,7 @@ def shortened(broken: Broken, seconds: float | None = None) -> Broken:
     if has_faults and not (broken.course and broken.course.is_free):
         # The scenario fixes the times of its faults.
         return broken
-    world = first_world(prop.scenario, broken.start)
+    world = initial_world(prop.scenario, broken.start)
     timing = _timing(world, schedule)
     found = realise_schedule(world, small, timing, reorder=True, effort=_SOLVER_EFFORT)
     if not isinstance(found, Realised):

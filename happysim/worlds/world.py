@@ -229,8 +229,8 @@ class World(WorldParts, NodesByName):
         for slot, move in costly:
             if tables.can_take(self.ledger, move, slot):
                 yield move.choice, slot, move
-        for ledger, choice in tables.fault_budgets.network_faults(self.ledger):
-            yield choice, -1, ledger
+        for fault_state, choice in tables.fault_budgets.network_faults(self.ledger):
+            yield choice, -1, fault_state
 
     def arriving(self, name: str) -> Iterator[tuple[str, str]]:
         """For the engine: yield the sender and text of each message in flight to `name`."""
@@ -268,11 +268,11 @@ class World(WorldParts, NodesByName):
         cells[slot] = move.cell
         for target, batch in move.sends:
             cells[target] = tables.put(target, cells[target], batch)
-        ledger = tables.pay(self.ledger, move.cost) if move.cost else self.ledger
+        fault_state = tables.pay(self.ledger, move.cost) if move.cost else self.ledger
         history = self.history_number
         if move.record and history >= 0:
             history = tables.record(history, move.record)
-        return World(tables, tuple(cells), ledger, history)
+        return World(tables, tuple(cells), fault_state, history)
 
     # -- reading the state -----------------------------------------------------------------------
 
@@ -364,8 +364,8 @@ class World(WorldParts, NodesByName):
     @property
     def faults_left(self) -> dict[str, float]:
         """The remaining fault budgets, keyed by their names in `Faults`."""
-        ledger: FaultState = self._read(("ledger",))
-        left = dict(zip(BUDGETS, ledger.budgets, strict=True))
+        fault_state: FaultState = self._read(("ledger",))
+        left = dict(zip(BUDGETS, fault_state.budgets, strict=True))
         return left | self._of_programs()[0]
 
     @property
@@ -375,8 +375,12 @@ class World(WorldParts, NodesByName):
 
     def happysim_sides(self) -> tuple[tuple[str, ...], ...]:
         """For the engine: the names on each side of the partition, or () if there is none."""
-        ledger: FaultState = self._read(("ledger",))
-        return self.tables.fault_budgets.sides(ledger.cut) if ledger.cut else self._of_programs()[1]
+        fault_state: FaultState = self._read(("ledger",))
+        return (
+            self.tables.fault_budgets.sides(fault_state.cut)
+            if fault_state.cut
+            else self._of_programs()[1]
+        )
 
     def _of_programs(self) -> tuple[dict[str, float], tuple[tuple[str, ...], ...]]:
         """Return the remaining budgets and the partition of a world that has only programs.

@@ -25,7 +25,7 @@ class Fact(NamedTuple):
         return f"{self.node}.{self.name} = {self.value}"
 
 
-def lines_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) -> list[str]:
+def lines_of(tables: Tables, cell_numbers: Sequence[int], fault_state_number: int) -> list[str]:
     """Return the lines of the world with these numbers: fields, messages in flight, then faults."""
     cells: list[Cell] = [
         each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)
@@ -35,28 +35,30 @@ def lines_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) ->
         for field, text in tables.state_text(slot, cells[slot].state):
             found.append(f"{name}.{field} = {text}")
     for slot, cell in enumerate(cells):
-        found += map(tables.letter_lines[slot].__getitem__, tables.network.waiting(cell.inbox))
+        found += map(tables.in_flight_lines[slot].__getitem__, tables.network.waiting(cell.inbox))
     found += (f"{label}: {text}" for label, text in tables.network_facts(cells))
-    ledger: FaultState = tables.fault_budgets.values[ledger_number]
-    found.append(f"faults left: {_budgets_text(tables.faults.budgets, ledger.budgets)}")
-    if ledger.cut:
-        found.append(f"partition: {tables.fault_budgets.cut_text(ledger.cut)}")
+    fault_state: FaultState = tables.fault_budgets.values[fault_state_number]
+    found.append(f"faults left: {_budgets_text(tables.faults.budgets, fault_state.budgets)}")
+    if fault_state.cut:
+        found.append(f"partition: {tables.fault_budgets.cut_text(fault_state.cut)}")
     return found
 
 
-def facts_of(tables: Tables, cell_numbers: Sequence[int], ledger_number: int) -> Iterator[Fact]:
+def facts_of(
+    tables: Tables, cell_numbers: Sequence[int], fault_state_number: int
+) -> Iterator[Fact]:
     """Yield the parts of each line of `lines_of`, which is faster because it caches whole lines."""
     cells = [each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)]
     for slot, name in enumerate(tables.names):
         yield from (Fact(name, *each) for each in tables.state_text(slot, cells[slot].state))
-    for letters, cell in zip(tables.letter_lines, cells, strict=True):
+    for lines, cell in zip(tables.in_flight_lines, cells, strict=True):
         waiting = tables.network.waiting(cell.inbox)
-        yield from (Fact(None, IN_FLIGHT, letters.text(each)) for each in waiting)
+        yield from (Fact(None, IN_FLIGHT, lines.text(each)) for each in waiting)
     yield from (Fact(None, *each) for each in tables.network_facts(cells))
-    ledger: FaultState = tables.fault_budgets.values[ledger_number]
-    yield Fact(None, FAULTS_LEFT, _budgets_text(tables.faults.budgets, ledger.budgets))
-    if ledger.cut:
-        yield Fact(None, "partition", tables.fault_budgets.cut_text(ledger.cut))
+    fault_state: FaultState = tables.fault_budgets.values[fault_state_number]
+    yield Fact(None, FAULTS_LEFT, _budgets_text(tables.faults.budgets, fault_state.budgets))
+    if fault_state.cut:
+        yield Fact(None, "partition", tables.fault_budgets.cut_text(fault_state.cut))
 
 
 def _budgets_text(declared: Sequence[float], left: Sequence[float]) -> str:

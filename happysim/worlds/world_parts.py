@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from happysim.step.local_step import NodeState
 from happysim.worlds.past import Past, index_of, not_kept
-from happysim.worlds.tables.past_updater import PastKeeper
+from happysim.worlds.tables.past_updater import PastUpdater
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 
@@ -117,8 +117,8 @@ class WorldParts:
         if tables.in_use:
             raise not_kept(past)
         # A world that was made by hand counts as a run of one state.
-        keeper = PastKeeper([past], tables.processes, tables.states)
-        return keeper.started(slot, tables.states[slot].values[self._read_state(slot)]).past[0]
+        updater = PastUpdater([past], tables.processes, tables.states)
+        return updater.started(slot, tables.states[slot].values[self._read_state(slot)]).past[0]
 
     def end_watch(self, log: Log) -> None:
         """For the engine: end an evaluation on this world, and send any further reads to `log`."""

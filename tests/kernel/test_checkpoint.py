@@ -187,11 +187,11 @@ def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
 
     def found(threads: int, left: int) -> Any:
         world = two_phase.messages(5)
-        judge = PropertyChecker(world.tables, [], None, False)
+        checker = PropertyChecker(world.tables, [], None, False)
         plan = Plan(fingerprints=fingerprints, threads=threads)
         FUSE.left = left
         with world.tables.using_up(False):
-            made = kernel().explore(world.tables, [world.numbers], judge, plan)
+            made = kernel().explore(world.tables, [world.numbers], checker, plan)
         ways = [made.path(at) for at in range(0, made.worlds, 7)]
         return made.stopped, made.worlds, made.steps, made.waiting, ways
 
@@ -291,7 +291,7 @@ def test_a_resumed_search_still_reports_that_bounds_excluded_states(
     assert judged(bfs(resume=file)) == wanted
 
 
-def first_worlds(file: Path, **bounds: Any) -> Report:
+def interrupted_search(file: Path, **bounds: Any) -> Report:
     """Run a search that writes a checkpoint to `file`, and interrupt it after 3,000 states."""
 
     def stop(found: Any) -> None:
@@ -305,7 +305,7 @@ def first_worlds(file: Path, **bounds: Any) -> Report:
 
 def test_a_resumed_search_has_the_counts_of_an_uninterrupted_one(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
-    part = first_worlds(file)
+    part = interrupted_search(file)
     assert part.stopped == "interrupt"
     assert part.worlds < 8832
     prop = two_phase.managers_agree.over(two_phase.messages, managers=5)
@@ -341,7 +341,7 @@ def test_a_damaged_file_is_rejected(
     tmp_path: Path, damage: Callable[[bytes], bytes], said: str
 ) -> None:
     file = tmp_path / "search.checkpoint"
-    first_worlds(file)
+    interrupted_search(file)
     file.write_bytes(damage(file.read_bytes()))
     with pytest.raises(CheckpointError, match=said):
         explore(two_phase.messages, by=bfs(resume=file))
@@ -355,7 +355,7 @@ def with_checksum(data: bytes) -> bytes:
 @pytest.mark.parametrize("flips", [sized(6, 20), pytest.param(2000, marks=pytest.mark.slow)])
 def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path, flips: int) -> None:
     file, damaged = tmp_path / "search.checkpoint", tmp_path / "damaged"
-    first_worlds(file)
+    interrupted_search(file)
     whole = file.read_bytes()[:-4]
     start = 30 + int.from_bytes(whole[22:30], "little")
     draw, refused = Random(1, "damage"), 0
@@ -375,7 +375,7 @@ def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path, f
 
 def test_an_inconsistent_checkpoint_is_rejected(tmp_path: Path) -> None:
     file = tmp_path / "search.checkpoint"
-    first_worlds(file)
+    interrupted_search(file)
     file.write_bytes(with_checksum(file.read_bytes()[:-12]))
     prop = two_phase.managers_agree.over(two_phase.messages, managers=5)
     with pytest.raises(CheckpointError, match="the checkpoint is inconsistent"):
@@ -401,7 +401,7 @@ def test_a_checkpoint_of_another_search_is_rejected(
     tmp_path: Path, options: dict[str, Any], said: str
 ) -> None:
     file = tmp_path / "search.checkpoint"
-    first_worlds(file)
+    interrupted_search(file)
     managers, memory = options.pop("managers", 5), options.pop("memory", "exact")
     prop = two_phase.managers_agree.over(two_phase.messages, managers=managers)
     with pytest.raises(CheckpointError, match=said):
@@ -504,7 +504,7 @@ def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "search.checkpoint"
-    first_worlds(file)
+    interrupted_search(file)
     before = file.read_bytes()
 
     def full(_: int) -> None:
@@ -512,7 +512,7 @@ def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
 
     monkeypatch.setattr("happysim.search.checkpoint.file.os.fsync", full)
     with pytest.raises(CheckpointError, match="written there: No space left on device; name a"):
-        first_worlds(file)
+        interrupted_search(file)
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {file.name: before}
 
 
@@ -520,11 +520,11 @@ def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "search.checkpoint"
-    first_worlds(file)
+    interrupted_search(file)
     before = file.read_bytes()
     monkeypatch.setattr("happysim.search.strategies.bfs.check_writable", lambda _: None)
     (tmp_path / "search.checkpoint.part").mkdir()
-    report = first_worlds(file)
+    report = interrupted_search(file)
     assert any("no checkpoint could be written: " in each for each in report.warnings)
     assert file.read_bytes() == before
 

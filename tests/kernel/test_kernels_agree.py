@@ -103,13 +103,13 @@ def starts_of(case: Case, wanted: int) -> dict[str, World]:
 
 def seen_by_a_user(case: Case, options: Options, policy: Policy | None = None) -> Any:
     """Run a search, or random runs if `policy` is given, and return all that it reports."""
-    told = []
+    calls = []
 
     def scenario() -> dict[str, World]:
         return starts_of(case, options.starts)
 
     def progress(found: Exploration) -> None:
-        told.append((found.worlds, found.steps, found.depth, found.waiting))
+        calls.append((found.worlds, found.steps, found.depth, found.waiting))
 
     try:
         report = explore(
@@ -130,7 +130,7 @@ def seen_by_a_user(case: Case, options: Options, policy: Policy | None = None) -
     ]
     counts = (report.worlds, report.steps, report.depth, report.complete, report.stopped)
     effort = (report.handler_calls, report.evaluations, report.quiescent_worlds)
-    return verdicts, counts, effort, report.warnings, told
+    return verdicts, counts, effort, report.warnings, calls
 
 
 def on(name: str, monkeypatch: pytest.MonkeyPatch, *of: Any) -> Any:
@@ -156,11 +156,11 @@ def test_verdicts_schedules_and_counts_are_the_same(
 ) -> None:
     @drawn(examples)
     @given(cases(), some_options())
-    def judged(case: Case, options: Options) -> None:
+    def checked(case: Case, options: Options) -> None:
         wanted = on("reference", monkeypatch, case, options)
         assert on("native", monkeypatch, case, options) == wanted
 
-    judged()
+    checked()
 
 
 def some_runs() -> st.SearchStrategy[Policy]:
@@ -188,24 +188,24 @@ class Recorder(PropertyChecker):
 
     def __init__(self, *of: Any) -> None:
         super().__init__(*of)
-        self.told: list[tuple[Any, ...]] = []
+        self.calls: list[tuple[Any, ...]] = []
         self.start: Numbers = ()
 
     def quiescent(self, index: int, numbers: Numbers) -> int:
-        self.told.append(("quiescent", index, numbers))
+        self.calls.append(("quiescent", index, numbers))
         return super().quiescent(index, numbers)
 
     def raised(self, index: int, slot: int, move: Any) -> int:
-        self.told.append(("raised", index, str(move.choice), self.start))
+        self.calls.append(("raised", index, str(move.choice), self.start))
         return super().raised(index, slot, move)
 
 
 def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any:
     """Return each state's path by index, the counts, the recorded callbacks and the findings."""
     first = next(iter(starts_of(case, 1).values()))
-    judged = [each for each in options.properties(case) if each.name in ("ends", "steps")]
-    judge = Recorder(first.tables, judged, BOUNDS[options.within], case.history)
-    judge.start = first.numbers
+    checked = [each for each in options.properties(case) if each.name in ("ends", "steps")]
+    checker = Recorder(first.tables, checked, BOUNDS[options.within], case.history)
+    checker.start = first.numbers
     plan = Plan(
         options.depth_first,
         bool(case.faults.partitions),
@@ -214,22 +214,22 @@ def worlds_found(explorer: Any, case: Case, options: Options, **how: Any) -> Any
         options.max_worlds,
         **how,
     )
-    found = explorer.explore(first.tables, [first.numbers], judge, plan)
+    found = explorer.explore(first.tables, [first.numbers], checker, plan)
     contents: dict[Numbers, str] = {}
 
     def content(numbers: Numbers) -> str:
         if numbers not in contents:
-            contents[numbers] = f"{judge.world_of(numbers)}\n{numbers[-1]}"
+            contents[numbers] = f"{checker.world_of(numbers)}\n{numbers[-1]}"
         return contents[numbers]
 
     paths = [[content(world) for world in found.path(at)] for at in range(found.worlds)]
-    told = [(*what, content(numbers)) for *what, numbers in judge.told]
+    calls = [(*what, content(numbers)) for *what, numbers in checker.calls]
     flags = (found.steps, found.depth, found.waiting, found.outside, found.depth_limited)
     wrong = [
         (prop.name, each.at, each.reason, each.after and content(each.after))
-        for prop, each in judge.findings.items()
+        for prop, each in checker.findings.items()
     ]
-    return paths, flags, found.stopped, told, wrong
+    return paths, flags, found.stopped, calls, wrong
 
 
 @pytest.mark.parametrize("examples", FEW_AND_MANY)
@@ -268,10 +268,10 @@ def test_a_step_to_a_visited_state_is_checked_on_any_number_of_threads() -> None
             on = [sum(world[name].on for name in names) for world in (before, after)]
             return on != [5, 4]
 
-        judge = PropertyChecker(first.tables, [none_is_turned_off_where_five_are_on], None, False)
+        checker = PropertyChecker(first.tables, [none_is_turned_off_where_five_are_on], None, False)
         plan = Plan(histories=False, threads=threads)
-        made = explorer.explore(first.tables, [first.numbers], judge, plan)
-        return made.worlds, made.steps, [each.at for each in judge.findings.values()]
+        made = explorer.explore(first.tables, [first.numbers], checker, plan)
+        return made.worlds, made.steps, [each.at for each in checker.findings.values()]
 
     # Breadth-first order visits the states with five switches on after all those with fewer.
     wanted = found(reference)
@@ -303,11 +303,11 @@ def test_states_on_a_disk_have_the_same_numbers_and_paths(examples: int, tmp_pat
 def test_a_state_revisited_at_a_smaller_depth_takes_the_shorter_path(depth: int) -> None:
     def paths(explorer: Any) -> Any:
         first = start(unordered, Faults(crashes=1, crashable=("a",)))
-        judge = PropertyChecker(first.tables, [], None, False)
+        checker = PropertyChecker(first.tables, [], None, False)
         plan = Plan(depth_first=True, histories=False, depth=depth)
-        found = explorer.explore(first.tables, [(*first.numbers[:-1], 0)], judge, plan)
+        found = explorer.explore(first.tables, [(*first.numbers[:-1], 0)], checker, plan)
         ways = [found.path(at) for at in range(found.worlds)]
-        return found.steps, [[str(judge.world_of(world)) for world in way] for way in ways]
+        return found.steps, [[str(checker.world_of(world)) for world in way] for way in ways]
 
     assert paths(kernel_named("native")) == paths(reference)
 
@@ -327,7 +327,7 @@ def test_the_built_kernel_is_of_this_version() -> None:
 def test_both_kernels_leave_out_the_same_dead_messages(
     case: Case, depth_first: bool, max_depth: int | None
 ) -> None:
-    def told(name: str) -> Any:
+    def calls(name: str) -> Any:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv(VARIABLE, name)
             by = dfs(reduce=True) if depth_first else bfs(reduce=True)
@@ -341,4 +341,4 @@ def test_both_kernels_leave_out_the_same_dead_messages(
         return found.worlds, found.steps, found.depth, found.complete, found.reduction
 
     if case.network != ordered():
-        assert told("native") == told("reference")
+        assert calls("native") == calls("reference")

@@ -81,10 +81,10 @@ def test_the_reference_kernel_is_exact_in_every_memory_mode(
 
 
 def bytes_a_world(world: World, history: bool, **plan: Any) -> float:
-    judge = PropertyChecker(world.tables, [], None, history)
+    checker = PropertyChecker(world.tables, [], None, history)
     starts = [world.numbers if history else (*world.numbers[:-1], 0)]
     with world.tables.using_up(False):
-        found = kernel().explore(world.tables, starts, judge, Plan(histories=history, **plan))
+        found = kernel().explore(world.tables, starts, checker, Plan(histories=history, **plan))
     return float(found.path.__self__.bytes / found.worlds)
 
 
@@ -106,12 +106,12 @@ def test_a_state_takes_24_bytes_at_most_and_12_without_its_trace(native: None) -
 def test_fingerprints_do_not_depend_on_the_number_of_threads(threads: int) -> None:
     native = kernel_named("native")
     world = paxos.paxos()
-    judge = PropertyChecker(world.tables, [], None, True)
+    checker = PropertyChecker(world.tables, [], None, True)
 
     def paths(threads: int) -> Any:
         plan = Plan(fingerprints=True, threads=threads)
         with world.tables.using_up(False):
-            found = native.explore(world.tables, [world.numbers], judge, plan)
+            found = native.explore(world.tables, [world.numbers], checker, plan)
         return found.worlds, [found.path(at) for at in range(0, found.worlds, 97)]
 
     assert paths(threads) == paths(1)

@@ -39,7 +39,7 @@ WORLDS_MAX = 25
 CASES = sized(4, 10)
 
 
-class Slow(NamedTuple):
+class BruteForce(NamedTuple):
     """The results of a depth-bounded breadth-first search without symmetry reduction."""
 
     worlds: int
@@ -50,7 +50,7 @@ class Slow(NamedTuple):
 
 
 @functools.cache
-def slowly(seed: int) -> Slow:
+def brute_force(seed: int) -> BruteForce:
     """Visit every state of the model for `seed`, and group the states into orbits."""
     start, sets = some_world(seed)
     names = list(renamings(sets))
@@ -75,7 +75,7 @@ def slowly(seed: int) -> Slow:
                     following.append(after)
         level = following
         depth += bool(following)
-    return Slow(worlds, len(orbits), sum(orbits.values()), depth, whole)
+    return BruteForce(worlds, len(orbits), sum(orbits.values()), depth, whole)
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -85,11 +85,11 @@ def test_counts_do_not_depend_on_threads_or_on_earlier_searches(seed: int) -> No
     for plan in (Plan(depth=5), Plan(depth=5, threads=2), Plan(depth=5, fingerprints=True)):
         for by_itself in (True, False):
             world = some_world(seed)[0] if by_itself else start
-            judge = PropertyChecker(world.tables, [], None, symmetric=True)
+            checker = PropertyChecker(world.tables, [], None, symmetric=True)
             symmetric = replace(plan, symmetric=True)
             with world.tables.checking_symmetry(True):
                 explored = kernel_for(symmetric).explore(
-                    world.tables, [world.numbers], judge, symmetric
+                    world.tables, [world.numbers], checker, symmetric
                 )
             found = explored.worlds, explored.steps, explored.in_full, explored.depth
             counts.add(found)
@@ -162,7 +162,7 @@ def test_an_asymmetric_property_is_rejected(by: Policy) -> None:
         explore(commit, within=lambda world: world["rm1"].state != "aborted", by=by)
 
 
-def judged(start: World) -> list[Property]:
+def symmetric_properties(start: World) -> list[Property]:
     """Return symmetric properties of the scenario that begins in `start`."""
 
     def scenario() -> World:
@@ -203,7 +203,7 @@ def verdicts(report: Report, by: Policy) -> list[str]:
 @pytest.mark.parametrize("seed", range(CASES))
 def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
-    slow = slowly(seed)
+    slow = brute_force(seed)
     policies: list[Policy] = [bfs(), dfs()] if slow.whole else [bfs(), dfs(deepening=True)]
     for by in policies:
         found = explore(start, by=by, max_depth=None if slow.whole else slow.depth, history=True)
@@ -217,7 +217,7 @@ def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: s
 @pytest.mark.parametrize("seed", range(CASES))
 def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
-    properties = judged(start)
+    properties = symmetric_properties(start)
     for by in (bfs(), dfs()):
         reduced = explore(start, *properties, by=by, max_depth=5)
         full = explore(start, *properties, by=by, max_depth=5, symmetry=False)

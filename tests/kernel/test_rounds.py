@@ -105,22 +105,22 @@ def breaks_at_rest(world):
 def found_by(kernel, plan, properties=(holds,), within=None, raises=False, ticks=None):
     """Run a search, and return all its results and its handler calls in order."""
     first = adders(raises, plan.symmetric)
-    judge = PropertyChecker(first.tables, properties, within, False, symmetric=plan.symmetric)
+    checker = PropertyChecker(first.tables, properties, within, False, symmetric=plan.symmetric)
     raised, progress = [], []
-    judge.raised = lambda index, *_: raised.append(index) or 0
+    checker.raised = lambda index, *_: raised.append(index) or 0
 
     def tick(found):
         progress.append((found.worlds, found.steps, found.depth, found.waiting))
         if len(progress) == ticks:
             raise KeyboardInterrupt
 
-    found = kernel.explore(first.tables, [first.numbers], judge, plan, tick)
+    found = kernel.explore(first.tables, [first.numbers], checker, plan, tick)
     sampled = [found.path(at)[-2:] for at in range(found.worlds - 1, 0, -sized(397, 97))]
     return {
         "counts": replace(found, path=None, fingerprint_bits=None),
-        "paths": [[str(judge.world_of(world)) for world in path] for path in sampled],
-        "findings": {prop.name: each.at for prop, each in judge.findings.items()},
-        "judged": (judge.evaluations, judge.quiescent_worlds, raised),
+        "paths": [[str(checker.world_of(world)) for world in path] for path in sampled],
+        "findings": {prop.name: each.at for prop, each in checker.findings.items()},
+        "judged": (checker.evaluations, checker.quiescent_worlds, raised),
         "progress": progress,
         "asked": len(first.tables.journal) if plan.symmetric else first.tables.journal,
     }
@@ -167,10 +167,12 @@ def test_a_step_out_of_the_bounds_is_checked_on_any_number_of_threads():
     found = set()
     for kernel, threads in ((reference, 1), (kernel_named("native"), 3)):
         first = adders()
-        judge = PropertyChecker(first.tables, [rarely_broken], lambda w: turned(w) < 8, False)
-        judge.checks_cut_off = True
-        kernel.explore(first.tables, [first.numbers], judge, Plan(histories=False, threads=threads))
-        found.add(judge.cut_off[rarely_broken].at)
+        checker = PropertyChecker(first.tables, [rarely_broken], lambda w: turned(w) < 8, False)
+        checker.checks_cut_off = True
+        kernel.explore(
+            first.tables, [first.numbers], checker, Plan(histories=False, threads=threads)
+        )
+        found.add(checker.cut_off[rarely_broken].at)
     assert len(found) == 1
 
 
@@ -212,8 +214,8 @@ def test_pauses_change_nothing_on_a_disk(tmp_path):
 @pytest.mark.parametrize("name", ["reference", "native"])
 def test_a_search_that_is_finished_early_is_interrupted_and_keeps_its_paths(name):
     first = adders()
-    judge = PropertyChecker(first.tables, [holds], None, False)
-    search = kernel_named(name).start(first.tables, [first.numbers], judge, Plan(histories=False))
+    checker = PropertyChecker(first.tables, [holds], None, False)
+    search = kernel_named(name).start(first.tables, [first.numbers], checker, Plan(histories=False))
     assert (search.advance(0).worlds, search.advance(0).expanded) == (1, 0)
     paused = replace(search.advance(1000))
     assert (paused.stopped, paused.waiting > 0) == (None, True)
@@ -247,8 +249,10 @@ def test_states_claimed_by_an_interrupted_round_are_visited_after_resuming(
         if found.worlds > whole.worlds // 2:
             raise KeyboardInterrupt
 
-    def in_rounds(model, starts, judge, plan, _):
-        return search(model, starts, judge, replace(plan, threads=3), None if plan.resume else tick)
+    def in_rounds(model, starts, checker, plan, _):
+        return search(
+            model, starts, checker, replace(plan, threads=3), None if plan.resume else tick
+        )
 
     monkeypatch.setattr(native, "start", in_rounds)
     fresh = holds.over(adders)
@@ -272,6 +276,6 @@ class Late(Node):
 
 def test_states_claimed_by_a_round_are_not_lost_when_states_are_repacked():
     first = World.of(Dial("d0"), Late("late"), *map(Dial, DIALS))
-    judge, plan = PropertyChecker(first.tables, [], None), Plan(histories=True, threads=3)
-    found = kernel_named("native").explore(first.tables, [first.numbers], judge, plan)
+    checker, plan = PropertyChecker(first.tables, [], None), Plan(histories=True, threads=3)
+    found = kernel_named("native").explore(first.tables, [first.numbers], checker, plan)
     assert found.worlds == 7 * 4**4

@@ -28,7 +28,7 @@ from happysim import (
     uniform,
 )
 from happysim.content.prng import Random
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.shortest import measure
 from properties.crdt.bugs import safety as crdt
 from properties.lock.bugs import single_server as lock
@@ -155,12 +155,12 @@ def little_is_heard(world: World) -> bool:
 def long_run(prop: Property, seed: int) -> Broken:
     """Return a random run that ends when `prop` is violated, within 999 choices."""
     random = Random(seed, "noise")
-    world, schedule = first_world(prop.scenario, ""), []
+    world, schedule = initial_world(prop.scenario, ""), []
     for _ in range(999):
         choice, slot, move = random.choice(list(world.enabled()))
         schedule.append(choice)
         world = world.take(choice, slot, move)
-    run = follow(first_world(prop.scenario, ""), schedule, prop)
+    run = follow(initial_world(prop.scenario, ""), schedule, prop)
     assert run.wrong is not None
     return Broken(prop, schedule=run.schedule)
 

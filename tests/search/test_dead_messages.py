@@ -47,7 +47,7 @@ class Sights(NamedTuple):
     ends: set[str]
 
 
-def looking(case: Case, seen: Sights) -> list[Property]:
+def observing_properties(case: Case, seen: Sights) -> list[Property]:
     """Return properties that read everything they are allowed to, and record it in `seen`.
 
     A search with `reduce` may take several passes. The early passes visit only reachable states,
@@ -129,12 +129,12 @@ def agrees(case: Case) -> None:
         if each.name != "messages_in_flight" and not (each.name == "steps" and may_lose(case))
     ]
     wanted = Sights(set(), set(), set())
-    full = explore(case.scenario, *looking(case, wanted), **options)
+    full = explore(case.scenario, *observing_properties(case, wanted), **options)
     ends = of_ends(case, wanted.ends)
     broken = choices_found(explore(case.scenario, *judged, **options))
     for by in (bfs(reduce=True), dfs(reduce=True), dfs(reduce=True, deepening=True)):
         seen = Sights(set(), set(), set())
-        report = explore(case.scenario, *looking(case, seen), by=by, **options)
+        report = explore(case.scenario, *observing_properties(case, seen), by=by, **options)
         assert (seen.worlds, seen.steps) == (wanted.worlds, wanted.steps)
         assert report.worlds <= full.worlds
         # Only the full search counts dropping a dead message as a step beyond the depth limit.

@@ -76,7 +76,7 @@ def fine(habit: str) -> Property:
     return always(lone, habit=habit)(lambda world: True)
 
 
-def in_time(prop: Property, **options: Any) -> str:
+def undecided_text(prop: Property, **options: Any) -> str:
     """Check `prop`, assert that it ends undecided within the limit, and return its text."""
     began = time.perf_counter()
     verdict: Verdict = check(prop, **options)
@@ -86,9 +86,9 @@ def in_time(prop: Property, **options: Any) -> str:
 
 
 def ended_in(what: str, prop: Property, **options: Any) -> str:
-    """Like `in_time`, but retry with more time until the text names `what`, for busy machines."""
+    """Like `undecided_text`, but on a busy machine retry until the text names `what`."""
     for seconds in (0.05, 0.5, 3, 15):
-        if what in (said := in_time(prop, seconds=seconds, **options)):
+        if what in (said := undecided_text(prop, seconds=seconds, **options)):
             return said
     pytest.fail(f"{what!r} is not named: {said}")
 
@@ -159,7 +159,7 @@ def test_a_timer_without_delay_is_ended_and_named() -> None:
 @pytest.mark.parametrize("by", [None, simulated(until=1e6)])
 def test_unbounded_growth_is_ended_by_a_memory_budget(by: Policy | None) -> None:
     budget = watch.used_mib() + 10
-    assert "the memory budget ran out" in in_time(fine("hoard"), by=by, memory_mib=budget)
+    assert "the memory budget ran out" in undecided_text(fine("hoard"), by=by, memory_mib=budget)
 
 
 def test_checking_a_history_is_ended_too() -> None:

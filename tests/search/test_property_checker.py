@@ -17,8 +17,8 @@ def checker_of(world: World, *properties: Property, within: Any = None) -> Prope
 def test_a_result_is_local_if_it_reads_local_states_but_no_messages_or_faults() -> None:
     world = one_node(lambda node, host: host.send("n", Ping()))
 
-    def bits(judge: Any) -> int:
-        return checker_of(world, always(world)(judge)).world(0, world.numbers)
+    def bits(function: Any) -> int:
+        return checker_of(world, always(world)(function)).world(0, world.numbers)
 
     assert bits(lambda world: world["n"].value == 0) == LOCAL
     assert bits(lambda world: len(world.in_flight) == 0) == 0
@@ -36,13 +36,13 @@ def test_a_finding_keeps_its_position_and_the_property_is_not_evaluated_again() 
         return "wrong"
 
     fine = always(chain)(lambda world: True)
-    judge = checker_of(world, wrong, fine)
-    assert judge.world(7, world.numbers) == LOCAL | FOUND
-    assert (judge.findings[wrong].at, judge.findings[wrong].reason) == (7, "wrong")
+    checker = checker_of(world, wrong, fine)
+    assert checker.world(7, world.numbers) == LOCAL | FOUND
+    assert (checker.findings[wrong].at, checker.findings[wrong].reason) == (7, "wrong")
 
-    judge.world(8, world.step("act n up").numbers)
+    checker.world(8, world.step("act n up").numbers)
     assert asked == [0]
-    assert judge.findings[wrong].at == 7
+    assert checker.findings[wrong].at == 7
 
 
 def test_the_checker_is_done_when_every_property_is_decided() -> None:
@@ -51,16 +51,16 @@ def test_the_checker_is_done_when_every_property_is_decided() -> None:
     late = always(chain)(lambda world: world["n"].count == 0)
 
     assert checker_of(world, one, other).world(0, world.numbers) & DONE
-    judge = checker_of(world, one, late)
-    assert not judge.world(0, world.numbers) & DONE
-    assert judge.world(1, world.step("act n up").numbers) & DONE
+    checker = checker_of(world, one, late)
+    assert not checker.world(0, world.numbers) & DONE
+    assert checker.world(1, world.step("act n up").numbers) & DONE
 
 
 def test_states_outside_the_bound_are_not_evaluated() -> None:
-    judge = checker_of(chain(), always(chain)(lambda world: False), within=lambda world: False)
+    checker = checker_of(chain(), always(chain)(lambda world: False), within=lambda world: False)
 
-    assert judge.world(0, chain().numbers) & OUTSIDE
-    assert not judge.findings
+    assert checker.world(0, chain().numbers) & OUTSIDE
+    assert not checker.findings
 
 
 def test_the_checker_asks_for_steps_and_terminal_states_only_if_a_property_needs_them() -> None:

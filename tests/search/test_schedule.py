@@ -6,7 +6,7 @@ import pytest
 
 from happysim import ScenarioError, ScheduleError, World, always, check, explore, quiescent, replay
 from happysim.search.kernel_path import choices_along
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.spec.scenario import Scenario
 from tests.support.nodes import Counter, chain, fork, one_node
 
@@ -81,9 +81,9 @@ def test_a_replay_begins_where_the_schedule_does() -> None:
 def test_an_initial_state_is_found_by_its_name() -> None:
     scenario = Scenario(lambda: {"a": chain(), "b": World.of(Counter("n", 3, 1))})
 
-    assert first_world(scenario, "b")["n"].count == 1
+    assert initial_world(scenario, "b")["n"].count == 1
     with pytest.raises(ScenarioError, match="no initial state 'c'; it has 'a', 'b'"):
-        first_world(scenario, "c")
+        initial_world(scenario, "c")
 
 
 def test_the_choices_of_a_path_replay_that_path() -> None:

@@ -36,7 +36,7 @@ from happysim import (
     unordered,
 )
 from happysim.protocols.raft import RaftNode
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.smt.errors import TooLargeError
 from happysim.smt.local.closure import build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
@@ -144,7 +144,7 @@ def test_a_volatile_vote_gives_a_counterexample_as_short_as_by_search() -> None:
     assert isinstance(searched, Broken)
     assert solved.shortest
     assert len(solved.schedule) == len(searched.schedule) == 8
-    run = follow(first_world(prop.scenario, ""), solved.schedule, prop)
+    run = follow(initial_world(prop.scenario, ""), solved.schedule, prop)
     assert run.wrong == solved.reason
 
 

@@ -32,7 +32,7 @@ from happysim import (
     sleep,
     uniform_latency,
 )
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.sim.scripted import replay_in_time
 from happysim.smt.realise import (
     Realised,
@@ -103,7 +103,7 @@ def test_a_realised_counterexample_replays_in_a_simulation(timing: Timing) -> No
     run = realise(verdict, timing)
     assert isinstance(run, Realised)
     keeps(run, timing, ELECTION)
-    world = first_world(verdict.of.scenario, verdict.start)
+    world = initial_world(verdict.of.scenario, verdict.start)
     simulation = replay_in_time(world, run.schedule, verdict.of)
     assert simulation.broken == (verdict.of, verdict.reason)
     assert [str(choice) for choice in simulation.schedule] == [str(c) for c in run.schedule]

@@ -71,7 +71,7 @@ class Writer(Node):
 
 def cache_from(patch: pytest.MonkeyPatch, states: float) -> None:
     patch.setattr(local_steps, "MANY_STATES", states)
-    patch.setattr(local_steps, "_MISSES_A_LOOK", 1)
+    patch.setattr(local_steps, "_MISSES_PER_CHECK", 1)
     patch.setattr(exhaustive, "is_in_one_node", lambda tables: False)
 
 

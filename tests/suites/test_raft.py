@@ -20,7 +20,7 @@ from happysim import (
     suites,
 )
 from happysim.protocols.raft import Role
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.sim.scripted import replay_in_time
 from happysim.suites.protocols.raft import cluster, elect, max_term
 from properties.raft.bugs import reads
@@ -160,7 +160,7 @@ def test_a_server_that_is_a_term_ahead_must_rejoin() -> None:
 def test_a_simulated_violation_replays_with_and_without_time() -> None:
     found = check(suites.raft(variants.NewMemberStartsMatched).acknowledgements_are_true)
     assert isinstance(found, Broken)
-    world = first_world(found.of.scenario, found.start)
+    world = initial_world(found.of.scenario, found.start)
     assert replay_in_time(world, found.schedule, found.of).broken == (found.of, found.reason)
     assert check(found.of, by=replay(found.schedule)).reason == found.reason
 

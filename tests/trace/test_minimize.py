@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import Broken, Property, check
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.sim.scripted import replay_in_time
 from happysim.trace.minimize import shortened
 from happysim.trace.timed.shrink import shrink_in_time
@@ -25,7 +25,7 @@ def test_a_bug_that_needs_little_time_is_shown_in_a_short_run() -> None:
     short = shortened(long)
     assert len(long.schedule or ()) > 60
     assert len(short.schedule or ()) < 15
-    world = first_world(short.of.scenario, short.start)
+    world = initial_world(short.of.scenario, short.start)
     run = replay_in_time(world, short.schedule or (), short.of)
     assert run.broken is not None
     assert run.schedule == short.schedule

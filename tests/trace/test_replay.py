@@ -16,7 +16,7 @@ from types import ModuleType
 import pytest
 
 from happysim import Broken, Holds, Property, bfs, check, explore
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.spec.property import no_handler_raises
 from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.parser import loads
@@ -108,7 +108,7 @@ class Project:
         """The trace of a schedule, as it would be read from a file."""
         with self.imported() as module:
             prop = getattr(module, name)
-            run = follow(first_world(prop.scenario, ""), schedule or SCHEDULE, prop)
+            run = follow(initial_world(prop.scenario, ""), schedule or SCHEDULE, prop)
             made = record(run, prop=home_of(prop), scenario=prop.scenario.name)
         return loads(dumps(made), "a.trace")
 

@@ -20,7 +20,7 @@ from happysim.model.choice import Choice
 from happysim.search.check import explore
 from happysim.search.liveness.lassos import lasso_of
 from happysim.search.run_checker import checker_of
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import capabilities
@@ -162,7 +162,7 @@ class ExplorerModel:
         raise ExploreError(f"unknown property {name!r}; choose from {', '.join(self.properties)}")
 
     def _follow(self, start: str, path: Sequence[str]) -> Run:
-        return follow(first_world(self.scenario, start), path)
+        return follow(initial_world(self.scenario, start), path)
 
     def _next(self, run: Run, at: int) -> tuple[list[dict[str, Any]], str]:
         """Return the choices after step `at` of `run`, or the reason why they are unavailable."""

@@ -8,7 +8,7 @@ from happysim.content.codec import native_part
 from happysim.content.value_table import ValueTable
 from happysim.kernel.by_field import State
 from happysim.model.node import Node
-from happysim.search.by_field.states import States
+from happysim.search.by_field.states import FieldStates
 from happysim.spec.remember import MemoizedProperty
 from happysim.step.local_step import NEW, UP
 from happysim.worlds.views.view import view_class_with
@@ -26,7 +26,7 @@ class _FieldWorld(World):
 
     __slots__ = ("offset", "open", "row", "view")
 
-    checks: Checks
+    checks: FieldChecks
     row: State
     offset: int
     open: list[Any]
@@ -73,10 +73,10 @@ def _view_field(values: ValueTable, column: int) -> property:
     return property(read)
 
 
-class Checks:
+class FieldChecks:
     """Evaluates a search's properties and state constraint on states of one number per field."""
 
-    def __init__(self, states: States, keeps_history: bool) -> None:
+    def __init__(self, states: FieldStates, keeps_history: bool) -> None:
         self.states, self.name = states, states.tables.names[0]
         kind = states.tables.fixed_kinds[0]
         assert kind is not None
@@ -88,7 +88,7 @@ class Checks:
             "__slots__": (),
             "checks": self,
             "tables": states.tables,
-            "ledger": states.ledger,
+            "ledger": states.fault_state,
             "history_number": states.history if keeps_history else -1,
         }
         self._world_class = type("World", (_FieldWorld,), constant)

@@ -12,8 +12,8 @@ from typing import Any, NoReturn
 from happysim.errors import ProtocolError
 from happysim.kernel.by_field import State
 from happysim.model.actions import Action
-from happysim.search.by_field.checks import Checks
-from happysim.search.by_field.states import NotCovered, States
+from happysim.search.by_field.checks import FieldChecks
+from happysim.search.by_field.states import FieldStates, UnsupportedModel
 from happysim.search.property_checker import PropertyChecker
 from happysim.spec.remember import MemoizedProperty
 from happysim.step.field_steps import FieldSteps, Result
@@ -22,25 +22,27 @@ from happysim.step.process import CHECKED_EVERY, NodeProcess
 from happysim.worlds.tables.rows import Move
 
 
-class OneNode:
+class OneNodeModel:
     """The `FieldModel` of a one-node model: its actions and properties over `states`.
 
     Violations are recorded in `checker`.
     """
 
-    def __init__(self, states: States, judge: PropertyChecker) -> None:
-        self._states, self._judge, self._tables = states, judge, states.tables
+    def __init__(self, states: FieldStates, checker: PropertyChecker) -> None:
+        self._states, self._checker, self._tables = states, checker, states.tables
         process = states.tables.processes[0]
         assert isinstance(process, NodeProcess)
         self._process, self._steps = process, FieldSteps(process, states.values)
         self._actions = list(process.kind.happysim_handlers.actions.values())
         self._runs, self._until_repeat = [0] * len(self._actions), CHECKED_EVERY
-        self._evaluate = Checks(states, judge.keeps_history).evaluate
-        self._checks = list(dict.fromkeys(each for group in judge.open_checks() for each in group))
+        self._evaluate = FieldChecks(states, checker.keeps_history).evaluate
+        self._checks = list(
+            dict.fromkeys(each for group in checker.open_checks() for each in group)
+        )
         # The last check that did not pass, and its state or step.
         self._failed: tuple[MemoizedProperty, State] | None = None
         self.width, self.rules, self.check_count = states.width, len(self._runs), len(self._checks)
-        self.judges_quiescence = judge.judges_quiescence
+        self.judges_quiescence = checker.judges_quiescence
 
     # -- steps -----------------------------------------------------------------------------------
 
@@ -85,14 +87,14 @@ class OneNode:
     def _give_up(self) -> NoReturn:
         """Fall back to the ordinary search, which finds and reports why two runs differed."""
         self._process.is_suspect = True
-        raise NotCovered
+        raise UnsupportedModel
 
     def successors(self, state: State) -> tuple[list[State], list[Move]]:
         """See `FieldModel`."""
         cell, *rest = self._states.numbers_of(state)
         free, faults = self._tables.moves(0, cell)
-        if faults or any(move.record and self._judge.keeps_history for move in free):
-            raise NotCovered
+        if faults or any(move.record and self._checker.keeps_history for move in free):
+            raise UnsupportedModel
         states = [self._states.state_of((move.cell, *rest)) for move in free if move.cell >= 0]
         return states, [move for move in free if move.cell < 0]
 
@@ -100,7 +102,7 @@ class OneNode:
 
     def checks(self) -> tuple[list[int], ...]:
         """See `FieldModel`."""
-        return tuple([*map(self._checks.index, group)] for group in self._judge.open_checks())
+        return tuple([*map(self._checks.index, group)] for group in self._checker.open_checks())
 
     def check(self, check: int, numbers: State) -> tuple[Collection[int], bool]:
         """See `FieldModel`."""
@@ -111,30 +113,30 @@ class OneNode:
 
     def world(self, index: int, state: State) -> int:
         """See `FieldModel`."""
-        return self._confirm(self._judge.world, index, state)
+        return self._confirm(self._checker.world, index, state)
 
     def step(self, index: int, step: State) -> int:
         """See `FieldModel`."""
-        return self._confirm(self._judge.step, index, step[: self.width], step[self.width :])
+        return self._confirm(self._checker.step, index, step[: self.width], step[self.width :])
 
     def _confirm(self, ask: Callable[..., int], index: int, *states: State) -> int:
         """Call the checker's method `ask` on `states`, where a check failed. Return its bits.
 
         If the checker finds no violation, the two evaluations disagree, and this raises.
         """
-        judge = self._judge
-        found = len(judge.findings) + len(judge.cut_off)
-        said = ask(index, *map(self._states.numbers_of, states))
-        if len(judge.findings) + len(judge.cut_off) > found:
-            return said
+        checker = self._checker
+        found = len(checker.findings) + len(checker.cut_off)
+        bits = ask(index, *map(self._states.numbers_of, states))
+        if len(checker.findings) + len(checker.cut_off) > found:
+            return bits
         if self._failed is not None and self._evaluate(*self._failed)[1]:
             raise self._failed[0].again.contradiction(had_passed=False)
-        raise NotCovered
+        raise UnsupportedModel
 
     def quiescent(self, index: int, state: State) -> int:
         """See `FieldModel`."""
-        return self._judge.quiescent(index, self._states.numbers_of(state))
+        return self._checker.quiescent(index, self._states.numbers_of(state))
 
     def raised(self, index: int, step: Any) -> int:
         """See `FieldModel`."""
-        return self._judge.raised(index, 0, step)
+        return self._checker.raised(index, 0, step)

@@ -13,8 +13,8 @@ from happysim.kernel import by_field
 from happysim.kernel.contract import Exploration, Numbers, Plan, Search
 from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import kernel
-from happysim.search.by_field.model import OneNode
-from happysim.search.by_field.states import NotCovered, States
+from happysim.search.by_field.model import OneNodeModel
+from happysim.search.by_field.states import FieldStates, UnsupportedModel
 from happysim.search.checked_search import Progress
 from happysim.search.property_checker import PropertyChecker
 from happysim.step.local_step import NodeState
@@ -24,7 +24,7 @@ from happysim.worlds.tables.tables import Tables
 
 # A model with no more states than this is searched through the tables alone.
 SMALL = 256
-_STATES_A_TICK = 512
+_STATES_PER_TICK = 512
 
 
 def is_in_one_node(tables: Tables) -> bool:
@@ -59,13 +59,13 @@ class OneNodeSearch:
         self,
         start_ordinary: Callable[[Plan, Progress | None], Search],
         starts: Sequence[Numbers],
-        judge: PropertyChecker,
+        checker: PropertyChecker,
         plan: Plan,
         progress: Progress | None,
     ) -> None:
         self._start_ordinary, self._starts = start_ordinary, starts
-        self._judge, self._plan, self._progress = judge, plan, progress
-        self._findings, self._began = dict(judge.findings), time.perf_counter()
+        self._checker, self._plan, self._progress = checker, plan, progress
+        self._findings, self._began = dict(checker.findings), time.perf_counter()
         self._is_probing = plan.worlds is None or plan.worlds > SMALL
         first = replace(plan, worlds=SMALL) if self._is_probing else plan
         self._search = start_ordinary(first, progress)
@@ -80,10 +80,10 @@ class OneNodeSearch:
                     return explored
                 self._search.finish()
                 plan = self._restarted()
-                self._search = _FieldSearch(self._starts, self._judge, plan, self._progress)
+                self._search = _FieldSearch(self._starts, self._checker, plan, self._progress)
             return self._search.advance(expanded)
-        except NotCovered:
-            self._judge.tables.first_states = None
+        except UnsupportedModel:
+            self._checker.tables.first_states = None
             self._search = self._start_ordinary(self._restarted(), self._progress)
             return self._search.advance(expanded)
 
@@ -95,7 +95,7 @@ class OneNodeSearch:
 
     def _restarted(self) -> Plan:
         """Discard the findings, and return the plan with the remaining time."""
-        self._judge.reopen(self._findings)
+        self._checker.reopen(self._findings)
         seconds = self._plan.seconds
         left = seconds and max(1e-9, seconds - (time.perf_counter() - self._began))
         return replace(self._plan, seconds=left)
@@ -107,22 +107,22 @@ class _FieldSearch:
     def __init__(
         self,
         starts: Sequence[Numbers],
-        judge: PropertyChecker,
+        checker: PropertyChecker,
         plan: Plan,
         progress: Progress | None,
     ) -> None:
         self._plan, self._progress, self._began = plan, progress, time.perf_counter()
         starts = [(*each[:-1], each[-1] if plan.histories else 0) for each in starts]
-        self._states, self._starts = States(judge.tables, starts), starts
+        self._states, self._starts = FieldStates(checker.tables, starts), starts
         try:
-            model = OneNode(self._states, judge)
+            model = OneNodeModel(self._states, checker)
         except HappysimError:  # A handler's calls of `type` cannot be redirected.
-            raise NotCovered from None
+            raise UnsupportedModel from None
         chosen: Any = getattr(kernel(), "FieldKernel", by_field.FieldKernel)
         self._kernel = chosen(model, plan, by_field.CACHE)
         self._found = Exploration(path=self._path)
-        if judge.tables.first_states is None:  # A second search, for a path, sees fewer.
-            judge.tables.first_states = self._first_states
+        if checker.tables.first_states is None:  # A second search, for a path, sees fewer.
+            checker.tables.first_states = self._first_states
 
     def advance(self, expanded: int | None = None) -> Exploration:
         found = self._found
@@ -132,14 +132,14 @@ class _FieldSearch:
                 if expanded is not None and found.expanded >= expanded:
                     break
                 with sorting_with(self._states.values.in_order):
-                    self._kernel.expand(_STATES_A_TICK)
+                    self._kernel.expand(_STATES_PER_TICK)
                 self._tick()
         except KeyboardInterrupt:
             self._stop("interrupt")
         except MemoryError:
             self._stop("memory")
         if not self._states.values.is_intact():
-            raise NotCovered
+            raise UnsupportedModel
         return found
 
     def finish(self) -> Exploration:

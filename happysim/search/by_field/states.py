@@ -14,14 +14,14 @@ from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 
 
-class NotCovered(BaseException):
+class UnsupportedModel(BaseException):
     """The search by fields found an unsupported feature, so the ordinary search takes over.
 
     It is not an `Exception`, so that no property swallows it.
     """
 
 
-class States:
+class FieldStates:
     """Converts between worlds and tuples of field numbers, for the only node of `tables`.
 
     That node has no messages, timers or faults.
@@ -31,7 +31,7 @@ class States:
 
     def __init__(self, tables: Tables, starts: Sequence[Numbers]) -> None:
         self.tables, self.values = tables, value_table()
-        _, self.ledger, self.history = starts[0]
+        _, self.fault_state, self.history = starts[0]
         first = [self._node_state(numbers) for numbers in starts]
         self.field_count = len(first[0].fields)
         self.has_status = any(each.status != UP for each in first)
@@ -43,36 +43,36 @@ class States:
         return not self.has_status or state[-1] == self._up
 
     def state_of(self, numbers: Numbers) -> State:
-        """Return the state for the `numbers` of a world. Raises `NotCovered` if there is none."""
+        """Return the state for the world `numbers`. Raises `UnsupportedModel` if there is none."""
         return self.of_node(self._node_state(numbers))
 
     def of_node(self, node: NodeState) -> State:
-        """Return the state for a local state. Raises `NotCovered` if there is none."""
+        """Return the state for a local state. Raises `UnsupportedModel` if there is none."""
         if node != NodeState(node.status if self.has_status else UP, node.fields):
-            raise NotCovered
+            raise UnsupportedModel
         columns = (*node.fields, node.status)[: self.width]
         try:
             return tuple([self.values.number(thaw(each)) for each in columns])
         except (FreezeError, RecursionError):
-            raise NotCovered from None
+            raise UnsupportedModel from None
 
     def node_of(self, state: State) -> NodeState:
         """Return the local state for `state`, without adding it to the tables."""
         try:
             columns = [freeze(self.values.value(number)) for number in state]
         except (FreezeError, RecursionError):
-            raise NotCovered from None
+            raise UnsupportedModel from None
         status = str(columns.pop()) if self.has_status else UP
         return NodeState(status, tuple(columns))
 
     def numbers_of(self, state: State) -> Numbers:
         """Add `state` to the tables, and return the numbers of its world."""
         local = self.tables.states[0].number(self.node_of(state))
-        return self.tables.cells[0].number(Cell(local, ())), self.ledger, self.history
+        return self.tables.cells[0].number(Cell(local, ())), self.fault_state, self.history
 
     def _node_state(self, numbers: Numbers) -> NodeState:
         local, inbox = self.tables.cells[0].values[numbers[0]]
-        if inbox or numbers[1:] != (self.ledger, self.history):
-            raise NotCovered
+        if inbox or numbers[1:] != (self.fault_state, self.history):
+            raise UnsupportedModel
         node: NodeState = self.tables.states[0].values[local]
         return node

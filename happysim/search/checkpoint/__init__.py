@@ -31,8 +31,8 @@ from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.journal import (
     HasCrashPoints,
     digest_of,
-    ledgers_as_data,
-    ledgers_from_data,
+    fault_states_as_data,
+    fault_states_from_data,
     redo,
 )
 from happysim.worlds.tables.tables import Tables
@@ -78,7 +78,7 @@ class Checkpointer:
     path: str
     every: float
     search: SearchIdentity
-    judge: PropertyChecker
+    checker: PropertyChecker
     tables: Tables
     # Why the last checkpoint could not be written, or empty if it was.
     trouble: str = ""
@@ -100,13 +100,13 @@ class Checkpointer:
             "modules": self.modules,
             "journal": journal,
             "digests": self._digests,
-            "ledgers": ledgers_as_data(self.tables),
-            "findings": findings_as_data(self.judge, worlds),
-            "judged": evaluation_journal.as_data(self.tables, self.judge.journaled),
+            "ledgers": fault_states_as_data(self.tables),
+            "findings": findings_as_data(self.checker, worlds),
+            "judged": evaluation_journal.as_data(self.tables, self.checker.journaled),
             "uses_up": self.tables.uses_up,
             "crash_points": True,
-            "quiescent": self.judge.quiescent_worlds,
-            "waiting": self.judge.waiting_worlds,
+            "quiescent": self.checker.quiescent_worlds,
+            "waiting": self.checker.waiting_worlds,
         }
         return json.dumps(head).encode()
 
@@ -166,16 +166,18 @@ class Checkpoint:
                 )
 
     def _restore(self, to: Checkpointer) -> None:
-        head, tables, judge = self.head, to.tables, to.judge
+        head, tables, checker = self.head, to.tables, to.checker
         entries = [(int(a), int(b), int(c), int(d)) for a, b, c, d in head["journal"]]
         redo(tables, entries, head["digests"])
-        ledgers_from_data(tables, head["ledgers"])
-        restore_findings(judge, head["findings"])
-        judge.quiescent_worlds = int(head["quiescent"])
-        judge.waiting_worlds = int(head.get("waiting", 0))
+        fault_states_from_data(tables, head["ledgers"])
+        restore_findings(checker, head["findings"])
+        checker.quiescent_worlds = int(head["quiescent"])
+        checker.waiting_worlds = int(head.get("waiting", 0))
         if "judged" in head:
             changed = not head["modules"].items() <= to.modules.items()
-            evaluation_journal.restore(tables, judge.journaled, head["judged"], ask_again=changed)
+            evaluation_journal.restore(
+                tables, checker.journaled, head["judged"], reevaluate=changed
+            )
 
 
 def _compare_files(theirs: dict[str, str], ours: dict[str, str]) -> None:

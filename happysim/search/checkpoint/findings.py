@@ -51,10 +51,10 @@ def _world_as_data(tables: Tables, numbers: Numbers) -> list[Any]:
 
 
 def _world_from_data(tables: Tables, data: list[Any]) -> Numbers:
-    cells, ledger, history = data
+    cells, fault_state, history = data
     cell = tables.kernel_view.cell_number
     made = [cell(slot, state, tuples(inbox)) for slot, (state, inbox) in enumerate(cells)]
-    return (*made, int(ledger), int(history))
+    return (*made, int(fault_state), int(history))
 
 
 def _raising(tables: Tables, slot: int, choice: str, reason: str) -> Any:

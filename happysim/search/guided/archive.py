@@ -25,7 +25,7 @@ _IDLE_CALL_COST = 100
 # An abstraction may hide something relevant, such as which server is the leader. So after
 # `_USES_PER_SNAPSHOT` uses, an entry switches to another concrete state that costs at most `_SLACK`
 # more than its cheapest.
-_TURN, _SLACK = 2.0, 6
+_USES_PER_SNAPSHOT, _SLACK = 2.0, 6
 # An entry is used in inverse proportion to a power of 1 + cost / _COST_SCALE.
 _COST_SCALE = 50
 # The weight of the square root of an abstract state's hits, relative to restarts from it. Without
@@ -131,7 +131,10 @@ class Archive:
             entry = family.entries[number]
             entry.hits += 1
             if cost >= entry.cost:
-                if entry.uses >= entry.uses_before + _TURN and cost <= entry.cost + _SLACK:
+                if (
+                    entry.uses >= entry.uses_before + _USES_PER_SNAPSHOT
+                    and cost <= entry.cost + _SLACK
+                ):
                     entry.snapshot, entry.uses_before = save(), entry.uses
                 return
             entry.cost, entry.snapshot = cost, save()

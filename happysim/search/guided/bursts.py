@@ -84,7 +84,7 @@ class GuidedRuns:
             return -1
         self._steps_max = steps_max
         stepper.steps += 1
-        borrowed = None if self._chance(_FROM_START) else self._archive.borrow()
+        borrowed = None if self._with_probability(_FROM_START) else self._archive.borrow()
         if borrowed is None:
             first = stepper.starts[self._below(len(stepper.starts))]
             snapshot = Snapshot(first, first.flight, [], 0)
@@ -92,9 +92,9 @@ class GuidedRuns:
             snapshot = borrowed[1]
         stepper.at, self._waiting, self._actor = snapshot.at, snapshot.waiting[:], snapshot.actor
         self._group = [False] * self._setup.slots
-        self._uses_up = self._setup.uses_up and self._chance(_USE_UP)
+        self._uses_up = self._setup.uses_up and self._with_probability(_USE_UP)
         bursts = _BURSTS
-        while bursts < 64 * _BURSTS and self._chance(_LONG_RUN):
+        while bursts < 64 * _BURSTS and self._with_probability(_LONG_RUN):
             bursts *= 4
         self._resume(snapshot.pending)
         while bursts and not self._is_over() and self._trigger():
@@ -109,7 +109,7 @@ class GuidedRuns:
     def _is_over(self) -> bool:
         return self._stepper.is_done or self._stepper.steps >= self._steps_max
 
-    def _chance(self, probability: float) -> bool:
+    def _with_probability(self, probability: float) -> bool:
         return self._draw() < probability
 
     def _below(self, bound: int) -> int:
@@ -132,7 +132,7 @@ class GuidedRuns:
 
     def _regroup(self, slot: int) -> None:
         """Draw the processes that a burst reaches. `slot` and the clients are always among them."""
-        if self._group[slot] and self._chance(_SAME_GROUP):
+        if self._group[slot] and self._with_probability(_SAME_GROUP):
             return
         nodes, drawn = self._setup.nodes, self._draw()
         group = self._group = [True] * self._setup.slots
@@ -141,16 +141,16 @@ class GuidedRuns:
             return
         if drawn >= _EVERYONE + _MAJORITY + _ONE_OTHER:
             for each in others:
-                group[each] = self._chance(_MEMBER)
+                group[each] = self._with_probability(_MEMBER)
             return
         members = len(nodes) // 2 if drawn < _EVERYONE + _MAJORITY else 1
         while len(others) > members:
             group[others.pop(self._below(len(others)))] = False
 
     def _resume(self, pending: list[int]) -> None:
-        if self._novelty.has_suspects and self._chance(_PROBE):
+        if self._novelty.has_suspects and self._with_probability(_PROBE):
             self._probe(self._actor)
-        if pending and self._chance(_RESUME):
+        if pending and self._with_probability(_RESUME):
             self._begin(self._actor)
             self._route(pending, 0)
         else:
@@ -166,7 +166,7 @@ class GuidedRuns:
         if setup.has_crashes and self._crash_or_restart():
             return True
         events = self._events()
-        if stepper.at.flight and (not events or self._chance(_OLD_MESSAGE)):
+        if stepper.at.flight and (not events or self._with_probability(_OLD_MESSAGE)):
             self._old_message()
         elif events:
             self._own_event(events)
@@ -176,30 +176,30 @@ class GuidedRuns:
 
     def _partition(self) -> bool:
         stepper = self._stepper
-        is_seen = stepper.reads_ledger or self._setup.checks_ends
-        if not self._chance(_PARTITION if is_seen else _UNSEEN_PARTITION):
+        is_seen = stepper.reads_fault_state or self._setup.checks_ends
+        if not self._with_probability(_PARTITION if is_seen else _UNSEEN_PARTITION):
             return False
         if not (options := stepper.partitions()):
             return False
-        ledger, step = options[self._below(len(options))]
-        return self._observe_fault(stepper.take_fault(ledger, step, stepper.at.flight[:]))
+        fault_state, step = options[self._below(len(options))]
+        return self._observe_fault(stepper.take_fault(fault_state, step, stepper.at.flight[:]))
 
     def _crash_or_restart(self) -> bool:
         nodes = self._setup.nodes
         down = [each for each in nodes if not self._stepper.current(each).is_up]
-        if not self._chance(3 * _CRASH if down else _CRASH):
+        if not self._with_probability(3 * _CRASH if down else _CRASH):
             return False
-        among = down if down and self._chance(_OF_DOWN_NODE) else nodes
+        among = down if down and self._with_probability(_OF_DOWN_NODE) else nodes
         self._begin(slot := among[self._below(len(among))])
         if not self._node_fault(slot):
             return False
-        if slot not in down and self._chance(_RESTART_AT_ONCE):
+        if slot not in down and self._with_probability(_RESTART_AT_ONCE):
             self._node_fault(slot)
         return True
 
     def _old_message(self) -> None:
         flight, waiting = self._stepper.at.flight, self._waiting
-        if not waiting or self._chance(
+        if not waiting or self._with_probability(
             _ANY_DUPLICATE if self._setup.is_duplicating else _ANY_MESSAGE
         ):
             message = flight[self._below(len(flight))]
@@ -215,7 +215,7 @@ class GuidedRuns:
 
     def _own_event(self, events: list[tuple[int, int]]) -> None:
         stepper = self._stepper
-        if self._chance(_BY_KIND):
+        if self._with_probability(_BY_KIND):
             kinds = list(dict.fromkeys(event for _, event in events))
             kind = kinds[self._below(len(kinds))]
             events = [each for each in events if each[1] == kind]
@@ -234,7 +234,7 @@ class GuidedRuns:
     def _spread(self) -> None:
         """Deliver the pending messages, and those that they cause."""
         pending, left = self._pending, _DELIVERIES * self._setup.slots
-        is_depth_first = self._chance(_DEPTH_FIRST)
+        is_depth_first = self._with_probability(_DEPTH_FIRST)
         while pending or self._urgent:
             if self._urgent:
                 message, hop = self._urgent.pop(), 0
@@ -265,10 +265,10 @@ class GuidedRuns:
 
     def _drop(self, message: int, is_in_the_way: bool) -> bool:
         stepper = self._stepper
-        is_seen = self._setup.checks_ends or stepper.reads_messages or stepper.reads_ledger
+        is_seen = self._setup.checks_ends or stepper.reads_messages or stepper.reads_fault_state
         if not self._setup.has_drops or not (is_in_the_way or is_seen):
             return False
-        if not self._chance(_DROP_IN_THE_WAY if is_in_the_way else _MESSAGE_FAULT):
+        if not self._with_probability(_DROP_IN_THE_WAY if is_in_the_way else _MESSAGE_FAULT):
             return False
         return self._observe_fault(stepper.drop_or_duplicate(message, DROP))
 
@@ -279,9 +279,9 @@ class GuidedRuns:
             if self._novelty.is_stale_suspect(message):
                 self._waiting.append(message)
             return False
-        wants_copy = self._setup.has_duplicates and self._chance(_MESSAGE_FAULT)
+        wants_copy = self._setup.has_duplicates and self._with_probability(_MESSAGE_FAULT)
         if wants_copy and self._observe_fault(stepper.drop_or_duplicate(message, DUPLICATE)):
-            if self._chance(0.5):
+            if self._with_probability(0.5):
                 self._waiting.append(message)
             else:
                 self._pending.append((message, hop))
@@ -297,7 +297,7 @@ class GuidedRuns:
             each for each in outcomes if not each.cost or (each.is_ignored and self._uses_up)
         ]
         faults = [each for each in outcomes if each.cost and not each.is_ignored]
-        if faults and (not options or self._chance(_CRASH_INSIDE)):
+        if faults and (not options or self._with_probability(_CRASH_INSIDE)):
             options = [each for each in faults if stepper.can_pay(each.cost)] or options
         if not options:
             return False
@@ -306,11 +306,11 @@ class GuidedRuns:
         if before is None:
             return False
         is_broadcast, left = len(outcome.sent) > 1, len(self._waiting)
-        if is_broadcast and 0 < hop < self._hops and self._chance(_REGROUP):
+        if is_broadcast and 0 < hop < self._hops and self._with_probability(_REGROUP):
             self._regroup(slot)
         self._route(outcome.sent, hop)
         self._observe(Step(before, slot, message, event, self._waiting[left:]))
-        if is_broadcast and self._novelty.has_suspects and self._chance(_PROBE):
+        if is_broadcast and self._novelty.has_suspects and self._with_probability(_PROBE):
             self._probe(slot)
         return True
 

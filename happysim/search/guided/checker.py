@@ -11,7 +11,7 @@ from happysim.kernel.contract import DONE, FOUND, Numbers
 from happysim.model.network import Inbox
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
-from happysim.search.liveness.monitor_state import Memory
+from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty
@@ -65,7 +65,7 @@ class Reads:
         self.pasts = pasts
         self.fields: list[list[int]] = [[] for _ in range(slots)]
         self.whole = [False] * slots
-        self.history = self.ledger = self.messages = False
+        self.history = self.fault_state = self.messages = False
         self._keys: set[tuple[Any, ...]] = set()
 
     def add(self, keys: Sequence[tuple[Any, ...]]) -> int:
@@ -83,24 +83,26 @@ class Reads:
             elif what == "all":
                 self.whole = [True] * len(self.whole)
             self.history |= what == "history"
-            self.ledger |= what in ("ledger", "all")
+            self.fault_state |= what in ("ledger", "all")
             self.messages |= what in ("inbox", "all")
         return LEARNED
 
 
-class Checker:
+class GuidedChecker:
     """Checks the states and steps of guided runs, and returns the flags of `kernel.contract`.
 
     `property_checker` must not be in use elsewhere. At most one of its properties is a monitor.
     """
 
-    def __init__(self, judge: PropertyChecker, novelty: Novelty | None) -> None:
-        self.judge, self.tables = judge, judge.tables
-        judge.world_class, keeper = _LocalWorld, self.tables.pasts
-        self.reads = Reads(len(self.tables.names), len(keeper.pasts) if keeper else 0)
-        self.monitor = next((p for p in judge.properties if p.sort is Sort.MONITOR), None)
+    def __init__(self, property_checker: PropertyChecker, novelty: Novelty | None) -> None:
+        self.property_checker, self.tables = property_checker, property_checker.tables
+        property_checker.world_class, updater = _LocalWorld, self.tables.pasts
+        self.reads = Reads(len(self.tables.names), len(updater.pasts) if updater else 0)
+        self.monitor = next(
+            (p for p in property_checker.properties if p.sort is Sort.MONITOR), None
+        )
         self._empty_cells = [_EmptyCells(each.number) for each in self.tables.cells]
-        self._memories: list[Memory] = []
+        self._memories: list[MonitorState] = []
         self._memory_numbers = values.Numbers()
         self._novelty = novelty and MemoizedProperty("novelty", _numbered(novelty))
 
@@ -119,37 +121,37 @@ class Checker:
 
     def check_end(self, state: State) -> int:
         """Check the properties of quiescent states, if only faults are enabled in `state`."""
-        numbers, judge = self._with_messages(state), self.judge
+        numbers, property_checker = self._with_messages(state), self.property_checker
         if any(self.tables.moves(slot, cell)[0] for slot, cell in enumerate(numbers[:-2])):
             return 0
-        before, judge.world_class = judge.world_class, World
+        before, property_checker.world_class = property_checker.world_class, World
         try:
-            return judge.quiescent(0, numbers) | self._note_reads()
+            return property_checker.quiescent(0, numbers) | self._note_reads()
         finally:
-            judge.world_class = before
+            property_checker.world_class = before
 
     def check_raise(self, slot: int, effect: Effect) -> int:
         """Report that the handler of `effect` raises."""
-        return self.judge.raised(0, slot, effect)
+        return self.property_checker.raised(0, slot, effect)
 
     def watch(self, memory: int, state: State, slot: int) -> tuple[int, int]:
         """Run the monitor in state `memory` on a step of `slot`. Return flags and its next state.
 
         A `slot` of -1 creates the monitor in the initial `state`.
         """
-        prop, names, found = self.monitor, self.tables.names, list[Memory]()
+        prop, names, found = self.monitor, self.tables.names, list[MonitorState]()
         assert prop is not None
 
         def advance(numbers: Numbers) -> int:
             log: list[tuple[Any, ...]] = []
-            world = self.judge.world_of(numbers).watched(log)
-            before = Memory(prop, prop.function()) if slot < 0 else self._memories[memory]
+            world = self.property_checker.world_of(numbers).watched(log)
+            before = MonitorState(prop, prop.function()) if slot < 0 else self._memories[memory]
             found.append(before.after(world, names if slot < 0 else [names[slot]]))
             return self.reads.add([(0, *key) for key in log])
 
         bits, after = self._retried(advance, state), found[0]
         if after.wrong is not None:
-            self.judge.findings.setdefault(prop, Finding(0, after.wrong))
+            self.property_checker.findings.setdefault(prop, Finding(0, after.wrong))
             bits |= FOUND | DONE
         number = self._memory_numbers[after.content]
         if number == len(self._memories):
@@ -157,43 +159,43 @@ class Checker:
         return bits, number
 
     def _check_state(self, numbers: Numbers) -> int:
-        return self.judge.world(0, numbers) | self._note_reads()
+        return self.property_checker.world(0, numbers) | self._note_reads()
 
     def _check_step(self, before: Numbers, after: Numbers) -> int:
-        return self.judge.step(0, before, after) | self._note_reads()
+        return self.property_checker.step(0, before, after) | self._note_reads()
 
     def _evaluate_novelty(self, numbers: Numbers, found: list[int]) -> int:
         assert self._novelty is not None
-        number, _, keys = self._novelty(self.judge.world_of(numbers))
+        number, _, keys = self._novelty(self.property_checker.world_of(numbers))
         found.append(int(number or 0))
         return self.reads.add(keys)
 
     def _note_reads(self) -> int:
         bits = 0
-        for keys in self.judge.last_reads:
+        for keys in self.property_checker.last_reads:
             bits |= self.reads.add(keys)
         return bits
 
     def _retried(self, check: Callable[..., int], *states: State) -> int:
         """Call `check` on `states`. Leave out their messages until a property first reads them."""
-        if self.judge.world_class is World:
+        if self.property_checker.world_class is World:
             return check(*map(self._with_messages, states))
-        found = len(self.judge.findings)
+        found = len(self.property_checker.findings)
         try:
             return check(*map(self._without_messages, states))
         except _MessagesRead:
-            self.judge.world_class = World
+            self.property_checker.world_class = World
             self.reads.add([(0, "inbox", 0)])
             # An earlier property may have failed before this one was reached.
-            self.judge.reopen(dict(list(self.judge.findings.items())[:found]))
+            self.property_checker.reopen(dict(list(self.property_checker.findings.items())[:found]))
             return LEARNED | check(*map(self._with_messages, states))
 
     def _without_messages(self, state: State) -> Numbers:
-        states, _, ledger, history = state
-        return (*map(dict.__getitem__, self._empty_cells, states), ledger, history)
+        states, _, fault_state, history = state
+        return (*map(dict.__getitem__, self._empty_cells, states), fault_state, history)
 
     def _with_messages(self, state: State) -> Numbers:
-        states, flight, ledger, history = state
+        states, flight, fault_state, history = state
         tables = self.tables
         inboxes: list[Inbox] = [()] * len(states)
         for message in flight:
@@ -201,7 +203,11 @@ class Checker:
             inbox = inboxes[target]
             inboxes[target] = tables.network.put(inbox, message, source, tables.envelopes.rank)
         parts = zip(tables.cells, states, inboxes, strict=True)
-        return (*[cells.number(Cell(each, inbox)) for cells, each, inbox in parts], ledger, history)
+        return (
+            *[cells.number(Cell(each, inbox)) for cells, each, inbox in parts],
+            fault_state,
+            history,
+        )
 
 
 class _EmptyCells(dict[int, int]):

@@ -14,7 +14,7 @@ from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
 from happysim.search.guided.bursts import GuidedRuns
-from happysim.search.guided.checker import Checker, Novelty
+from happysim.search.guided.checker import GuidedChecker, Novelty
 from happysim.search.guided.model import Model
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.random_runs import seed_words
@@ -30,7 +30,7 @@ _FACTS_MAX, _STEPS_MAX = 140_000, 4_000_000
 _CALL, _CHECK = 4, 2
 # Steps beyond `_STEPS_PER_CALL` for each handler call count as `_STALE_STEP` units of work. They
 # are cheap, but they suggest that an exhaustive search will end, so it should get the time.
-_STEPS_A_CALL, _STALE_STEP = 12, 256
+_STEPS_PER_CALL, _STALE_STEP = 12, 256
 _NO_LIMIT = 1 << 62
 
 
@@ -93,13 +93,19 @@ class Episode:
     """
 
     def __init__(
-        self, search: CheckedSearch, judge: PropertyChecker, plan: Plan, number: int, limits: Limits
+        self,
+        search: CheckedSearch,
+        property_checker: PropertyChecker,
+        plan: Plan,
+        number: int,
+        limits: Limits,
     ) -> None:
         self.search, self.result = search, Result(limits)
         self.is_over = False
         native, stream = getattr(kernel(), "GuidedRuns", None), f"episode {number}"
-        with search.looking():
-            starts, checker = list(search.starts.values()), Checker(judge, plan.novelty)
+        with search.setting_uses_up():
+            starts = list(search.starts.values())
+            checker = GuidedChecker(property_checker, plan.novelty)
             self.model = Model(starts, checker, search.needs_all_steps)
             self.runs: GuidedRuns = (
                 native(self.model, seed_words(plan.seed), stream)
@@ -111,14 +117,14 @@ class Episode:
     def run(self) -> None:
         """Make the next run."""
         tally, limits = self.result.tally, self.result.limits
-        with self.search.looking():
+        with self.search.setting_uses_up():
             depth = self.runs.run(limits.steps)
         if depth < 0:
             self.is_over = True
             return
         before, now = self._counts, self.runs.counts()
         steps, calls, checks, _ = self._counts = now
-        stale = max(0, steps - _STEPS_A_CALL * calls)
+        stale = max(0, steps - _STEPS_PER_CALL * calls)
         tally.work = max(tally.work, steps + _STALE_STEP * stale + _CALL * calls + _CHECK * checks)
         tally.runs, tally.steps, tally.depth = tally.runs + 1, steps, max(tally.depth, depth)
         tally.quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
@@ -133,10 +139,10 @@ class Episode:
         )
 
     def _note_hits(self) -> None:
-        judge = self.model.checker.judge
-        for index, prop in enumerate(judge.properties):
+        property_checker = self.model.checker.property_checker
+        for index, prop in enumerate(property_checker.properties):
             if prop in self.model.found and index not in self.result.hits:
-                run, reason = self.result.tally.runs, judge.findings[prop].reason
+                run, reason = self.result.tally.runs, property_checker.findings[prop].reason
                 self.result.hits[index] = Hit(run, *self.model.found[prop], reason)
 
     def finish(self, deadline: float, tick: Callable[[Tally], None]) -> Result:
@@ -150,7 +156,7 @@ class Episode:
     def audited(self) -> Result:
         """Return the result. Raise if a handler or a property has kept state between its calls."""
         check_hidden_state(self.search.scenario, self.search.tables)
-        self.model.checker.judge.check_stateless()
+        self.model.checker.property_checker.check_stateless()
         self.result.handlers = handlers_run(self.search.tables)
         return self.result
 
@@ -175,7 +181,7 @@ class Plan:
         gc.collect()
         scenario = self.scenario if self.shares_tables else self.scenario.with_new_tables()
         search = CheckedSearch(scenario, self.properties, self.bounds)
-        return Episode(search, search.judge, self, number, limits)
+        return Episode(search, search.checker, self, number, limits)
 
     def result(self, first: int, limits: Limits, offset: int) -> Result:
         """Return the result of the whole episode numbered `first + offset`."""

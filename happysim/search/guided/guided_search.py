@@ -65,7 +65,7 @@ class GuidedSearch:
     """
 
     def __init__(
-        self, search: CheckedSearch, options: Options, judge: PropertyChecker | None
+        self, search: CheckedSearch, options: Options, property_checker: PropertyChecker | None
     ) -> None:
         self.search, self.options = search, options
         self.found: dict[Property, Verdict] = {}
@@ -73,7 +73,7 @@ class GuidedSearch:
         self.handlers: dict[str, bool] = {}
         self.deadline = search.began + (search.bounds.seconds or math.inf)
         # Coverage is read from the tables of `search`, so then all episodes use them.
-        shares = search.bounds.coverage and judge is not None
+        shares = search.bounds.coverage and property_checker is not None
         scenario = search.scenario if shares else search.scenario.with_new_tables()
         bounds = replace(search.bounds, by=None, history=search.history, uses_up=search.uses_up)
         properties = search.properties[:-1]
@@ -81,8 +81,8 @@ class GuidedSearch:
         self._is_local = shares or bool(search.tables.externals)
         self._first: Episode | None = (
             self._plan.episode(0, options.limits)
-            if judge is None
-            else Episode(search, judge, self._plan, 0, options.limits)
+            if property_checker is None
+            else Episode(search, property_checker, self._plan, 0, options.limits)
         )
         self._finished, self._episodes = Tally(), 0
         # The tally of the episode that is under way in this process.

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from happysim.content.freeze import Frozen
 from happysim.model.choice import Choice, Kind
 from happysim.model.node import Node
-from happysim.search.guided.checker import Checker, State
+from happysim.search.guided.checker import GuidedChecker, State
 from happysim.search.guided.values import Numbers, Shape, Values, compare, element
 from happysim.spec.property import Property
 from happysim.step.local_step import UP
@@ -91,7 +91,7 @@ class Model:
     spontaneous step of each local state is computed, because coverage needs them.
     """
 
-    def __init__(self, starts: Sequence[World], checker: Checker, fills_rows: bool) -> None:
+    def __init__(self, starts: Sequence[World], checker: GuidedChecker, fills_rows: bool) -> None:
         self.starts, self.checker, self._fills_rows = starts, checker, fills_rows
         self.tables = tables = checker.tables
         self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
@@ -104,7 +104,7 @@ class Model:
             for slot, each in enumerate(tables.processes)
             if isinstance(each, NodeProcess)
         }
-        faults, judge = tables.faults, checker.judge
+        faults, property_checker = tables.faults, checker.property_checker
         self.setup = Setup(
             slots=len(tables.names),
             nodes=list(self._nodes),
@@ -115,9 +115,9 @@ class Model:
             has_crashes=bool(faults.crashes or faults.fills or faults.restarts),
             has_partitions=bool(faults.partitions),
             uses_up=tables.uses_up,
-            keeps_history=judge.keeps_history,
-            checks_steps=judge.judges_steps,
-            checks_ends=judge.judges_quiescence,
+            keeps_history=property_checker.keeps_history,
+            checks_steps=property_checker.judges_steps,
+            checks_ends=property_checker.judges_quiescence,
             has_monitor=checker.monitor is not None,
         )
         self.pay, self.blocked, self.record = tables.pay, tables.blocked, tables.record
@@ -125,7 +125,7 @@ class Model:
     @property
     def is_done(self) -> bool:
         """Whether every property has been violated or reached."""
-        asked = self.checker.judge.properties[:-1]
+        asked = self.checker.property_checker.properties[:-1]
         return bool(asked) and all(each in self.found for each in asked)
 
     def initial_states(self) -> list[State]:
@@ -186,9 +186,9 @@ class Model:
         kind = Kind.DROP if cost == DROP else Kind.DUPLICATE
         return self._step(Choice(kind, target, source, envelope.text))
 
-    def partitions(self, ledger: int) -> list[tuple[int, int]]:
+    def partitions(self, fault_state: int) -> list[tuple[int, int]]:
         """Return the fault state after each partition or heal that is allowed, and its step."""
-        faults = self.tables.fault_budgets.network_faults(ledger)
+        faults = self.tables.fault_budgets.network_faults(fault_state)
         return [(after, self._step(choice)) for after, choice in faults]
 
     def _step(self, step: Effect | Choice) -> int:
@@ -196,7 +196,7 @@ class Model:
         return len(self._steps) - 1
 
     def check_raise(self, slot: int, step: int) -> int:
-        """See `Checker.check_raise`."""
+        """See `GuidedChecker.check_raise`."""
         effect = self._steps[step]
         assert isinstance(effect, Effect)
         return self.checker.check_raise(slot, effect)
@@ -208,7 +208,7 @@ class Model:
 
     def note_found(self, start: int, steps: Sequence[int]) -> None:
         """Record `steps` from the initial state `start` as the schedule of each new finding."""
-        for prop in self.checker.judge.findings:
+        for prop in self.checker.property_checker.findings:
             if prop not in self.found:
                 self.found[prop] = start, self.schedule(steps)
 
@@ -222,7 +222,7 @@ class Model:
         self._watched.clear()
         reads = self.checker.reads
         fields = [list(each) for each in reads.fields]
-        return fields, list(reads.whole), reads.history, reads.ledger, reads.messages
+        return fields, list(reads.whole), reads.history, reads.fault_state, reads.messages
 
     def local(self, slot: int, state: int) -> Local:
         """Return the local `state` of process `slot` as numbers for its class and its fields."""

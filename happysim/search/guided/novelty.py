@@ -111,7 +111,9 @@ class Novelty:
             if new.kind != SCRIPT:
                 is_fault = old.is_up != new.is_up
                 changed = self._observe_node(step, old, new, is_fault)
-        has_context = stepper.reads_history or stepper.reads_ledger or stepper.setup.has_monitor
+        has_context = (
+            stepper.reads_history or stepper.reads_fault_state or stepper.setup.has_monitor
+        )
         for index, level in enumerate(self._levels):
             is_changed = is_fault or not level.isdisjoint(changed)
             is_mixed = has_context and index in _MIXED_LEVELS
@@ -131,7 +133,11 @@ class Novelty:
     def _context(self, at: Position) -> tuple[int, int, int]:
         """Return the relevant parts of a state other than its nodes."""
         stepper = self.stepper
-        return at.history * stepper.reads_history, at.memory, at.ledger * stepper.reads_ledger
+        return (
+            at.history * stepper.reads_history,
+            at.memory,
+            at.fault_state * stepper.reads_fault_state,
+        )
 
     def _add(self, family: int, key: Hashable, level: int = -1) -> None:
         weight = _WEIGHTS[family]

@@ -28,7 +28,7 @@ class Position:
 
     states: list[int]
     flight: list[int]
-    ledger: int
+    fault_state: int
     history: int
     start: int
     memory: int = 0
@@ -40,8 +40,8 @@ class Position:
 
     @property
     def state(self) -> State:
-        """The state as a `Checker` takes it."""
-        return self.states, self.flight, self.ledger, self.history
+        """The state as a `GuidedChecker` takes it."""
+        return self.states, self.flight, self.fault_state, self.history
 
     def copy(self) -> Position:
         """Return a copy that shares no list with this one."""
@@ -69,9 +69,9 @@ class Stepper:
         self._ends: set[Hashable] = set()
         self._relearn()
         self.starts: list[Position] = []
-        for number, (states, flight, ledger, history) in enumerate(model.initial_states()):
+        for number, (states, flight, fault_state, history) in enumerate(model.initial_states()):
             self._learn(flight)
-            self.at = first = Position(list(states), list(flight), ledger, history, number)
+            self.at = first = Position(list(states), list(flight), fault_state, history, number)
             if self._admit(first, NOWHERE, is_step=False):
                 if self.setup.has_monitor:
                     bits, first.memory = self.checker.watch(0, first.state, NOWHERE)
@@ -81,10 +81,10 @@ class Stepper:
     def _relearn(self) -> None:
         """Reload which parts of a state properties read, and clear the dependent caches."""
         self._fields, self._whole, *rest = self.model.reads()
-        self.reads_history, self.reads_ledger, self.reads_messages = rest
+        self.reads_history, self.reads_fault_state, self.reads_messages = rest
         self.local = cache(self.model.local)
         self._verdicts: dict[Hashable, tuple[bool, int]] = {}
-        self._fine_steps: set[Hashable] = set()
+        self._checked_steps: set[Hashable] = set()
         self._memories: dict[Hashable, int] = {}
 
     def _learn(self, messages: Sequence[int]) -> None:
@@ -112,7 +112,7 @@ class Stepper:
 
     def can_pay(self, cost: int) -> bool:
         """Return whether the fault budgets allow a step with `cost`."""
-        return self.model.pay(self.at.ledger, cost) >= 0
+        return self.model.pay(self.at.fault_state, cost) >= 0
 
     def head(self, message: int) -> int:
         """Return the message that must arrive next on the link of `message`, which may be itself.
@@ -132,12 +132,12 @@ class Stepper:
         if not self.current(target).is_up:
             return False
         return not (
-            self.setup.has_partitions and self.model.blocked(self.at.ledger, source, target)
+            self.setup.has_partitions and self.model.blocked(self.at.fault_state, source, target)
         )
 
     def partitions(self) -> list[tuple[int, int]]:
         """Return `Model.partitions` for the present state."""
-        return self._partitions(self.at.ledger)
+        return self._partitions(self.at.fault_state)
 
     # -- steps: each returns the position before it, or None if the step was not taken -------------
 
@@ -153,7 +153,7 @@ class Stepper:
         if message != NOWHERE and (outcome.is_ignored or not setup.is_duplicating):
             at.flight.remove(message)
         if outcome.cost and not outcome.is_ignored:
-            at.ledger = self.model.pay(at.ledger, outcome.cost)
+            at.fault_state = self.model.pay(at.fault_state, outcome.cost)
             at.faults += 1
         if outcome.is_crash:
             at.has_crashed = True
@@ -182,13 +182,13 @@ class Stepper:
             return None
         flight, index = self.at.flight[:], self.at.flight.index(message)
         flight[index : index + 1] = [] if cost == DROP else [message, message]
-        return self.take_fault(self.model.pay(self.at.ledger, cost), step, flight)
+        return self.take_fault(self.model.pay(self.at.fault_state, cost), step, flight)
 
-    def take_fault(self, ledger: int, step: int, flight: list[int]) -> Position | None:
+    def take_fault(self, fault_state: int, step: int, flight: list[int]) -> Position | None:
         """Take the network fault `step`, which leads to `fault_state` and the messages `flight`."""
         before = self.at
         at = self.at = before.copy()
-        at.ledger, at.flight, at.faults = ledger, flight, at.faults + 1
+        at.fault_state, at.flight, at.faults = fault_state, flight, at.faults + 1
         at.steps.append(step)
         self.steps += 1
         return before if self._admit(before, NOWHERE, is_step=True) else None
@@ -198,7 +198,7 @@ class Stepper:
     def check_end(self) -> None:
         """Check the present state, in which nothing but faults seems to be enabled."""
         at = self.at
-        key = tuple(at.states), tuple(sorted(at.flight)), at.ledger, at.history
+        key = tuple(at.states), tuple(sorted(at.flight)), at.fault_state, at.history
         if key not in self._ends:
             self._ends.add(key)
             self.checks += 1
@@ -219,8 +219,8 @@ class Stepper:
             return False
         if is_step and self.setup.checks_steps:
             pair = self._key(before), self._key(at)
-            if pair not in self._fine_steps:
-                self._fine_steps.add(pair)
+            if pair not in self._checked_steps:
+                self._checked_steps.add(pair)
                 self.checks += 1
                 self._conclude(self.checker.check_step(before.state, at.state))
         if slot != NOWHERE and self.setup.has_monitor:
@@ -249,7 +249,7 @@ class Stepper:
         return (
             *parts,
             self.reads_history and at.history,
-            self.reads_ledger and at.ledger,
+            self.reads_fault_state and at.fault_state,
             self.reads_messages and tuple(at.flight),
         )
 

@@ -15,7 +15,7 @@ from typing import Any
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.graph_search import GraphSearch
-from happysim.search.liveness.temporal_search import RunSearch
+from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.spec.policy import LivenessSearch, capabilities
 from happysim.spec.property import Property, Sort
@@ -29,7 +29,7 @@ from happysim.spec.witness import in_runs
 _PATIENCE = 2.0
 
 
-def with_runs(
+def search_with_liveness(
     properties: Sequence[Property],
     bounds: Bounds,
     search: Callable[[Sequence[Property], Bounds], Report],
@@ -42,10 +42,10 @@ def with_runs(
     of_runs = [prop for prop in properties if prop.sort.is_of_runs]
     how = capabilities(bounds.by).liveness_search if of_runs else None
     if how is None:
-        warnings = _not_in_time(of_runs)
+        warnings = _simulation_warnings(of_runs)
         report = search(properties, bounds)
         return replace(report, warnings=(*report.warnings, *warnings)) if warnings else report
-    groups = [([prop], _OfRuns(how)) for prop in of_runs]
+    groups = [([prop], _TemporalPolicy(how)) for prop in of_runs]
     if others := [prop for prop in properties if not prop.sort.is_of_runs]:
         groups.insert(0, (others, bounds.by))
     began, reports = time.perf_counter(), list[Report]()
@@ -58,7 +58,7 @@ def with_runs(
     return _together(properties, reports)
 
 
-def _not_in_time(properties: Sequence[Property]) -> list[str]:
+def _simulation_warnings(properties: Sequence[Property]) -> list[str]:
     """Return warnings for the parts of `properties` that a simulation cannot check.
 
     Raises `PropertyError` if it cannot check one of them at all.
@@ -87,7 +87,7 @@ def _together(properties: Sequence[Property], reports: list[Report]) -> Report:
 
 
 @dataclass(frozen=True)
-class _OfRuns:
+class _TemporalPolicy:
     """The policy that checks one monitor or liveness property."""
 
     how: LivenessSearch
@@ -101,8 +101,8 @@ class _OfRuns:
     ) -> Report:
         """See `Policy`."""
         (prop,) = properties
-        search = RunSearch(scenario, prop, bounds, progress)
-        if not search.firsts:
+        search = TemporalSearch(scenario, prop, bounds, progress)
+        if not search.initial_states:
             return search.conclude(
                 Unknown(prop, reason="no initial state satisfies the constraint `within`")
             )
@@ -126,12 +126,12 @@ class _OfRuns:
         return search.conclude(exhaustive.verdict(), *warnings)
 
 
-def _at_random(search: RunSearch, policy: RandomRuns) -> Unknown:
+def _at_random(search: TemporalSearch, policy: RandomRuns) -> Unknown:
     """Make the runs of `policy`. Return the verdict that applies if they found nothing."""
     done, most = search.exploration, search.bounds.max_worlds
 
     def make_runs() -> None:
-        while search.goes_on() and search.runs < policy.runs:
+        while search.should_continue() and search.runs < policy.runs:
             steps = search.random_run(policy, needs_proof=False)
             done.steps, done.depth = done.steps + steps, max(done.depth, steps + 1)
             done.worlds, done.waiting = done.steps + search.runs, search.runs
@@ -144,9 +144,9 @@ def _at_random(search: RunSearch, policy: RandomRuns) -> Unknown:
     return Unknown(search.prop, reason=reason)
 
 
-def _until_interrupted(search: RunSearch, work: Callable[[], None]) -> None:
+def _until_interrupted(search: TemporalSearch, work: Callable[[], None]) -> None:
     try:
-        with search.looking(), interruptible(_PATIENCE):
+        with search.setting_uses_up(), interruptible(_PATIENCE):
             work()
     except KeyboardInterrupt:
         search.exploration.stopped = "interrupt"

@@ -14,7 +14,7 @@ from typing import Any
 
 from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
-from happysim.search.liveness.product_space import Space, State
+from happysim.search.liveness.product_space import ProductSpace, State
 from happysim.search.property_checker import PropertyChecker
 from happysim.spec.remember import MemoizedProperty
 
@@ -28,7 +28,7 @@ class PlainExplorer:
     Of the states that have the same key, only the first is kept.
     """
 
-    def __init__(self, space: Space, graph: Graph) -> None:
+    def __init__(self, space: ProductSpace, graph: Graph) -> None:
         self.space, self.graph = space, graph
         self.states: list[State] = []
         self._numbers: dict[Hashable, int] = {}
@@ -38,20 +38,20 @@ class PlainExplorer:
         self.outside = self.full = False
         # The first step whose handler raised, and the first state that violates a monitor.
         self.raising: tuple[int, int] | None = None
-        self.objected: int | None = None
+        self.first_violation: int | None = None
         # For "eventually always": the label of the extra step of each `ASKED` state.
         self.asked_label = space.labels.untakeable() if space.stays else None
 
     def start(self, state: State) -> int:
         """Add an initial `state` that is inside the bounds, and return its number."""
-        return self._meet(state, BEYOND)
+        return self._visit(state, BEYOND)
 
     def expand(self, until: int, worlds_max: int) -> None:
         """Expand the states numbered below `until`, adding new ones up to `worlds_max` in all."""
         space = self.space
         for index in range(self.graph.expanded, until):
             state, steps = self.states[index], []
-            for place, offer in enumerate(space.offers(state) if self._goes_on(state) else ()):
+            for place, offer in enumerate(space.offers(state) if self._is_expanded(state) else ()):
                 to = BEYOND
                 if offer.is_held:
                     to = HELD
@@ -60,7 +60,7 @@ class PlainExplorer:
                 elif (after := space.take(state, offer)) is None:
                     self.outside = True
                 else:
-                    to = self._meet(after, worlds_max)
+                    to = self._visit(after, worlds_max)
                 steps.append((to, space.variant(offer)))
             if self.asked_label is not None and space.marks(state) & ASKED:
                 steps.append((BEYOND, self.asked_label))
@@ -88,21 +88,21 @@ class PlainExplorer:
                     seen.add(space.identity(after))
 
     def _steps(
-        self, space: Space, state: State
+        self, space: ProductSpace, state: State
     ) -> dict[tuple[Hashable, ...], tuple[str, State | None]]:
         """Map each step from `state`, as the graph identifies it, to its text and its target."""
         steps: dict[tuple[Hashable, ...], tuple[str, State | None]] = {}
-        for offer in space.offers(state) if self._goes_on(state) else ():
+        for offer in space.offers(state) if self._is_expanded(state) else ():
             is_open = not offer.is_held and offer.raised is None
             after = space.take(state, offer) if is_open else None
-            key = after and (space.key(after) if self._goes_on(after) else True)
+            key = after and (space.key(after) if self._is_expanded(after) else True)
             steps[space.variant(offer), offer.is_held, key] = str(offer.choice), after
         return steps
 
-    def _goes_on(self, state: State) -> bool:
-        return not self.space.ends_when_good or self.space.lacks(state) is not None
+    def _is_expanded(self, state: State) -> bool:
+        return not self.space.ends_when_good or self.space.unmet_reason(state) is not None
 
-    def _meet(self, state: State, worlds_max: int) -> int:
+    def _visit(self, state: State, worlds_max: int) -> int:
         space = self.space
         key = space.key(state)
         known = self._numbers.get(key)
@@ -115,15 +115,15 @@ class PlainExplorer:
             return BEYOND
         known = self._numbers[key] = self.graph.add_world(space.marks(state))
         self.states.append(state)
-        if state.wrong is not None and self.objected is None:
-            self.objected = known
+        if state.wrong is not None and self.first_violation is None:
+            self.first_violation = known
         return known
 
 
 class _Predicate(PropertyChecker):
     """Wraps a predicate as a `Checker`, so that a kernel can cache it. False becomes OUTSIDE."""
 
-    def __init__(self, space: Space, question: MemoizedProperty) -> None:
+    def __init__(self, space: ProductSpace, question: MemoizedProperty) -> None:
         super().__init__(space.tables, [], None, space.history)
         self._within = question
 
@@ -131,9 +131,9 @@ class _Predicate(PropertyChecker):
 class NativeExplorer:
     """Like `PlainExplorer`, but in Rust. It needs a space whose states are only worlds."""
 
-    objected = None
+    first_violation = None
 
-    def __init__(self, space: Space, graph: Graph) -> None:
+    def __init__(self, space: ProductSpace, graph: Graph) -> None:
         tables, questions = space.tables, (space.inside, space.good, space.asks)
         if space.stays:
             questions = space.inside, MemoizedProperty("never", lambda world: ""), space.good
@@ -161,7 +161,7 @@ def new_graph() -> Graph:
     return getattr(kernel(), "Graph", Graph)()
 
 
-def explorer_of(space: Space, graph: Graph) -> PlainExplorer | NativeExplorer:
+def explorer_of(space: ProductSpace, graph: Graph) -> PlainExplorer | NativeExplorer:
     """Return the fastest explorer that supports `space`."""
     is_native = space.is_of_worlds and not (isinstance(graph, Graph) or space.tables.joint)
     return (NativeExplorer if is_native else PlainExplorer)(space, graph)

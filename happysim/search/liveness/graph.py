@@ -36,7 +36,7 @@ BEYOND, HELD = 2**32 - 1, 2**32 - 2
 Path = list[tuple[int, int]]
 
 
-class Debts:
+class FairnessObligations:
     """Tracks the fairness obligations of a cycle, as its states and steps are added."""
 
     def __init__(self, flags: Sequence[int]) -> None:
@@ -84,10 +84,10 @@ class Graph:
         self._flags.append(flags)
         return len(self._flags) - 1
 
-    def add_variant(self, base: int, renews: Sequence[int]) -> int:
+    def add_variant(self, base: int, resets: Sequence[int]) -> int:
         """Add and return a label for those steps of `base` that reset the timers in `resets`."""
         variant = self.add_label(self._flags[base])
-        self._paid[variant] = base, *renews
+        self._paid[variant] = base, *resets
         return variant
 
     def add_world(self, marks: int) -> int:
@@ -152,12 +152,12 @@ class Graph:
         waiting = [[world for world in range(self.expanded) if self._marks[world] & HOT]]
         while waiting:
             for component in self._split(waiting.pop()):
-                debts = Debts(self._flags)
+                obligations = FairnessObligations(self._flags)
                 for world in component:
-                    debts.visit(self._offered(world))
+                    obligations.visit(self._offered(world))
                     inner = [label for to, label in self._of(world) if to in component]
-                    debts.taken.update(*[self._paid[label] for label in inner])
-                if starved := debts.starved():
+                    obligations.taken.update(*[self._paid[label] for label in inner])
+                if starved := obligations.starved():
                     waiting.append([at for at in component if starved.isdisjoint(self._due(at))])
                 else:
                     fair.update(dict.fromkeys(component, component))
@@ -210,14 +210,14 @@ class Graph:
         Go to the nearest step that serves a starved label until none is left, then return to
         `entry`.
         """
-        path, here, debts = Path(), entry, Debts(self._flags)
-        debts.visit(self._offered(entry))
-        while (starved := debts.starved()) or here != entry:
+        path, here, obligations = Path(), entry, FairnessObligations(self._flags)
+        obligations.visit(self._offered(entry))
+        while (starved := obligations.starved()) or here != entry:
             is_wanted = partial(self._pays, starved) if starved else lambda to, _: to == entry
             for world, place in self._way(here, component, is_wanted):
                 here, label = self._of(world)[place]
-                debts.taken.update(self._paid[label])
-                debts.visit(self._offered(here))
+                obligations.taken.update(self._paid[label])
+                obligations.visit(self._offered(here))
                 path.append((world, place))
         return path
 

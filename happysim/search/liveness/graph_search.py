@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.model.note import assumption, vacuous
-from happysim.search.exhaustive_verdict import NEEDS_END
+from happysim.search.exhaustive_verdict import INFINITE_SPACE_ADVICE
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
-from happysim.search.liveness.temporal_search import RunSearch
+from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.sampler import HEAD_START, Sampler
@@ -20,16 +20,16 @@ from happysim.spec.stopped import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # States expanded between two checks of the limits.
-_WORLDS_A_TICK = 256
+_WORLDS_PER_TICK = 256
 # The graph is checked at this many states, and then each time it has grown by this factor.
-_FIRST_JUDGED, _GROWTH = 1024, 4
+_FIRST_CHECK, _GROWTH = 1024, 4
 # Interleaved random runs get one step for this many states.
-_WORLDS_A_RANDOM_STEP = 64
+_WORLDS_PER_RANDOM_STEP = 64
 # The extra steps of random runs if undeliverable messages can pile up. They are taken once early,
 # and once before a bounded verdict.
 _STEPS_FOR_PILES = 2000
 # The work of guided runs that takes about as long as one state with a monitor.
-_WORK_A_STATE = 6
+_WORK_PER_STATE = 6
 # The native library packs a state's number and one flag into 32 bits.
 _WORLDS_MAX = 2**31 - 1
 
@@ -44,48 +44,48 @@ class GraphSearch:
     """
 
     def __init__(
-        self, search: RunSearch, random: RandomRuns | None = None, guided: Any = None
+        self, search: TemporalSearch, random: RandomRuns | None = None, guided: Any = None
     ) -> None:
         self.search, self.random, self.guided = search, random, guided
         self.sampler: Sampler | None = None
         self.mark = HEAD_START
         self.space, self.graph, self.exploration = search.space, search.graph, search.exploration
         self.explorer = explorer_of(self.space, self.graph)
-        # Maps each initial state of the graph to its index in `search.firsts`.
+        # Maps each initial state of the graph to its index in `search.initial_states`.
         self.starts: dict[int, int] = {}
-        for at, (_, state) in enumerate(search.firsts):
+        for at, (_, state) in enumerate(search.initial_states):
             self.starts.setdefault(self.explorer.start(state), at)
         # The evidence that the view is unsound, if there is any.
-        self.doubt = ""
+        self.view_error = ""
 
     def run(self) -> None:
         """Search until a counterexample is found, no state is left, or a limit is reached."""
         self._grow()
         if not self.search.found and self.exploration.stopped != "memory":
-            self._judge()
+            self._look_for_lasso()
         if self.exploration.outside or self.exploration.depth_limited:
             self._look_for_piles()
-        if self.space.view and not (self.search.found or self.doubt or self.exploration.stopped):
+        if self.space.view and not (
+            self.search.found or self.view_error or self.exploration.stopped
+        ):
             for count, step in enumerate(self.explorer.differences()):
                 if step:
-                    self.doubt = f"{_TOO_COARSE}; they differ in `{step}`"
-                if step or (count % _WORLDS_A_TICK == 0 and not self.search.goes_on()):
+                    self.view_error = f"{_TOO_COARSE}; they differ in `{step}`"
+                if step or (count % _WORLDS_PER_TICK == 0 and not self.search.should_continue()):
                     break
 
     def _grow(self) -> None:
-        graph, explorer, done, bounds = (
-            self.graph,
-            self.explorer,
-            self.exploration,
-            self.search.bounds,
-        )
-        level_end, judged_at = 0, _FIRST_JUDGED
-        while graph.expanded < graph.worlds and self.search.goes_on():
+        graph = self.graph
+        explorer = self.explorer
+        done = self.exploration
+        bounds = self.search.bounds
+        level_end, next_check = 0, _FIRST_CHECK
+        while graph.expanded < graph.worlds and self.search.should_continue():
             if graph.expanded == level_end:
                 level_end, done.depth = graph.worlds, done.depth + 1
             is_last = done.depth == bounds.max_depth
             room = 0 if is_last else min(bounds.max_worlds or _WORLDS_MAX, _WORLDS_MAX)
-            explorer.expand(min(level_end, graph.expanded + _WORLDS_A_TICK), room)
+            explorer.expand(min(level_end, graph.expanded + _WORLDS_PER_TICK), room)
             done.worlds, done.steps = graph.worlds, graph.steps
             done.waiting = graph.worlds - graph.expanded
             done.outside |= explorer.outside
@@ -93,27 +93,27 @@ class GraphSearch:
             if explorer.full and not is_last:
                 done.stopped = "worlds"
             self._note_single_steps()
-            if graph.expanded >= judged_at and done.waiting and not self.search.found:
-                self._judge()
-                self._run_at_random(judged_at // _WORLDS_A_RANDOM_STEP)
-                if judged_at == _FIRST_JUDGED:
+            if graph.expanded >= next_check and done.waiting and not self.search.found:
+                self._look_for_lasso()
+                self._run_at_random(next_check // _WORLDS_PER_RANDOM_STEP)
+                if next_check == _FIRST_CHECK:
                     self._look_for_piles()
-                judged_at *= _GROWTH
+                next_check *= _GROWTH
             if self.guided is not None and graph.worlds > self.mark and done.waiting:
                 self._run_guided()
 
     def _run_guided(self) -> None:
         search = self.search
         sampler = self.sampler = self.sampler or self.guided.sampler(search)
-        work = _WORK_A_STATE * (self.mark if search.bounds.max_depth is None else self.mark // 32)
-        for _ in sampler.advance(work) if search.goes_on() else ():
+        work = _WORK_PER_STATE * (self.mark if search.bounds.max_depth is None else self.mark // 32)
+        for _ in sampler.advance(work) if search.should_continue() else ():
             search.found |= sampler.found
-            if not search.goes_on():
+            if not search.should_continue():
                 break
         self.mark += self.mark // 2
 
     def _run_at_random(self, steps: int) -> None:
-        while self.random is not None and steps > 0 and self.search.goes_on():
+        while self.random is not None and steps > 0 and self.search.should_continue():
             steps -= 1 + self.search.random_run(self.random, needs_proof=True)
 
     def _look_for_piles(self) -> None:
@@ -126,14 +126,14 @@ class GraphSearch:
 
     def _note_single_steps(self) -> None:
         """Record a violation of the monitor, or an exception in a handler, if there was one."""
-        objected, raising = self.explorer.objected, self.explorer.raising
-        if objected is not None and (found := self._walk_to(objected)):
-            self.search.note_objection(*found, shortest=self.space.view is None)
+        first_violation, raising = self.explorer.first_violation, self.explorer.raising
+        if first_violation is not None and (found := self._walk_to(first_violation)):
+            self.search.note_monitor_violation(*found, shortest=self.space.view is None)
         found = None if raising is None else self._walk_to(raising[0])
         if found and (offer := found[1].raising()):
             self.search.note_raise(*found, offer)
 
-    def _judge(self) -> None:
+    def _look_for_lasso(self) -> None:
         found = self.graph.lasso(len(self.starts), self.space.asks_at_start)
         if found is None:
             return
@@ -143,7 +143,7 @@ class GraphSearch:
             self.search.note_lasso(walked[0], lasso)
         else:
             assert self.space.view, "a lasso of the graph is none of the protocol"
-            self.doubt = (
+            self.view_error = (
                 f"{_TOO_COARSE}; a cycle of {len(cycle)} steps does not really repeat fairly"
             )
 
@@ -156,7 +156,7 @@ class GraphSearch:
 
         Return None if it cannot be replayed, which shows that the user's view is unsound.
         """
-        space, (name, first) = self.space, self.search.firsts[self.starts[start]]
+        space, (name, first) = self.space, self.search.initial_states[self.starts[start]]
         walk = Walk(space.unbounded(), first)
         for world, place in path:
             if space.view is None:
@@ -167,7 +167,7 @@ class GraphSearch:
             offer = space.offers(state)[place]
             after = space.take(state, offer)
             if after is None or not walk.take_like(offer, space.key(after)):
-                self.doubt = f"{_TOO_COARSE}; they differ in `{offer.choice}`"
+                self.view_error = f"{_TOO_COARSE}; they differ in `{offer.choice}`"
                 return None
         return name, walk
 
@@ -194,20 +194,20 @@ class GraphSearch:
         search, graph, stopped = self.search, self.graph, self.exploration.stopped
         if search.found:
             return "a handler raised, so some states were not explored"
-        if self.doubt:
-            return self.doubt
+        if self.view_error:
+            return self.view_error
         if stopped is not None:
             runs = f" and {search.runs:,} random runs" if search.runs else ""
             if self.sampler is not None:
                 runs += f" and {self.sampler.summary}; {self.sampler.outlook}"
-            advice = "" if bounds or stopped == "worlds" else f"{NEEDS_END}, or view="
+            advice = "" if bounds or stopped == "worlds" else f"{INFINITE_SPACE_ADVICE}, or view="
             return Stop(stopped, "", f" after {graph.worlds:,} states{runs}", advice).reason
-        is_never_met = graph.count(HOT) == graph.worlds and (
+        is_never_reached = graph.count(HOT) == graph.worlds and (
             self.space.asks_at_start or graph.count(ASKED)
         )
         if self.space.stays:
-            is_never_met = not graph.count(ASKED)
-        return f"every run leaves {bounds} before it reaches the goal" if is_never_met else ""
+            is_never_reached = not graph.count(ASKED)
+        return f"every run leaves {bounds} before it reaches the goal" if is_never_reached else ""
 
     def vacuous(self) -> list[str]:
         """Return a warning if the property never had to wait for its goal."""

@@ -22,7 +22,7 @@ from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.timer import ANY_TIMER, is_named
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
-from happysim.search.liveness.timer_resets import Renewals
+from happysim.search.liveness.timer_resets import TimerResets
 from happysim.spec.fairness import Fairness
 from happysim.spec.property import Property, PropertyError
 from happysim.step.process import NodeProcess
@@ -70,7 +70,7 @@ class Labels:
         self._numbers: dict[Label, int] = {}
         self._of_choices: dict[tuple[str, bool, bool], int] = {}
         self._patience: dict[int, Fairness] = {}
-        self._renewals = Renewals(tables)
+        self._timer_resets = TimerResets(tables)
         self._variants: dict[tuple[int, ...], int] = {}
         # The timers that must fire even if they keep being reset.
         self._insistent: set[int] = set()
@@ -118,18 +118,18 @@ class Labels:
             own, _ = self.tables.own_effects(slot, self.tables.state(slot, cell))
             if any(each.own for each in own if each.choice == move.choice):
                 return False
-        return not self._renewals.of(slot, cell, move)
+        return not self._timer_resets.of(slot, cell, move)
 
-    def put_off(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
+    def reset_timers(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
         """Return the timers that need not fire yet, because `move` from `cell` resets them."""
-        timers = self._renewals.of(slot, cell, move)
+        timers = self._timer_resets.of(slot, cell, move)
         return timers and tuple(each for each in timers if self.of(each) not in self._insistent)
 
-    def variant(self, label: int, put_off: tuple[Choice, ...]) -> int:
+    def variant(self, label: int, reset_timers: tuple[Choice, ...]) -> int:
         """Return the graph's label for a step with `label` that resets `reset_timers`."""
-        if not put_off:
+        if not reset_timers:
             return label
-        key = label, *sorted({*map(self.of, put_off)})
+        key = label, *sorted({*map(self.of, reset_timers)})
         if key not in self._variants:
             number = self._variants[key] = len(self.values)
             self.values.append(self.values[label])
@@ -146,14 +146,14 @@ class Labels:
         return [
             self.variant(
                 self.of(move.choice, move, self.stutters(slot, cell, move)),
-                self.put_off(slot, cell, move),
+                self.reset_timers(slot, cell, move),
             )
             for move in (*free, *others)
         ]
 
-    def of_ledger(self, ledger: int) -> list[int]:
+    def of_ledger(self, fault_state: int) -> list[int]:
         """For the native library: return the label of each partition or heal in `fault_state`."""
-        faults = self.tables.fault_budgets.network_faults(ledger)
+        faults = self.tables.fault_budgets.network_faults(fault_state)
         return [self.of(choice, after) for after, choice in faults]
 
     def waits_for(self, timer: int, other: int) -> bool:
@@ -161,11 +161,9 @@ class Labels:
 
         `timer` must be covered by a `patient` rule, which lets messages arrive before it fires.
         """
-        step, node, awaits = (
-            self.values[other],
-            self.values[timer].node,
-            self._patience[timer].awaits,
-        )
+        step = self.values[other]
+        node = self.values[timer].node
+        awaits = self._patience[timer].awaits
         if step.kind is not Kind.DELIVER or not self.flags[other] & OWED:
             return False
         return awaits is None or step.source == node or (step.node == node and step.name in awaits)

@@ -9,9 +9,9 @@ from typing import TypeVar
 
 from happysim.errors import NoClock, NotReproduced
 from happysim.model.choice import Choice
-from happysim.search.liveness.product_space import Space
+from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds
@@ -20,14 +20,14 @@ from happysim.worlds.world_parts import HistoryNotKept
 
 _T = TypeVar("_T")
 # A step takes about this many times as long here as in a run without fairness tracking.
-_EFFORT_A_STEP = 20
+_EFFORT_PER_STEP = 20
 # In lassos of up to this length, shrinking also tries to delete every pair of choices.
 _SHORT = 24
 
 
 def run_of(verdict: Broken | Holds) -> Run:
     """Replay the schedule of `verdict`, and return the run."""
-    world, schedule = first_world(verdict.of.scenario, verdict.start), verdict.schedule or ()
+    world, schedule = initial_world(verdict.of.scenario, verdict.start), verdict.schedule or ()
     if isinstance(verdict, Broken) and verdict.cycle is not None:
         return _run(world, Lasso(schedule, verdict.reason, verdict.cycle, verdict.hot))
     return follow(world, schedule, verdict.of)
@@ -42,13 +42,13 @@ def follow_lasso(
     the bug may still exist but need other steps.
     """
 
-    def again(space: Space) -> Run:
+    def again(space: ProductSpace) -> Run:
         walk = Walk(space, space.first(world))
         for choice in schedule:
             walk.choose(choice)
         taken = walk.schedule
         found = walk.lasso(cycle) or walk.along([*schedule[len(schedule) - cycle :]] * 2)
-        found = found or walk.go_on_fairly(hot or HOT_STEPS)
+        found = found or walk.continue_fairly(hot or HOT_STEPS)
         if found is None or found.hot > hot:
             return Run(taken, _worlds(world, taken))
         return _run(world, found)
@@ -65,7 +65,7 @@ def stuttering_step(
     taking its action. Return None if there is none.
     """
 
-    def look(space: Space) -> Choice | None:
+    def look(space: ProductSpace) -> Choice | None:
         walk = Walk(space, space.first(world))
         return walk.stuttering_step(cycle) if all(map(walk.choose, schedule)) else None
 
@@ -76,7 +76,7 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
     """Return `run` as a lasso that violates `prop`, or None if it does not end in one."""
     world = run.worlds[0]
 
-    def look(space: Space) -> Run | None:
+    def look(space: ProductSpace) -> Run | None:
         walk = Walk(space, space.first(world))
         cycles = range(len(run.schedule) + 1) if all(map(walk.choose, run.schedule)) else ()
         return next((_run(world, found) for found in map(walk.lasso, cycles) if found), None)
@@ -91,11 +91,11 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
 
 def shrink_lasso(broken: Broken, effort_max: int, deadline: Deadline) -> Broken:
     """Return `broken` with fewer faults, fewer choices or a shorter cycle; see `shrink`."""
-    world = first_world(broken.of.scenario, broken.start)
+    world = initial_world(broken.of.scenario, broken.start)
 
-    def shrunk(space: Space) -> Broken:
+    def shrunk(space: ProductSpace) -> Broken:
         shrinker = _Shrinker(space, world, broken)
-        is_minimal = shrinker.run(effort_max // _EFFORT_A_STEP, deadline)
+        is_minimal = shrinker.run(effort_max // _EFFORT_PER_STEP, deadline)
         return replace(broken, **shrinker.best._asdict(), minimal=is_minimal)
 
     return _in_space(broken.of, world, broken.within or broken.of.scenario.bounds.within, shrunk)
@@ -104,11 +104,13 @@ def shrink_lasso(broken: Broken, effort_max: int, deadline: Deadline) -> Broken:
 class _Shrinker:
     """Deletes choices from the stem and the cycle, and takes the first lasso in the remainder."""
 
-    def __init__(self, space: Space, world: World, broken: Broken) -> None:
+    def __init__(self, space: ProductSpace, world: World, broken: Broken) -> None:
         self.space, self.first, self.steps = space, space.first(world), 0
         walk, found = Walk(space, self.first), None
         if all(map(walk.choose, broken.schedule or ())):
-            found = walk.go_on_fairly(broken.hot) if broken.hot else walk.lasso(broken.cycle or 0)
+            found = (
+                walk.continue_fairly(broken.hot) if broken.hot else walk.lasso(broken.cycle or 0)
+            )
         if found is None:
             raise NotReproduced.of(broken.of.name)
         self.best = found
@@ -145,7 +147,7 @@ class _Shrinker:
         # Go round the cycle twice, because the remaining steps may close at another state.
         found = walk.along([*(choice for _, choice in kept), *cycle])
         if found is None:
-            found = walk.go_on_fairly(best.hot or max(1, len(best.schedule) - len(walk.taken)))
+            found = walk.continue_fairly(best.hot or max(1, len(best.schedule) - len(walk.taken)))
         self.steps += len(walk.states)
         if found is None or _measure(found) >= _measure(best):
             return False
@@ -162,7 +164,7 @@ def _in_space(
     prop: Property,
     world: World,
     within: Callable[[World], bool] | None,
-    work: Callable[[Space], _T],
+    work: Callable[[ProductSpace], _T],
 ) -> _T:
     """Call `work` with the state space of `prop`, and return its result.
 
@@ -170,9 +172,9 @@ def _in_space(
     """
     with world.tables.using_up(True):
         try:
-            return work(Space(prop, world.tables, within, history=False))
+            return work(ProductSpace(prop, world.tables, within, history=False))
         except HistoryNotKept:
-            return work(Space(prop, world.tables, within, history=True))
+            return work(ProductSpace(prop, world.tables, within, history=True))
 
 
 def _worlds(world: World, schedule: Sequence[Choice]) -> tuple[World, ...]:

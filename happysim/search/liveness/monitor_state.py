@@ -15,17 +15,19 @@ from happysim.spec.property import Property, PropertyError
 from happysim.worlds.world import World
 
 
-class Memory:
+class MonitorState:
     """An immutable monitor state. `wrong` is its message if the last step violated it."""
 
     def __init__(self, prop: Property, monitor: Any, wrong: str | None = None) -> None:
         self.prop, self.monitor, self.wrong = prop, monitor, wrong
 
-    def after(self, world: World, names: Iterable[str]) -> Memory:
+    def after(self, world: World, names: Iterable[str]) -> MonitorState:
         """Return the state after the processes `names` have moved. Raises `PropertyError`."""
         monitor = self._copy()
         said = (self.prop.ask(monitor, world, name) for name in names)
-        return Memory(self.prop, monitor, next((each for each in said if each is not None), None))
+        return MonitorState(
+            self.prop, monitor, next((each for each in said if each is not None), None)
+        )
 
     @cached_property
     def hot(self) -> str | None:

@@ -21,7 +21,7 @@ def can_pile_up(tables: Tables) -> bool:
     return bool(is_cut) and tables.network.kind != "duplicating"
 
 
-def but_for_piles(world: World) -> Hashable:
+def key_without_piles(world: World) -> Hashable:
     """Return a key for `world` that ignores how many copies of an undeliverable message it has."""
     tables, cells = world.tables, []
     for slot, cell in enumerate(world.cells):

@@ -22,8 +22,8 @@ from happysim.model.choice import Choice, Kind, unlimited
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.labels import Labels
-from happysim.search.liveness.monitor_state import Memory
-from happysim.search.liveness.piled_messages import but_for_piles, can_pile_up
+from happysim.search.liveness.monitor_state import MonitorState
+from happysim.search.liveness.piled_messages import can_pile_up, key_without_piles
 from happysim.search.property_checker import bound
 from happysim.search.run_checker import moves_a_process
 from happysim.spec.property import Property, PropertyError, Sort
@@ -41,7 +41,7 @@ class State(NamedTuple):
     """
 
     world: World
-    memory: Memory | None
+    memory: MonitorState | None
     fresh: frozenset[int]
 
     @property
@@ -61,7 +61,7 @@ class Offer(NamedTuple):
     slot: int
     move: Move | int
     label: int
-    put_off: tuple[Choice, ...]
+    reset_timers: tuple[Choice, ...]
     is_held: bool = False
 
     @property
@@ -70,7 +70,7 @@ class Offer(NamedTuple):
         return None if raised is None else str(raised)
 
 
-class Space:
+class ProductSpace:
     """The states and fairness-labelled steps for checking one liveness property or monitor.
 
     Use it only inside `Tables.using_up(True)`.
@@ -106,7 +106,7 @@ class Space:
         """True if a state is exactly a world, and the labels alone decide which timers wait."""
         return not (self.is_monitor or self.tracks_fresh or self.view or self.looks_into_queues)
 
-    def unbounded(self) -> Space:
+    def unbounded(self) -> ProductSpace:
         """Return a copy of this space, with the same labels, that has no state constraint."""
         other = copy(self)
         other.inside = MemoizedProperty("within", lambda world: None)
@@ -118,7 +118,7 @@ class Space:
             world = World(self.tables, world.cells, world.ledger, -1)
         memory, fresh = None, set[int]()
         if self.is_monitor:
-            memory = Memory(self.prop, self.prop.function()).after(world, self.tables.names)
+            memory = MonitorState(self.prop, self.prop.function()).after(world, self.tables.names)
         if self.tracks_fresh:
             fresh.update(*(world.read(("inbox", slot)) for slot in range(len(world.cells))))
         return State(world, memory, frozenset(fresh))
@@ -132,9 +132,11 @@ class Space:
                 and choice.kind is Kind.DELIVER
                 and self._message(choice) not in state.fresh
             )
-            put_off = labels.put_off(slot, cells[slot], move) if isinstance(move, Move) else ()
+            reset_timers = (
+                labels.reset_timers(slot, cells[slot], move) if isinstance(move, Move) else ()
+            )
             label = labels.of(choice, move, is_copy or labels.stutters(slot, cells[slot], move))
-            offers.append(Offer(choice, slot, move, label, put_off))
+            offers.append(Offer(choice, slot, move, label, reset_timers))
         for at, offer in enumerate(offers):
             if labels.flags[offer.label] & PATIENT:
                 waits = any(labels.waits_for(offer.label, other.label) for other in offers)
@@ -145,7 +147,7 @@ class Space:
 
     def variant(self, offer: Offer) -> int:
         """Return the graph's label for `offer`, which also identifies the timers that it resets."""
-        return self.labels.variant(offer.label, offer.put_off)
+        return self.labels.variant(offer.label, offer.reset_timers)
 
     def take(self, state: State, offer: Offer) -> State | None:
         """Return the state after `offer`, which must not raise, or None if it is out of bounds."""
@@ -165,13 +167,13 @@ class Space:
     def is_inside(self, world: World) -> bool:
         return self.inside(world).wrong is None
 
-    def lacks(self, state: State) -> str | None:
+    def unmet_reason(self, state: State) -> str | None:
         """Return None if the goal holds in `state`, and otherwise the property's message or ""."""
         return self.good(state.world).wrong if state.memory is None else state.memory.hot
 
     def marks(self, state: State) -> int:
         """Return `HOT` if the goal is unmet in `state`, plus `ASKED` if it is required there."""
-        is_hot = self.lacks(state) is not None
+        is_hot = self.unmet_reason(state) is not None
         if self.stays:
             return HOT | ASKED * (not is_hot)
         asks = is_hot if self.is_monitor else self.asks(state.world).wrong is None
@@ -207,7 +209,7 @@ class Space:
         """Return the key by which a run detects a cycle. It ignores piled-up copies of messages."""
         if not self.has_piles:
             return self.key(state)
-        return but_for_piles(state.world), state.memory and state.memory.content
+        return key_without_piles(state.world), state.memory and state.memory.content
 
     def _when(self, world: World) -> bool:
         when = self.prop.liveness.when

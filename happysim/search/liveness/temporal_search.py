@@ -15,7 +15,7 @@ from happysim.search.exhaustive import SHARE_OF_MEMORY
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.monitor_state import shared_by
-from happysim.search.liveness.product_space import Offer, Space
+from happysim.search.liveness.product_space import Offer, ProductSpace
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
 from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns
@@ -27,7 +27,7 @@ from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.confirmation import confirm
 
 
-class RunSearch(CheckedSearch):
+class TemporalSearch(CheckedSearch):
     """The context of the search for one liveness property or monitor `prop`.
 
     `found` holds the counterexamples so far, to that property and to `no_handler_raises`.
@@ -44,19 +44,21 @@ class RunSearch(CheckedSearch):
             reject_causal(self.tables.network, "a liveness search", instead)
         self.shared = shared_by(prop.function)
         self.progress, self.graph = progress, new_graph()
-        self.space = space = Space(prop, self.tables, bounds.within, self.history, self.graph)
-        self.firsts = [
+        self.space = space = ProductSpace(
+            prop, self.tables, bounds.within, self.history, self.graph
+        )
+        self.initial_states = [
             (name, space.first(world))
             for name, world in self.starts.items()
             if space.is_inside(world)
         ]
-        self.exploration = Exploration(outside=len(self.firsts) < len(self.starts))
+        self.exploration = Exploration(outside=len(self.initial_states) < len(self.starts))
         self.found: dict[Property, Verdict] = {}
         self.runs = 0
         # The marks of the states of all random runs; see `graph.py`.
         self.marks_in_runs = 0
 
-    def goes_on(self) -> bool:
+    def should_continue(self) -> bool:
         """Report progress. Return False once the search has a result or has reached a limit."""
         exploration, bounds = self.exploration, self.bounds
         if self.progress is not None:
@@ -75,7 +77,7 @@ class RunSearch(CheckedSearch):
             self.prop, start=start, within=self.bounds.within, **lasso._asdict()
         )
 
-    def note_objection(self, start: str, walk: Walk, shortest: bool = False) -> None:
+    def note_monitor_violation(self, start: str, walk: Walk, shortest: bool = False) -> None:
         """Record that the last step of `walk` violates the monitor."""
         finding = Finding(0, walk.states[-1].wrong or "")
         self.found[self.prop] = self.verdict(self.prop, finding, walk.schedule, start, shortest)
@@ -93,16 +95,18 @@ class RunSearch(CheckedSearch):
         """
         random = Random(policy.seed, f"run {self.runs}")
         self.runs += 1
-        start, first = self.firsts[random.below(len(self.firsts))]
+        start, first = self.initial_states[random.below(len(self.initial_states))]
         walk, picker = Walk(self.space, first), policy.picker(random, policy.steps)
         lasso = walk.closed()
         while lasso is None and len(walk.taken) < policy.steps and self._step(start, walk, picker):
             lasso = walk.closed()
         if lasso is None and not self.found:
-            lasso = walk.go_on_fairly(policy.steps if needs_proof else max(policy.steps, HOT_STEPS))
+            lasso = walk.continue_fairly(
+                policy.steps if needs_proof else max(policy.steps, HOT_STEPS)
+            )
         self._note_marks(walk)
         if walk.states[-1].wrong is not None:
-            self.note_objection(start, walk)
+            self.note_monitor_violation(start, walk)
         elif lasso is not None and not (lasso.hot and needs_proof):
             self.note_lasso(start, lasso)
         elif not self.found and (offer := walk.raising()):
@@ -128,7 +132,9 @@ class RunSearch(CheckedSearch):
         if self.found or not prop.is_of_liveness or self.exploration.stopped == "interrupt":
             return []
         if space.asks_at_start:
-            if space.stays or any(space.lacks(state) is not None for _, state in self.firsts):
+            if space.stays or any(
+                space.unmet_reason(state) is not None for _, state in self.initial_states
+            ):
                 return []
             lack = "true from the start; use leads_to to check that it recurs"
             return [vacuous(f"{prop.name} is {lack}", "true from the start", prop.name)]

@@ -16,7 +16,7 @@ from happysim.worlds.tables.tables import Tables
 _OF_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT)
 
 
-class Renewals:
+class TimerResets:
     """Finds and caches the timers that each step resets.
 
     Replacing a timer by another of the same name counts as a reset.
@@ -42,7 +42,7 @@ class Renewals:
         if key not in self._known:
             pending = [timer for timer in timers if timer != fired]
             self._known[key] = {
-                outcome.choosing: tuple(_renewed(choice.node, pending, outcome))
+                outcome.choosing: tuple(_reset_timers(choice.node, pending, outcome))
                 for outcome in tables.processes[slot].run(before, self._event(slot, choice))
                 if outcome.raised is None
             }
@@ -56,7 +56,7 @@ class Renewals:
         return Event("deliver", envelope.message, choice.source, envelope.operation)
 
 
-def _renewed(node: str, pending: list[str], outcome: Outcome) -> Iterator[Choice]:
+def _reset_timers(node: str, pending: list[str], outcome: Outcome) -> Iterator[Choice]:
     untouched = {*outcome.state.timers} - {timer for timer, *_ in outcome.delays}
     names = {*map(name_of, outcome.state.timers)}
     for timer in pending:

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
-from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, Debts
-from happysim.search.liveness.product_space import Offer, Space, State
+from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, FairnessObligations
+from happysim.search.liveness.product_space import Offer, ProductSpace, State
 
 # A cycle that closes only modulo a view is accepted after this many repetitions.
 ROUNDS = 32
@@ -48,7 +48,7 @@ class Walk:
     `offers` has the enabled steps of each of its `states`.
     """
 
-    def __init__(self, space: Space, first: State) -> None:
+    def __init__(self, space: ProductSpace, first: State) -> None:
         self.space = space
         self.states: list[State] = []
         self.offers: list[list[Offer]] = []
@@ -100,12 +100,16 @@ class Walk:
         begin = len(self.taken) - cycle
         if not self._closes(begin):
             return None
-        starved, put_off = self._starved(begin), self._put_off(begin)
-        if starved - put_off.keys() or (cycle and not self._can_repeat(begin)):
+        starved, reset_timers = self._starved(begin), self._timer_resets(begin)
+        if starved - reset_timers.keys() or (cycle and not self._can_repeat(begin)):
             return None
-        excuses = [self._excuse(timer, step) for timer, step in put_off.items() if timer in starved]
+        reset_texts = [
+            self._reset_text(timer, step)
+            for timer, step in reset_timers.items()
+            if timer in starved
+        ]
         return Lasso(
-            self.schedule, "; ".join([self._reason(cycle), *dict.fromkeys(excuses)]), cycle
+            self.schedule, "; ".join([self._reason(cycle), *dict.fromkeys(reset_texts)]), cycle
         )
 
     def stuttering_step(self, cycle: int) -> Choice | None:
@@ -122,11 +126,11 @@ class Walk:
         return self._keys[begin] == self._keys[-1]
 
     def _starved(self, begin: int) -> set[int]:
-        debts = Debts(self.space.labels.flags)
-        debts.taken.update(offer.label for offer in self.taken[begin:])
+        obligations = FairnessObligations(self.space.labels.flags)
+        obligations.taken.update(offer.label for offer in self.taken[begin:])
         for offers in self.offers[begin:]:
-            debts.visit([(HELD * offer.is_held, offer.label) for offer in offers])
-        return debts.starved()
+            obligations.visit([(HELD * offer.is_held, offer.label) for offer in offers])
+        return obligations.starved()
 
     def closed(self) -> Lasso | None:
         """Return a lasso that ends here, or None. Try the shortest cycles and the longest."""
@@ -141,13 +145,15 @@ class Walk:
         found = (self.closed() for choice in schedule if self.choose(choice))
         return self.closed() or next(filter(None, found), None)
 
-    def go_on_fairly(self, steps: int) -> Lasso | None:
+    def continue_fairly(self, steps: int) -> Lasso | None:
         """While the goal is unmet, take up to `steps` fair steps, and return a lasso if one closes.
 
         If the goal is still unmet after them, return the run without those steps, with `hot` set.
         """
         flags, random = self.space.labels.flags, Random(0, "draws")
-        stem, lacks, owed_since = self.schedule, self.space.lacks(self.states[-1]), dict[int, int]()
+        stem = self.schedule
+        unmet_reason = self.space.unmet_reason(self.states[-1])
+        owed_since = dict[int, int]()
         # An "eventually always" property gets as many steps again in which to become false.
         for step in range(steps * (1 + self.space.stays)):
             if self.since is None or self.states[-1].wrong is not None or self._has_settled():
@@ -171,7 +177,7 @@ class Walk:
         if self.since is None or self._last_bad < len(self.taken):
             return None
         why = f"still violated after {steps:,} more fair steps, but no cycle proves it"
-        return Lasso(stem, f"{lacks or self._unmet}; {why}", 0, steps)
+        return Lasso(stem, f"{unmet_reason or self._unmet}; {why}", 0, steps)
 
     def _has_settled(self) -> bool:
         """Return whether the run keeps returning to this state without the property being false."""
@@ -221,16 +227,18 @@ class Walk:
         if not all(again.take_like(offer, key) for offer, key in steps):
             return False
         owed = [{*filter(None, map(self._owed, offers))} for offers in again.offers]
-        timers = [timer for offer in again.taken for timer in offer.put_off]
-        put_off = {(space.labels.of(timer), timer.what) for timer in timers}
-        return set.intersection(*owed) <= {*map(self._owed, again.taken), *put_off}
+        timers = [timer for offer in again.taken for timer in offer.reset_timers]
+        reset_timers = {(space.labels.of(timer), timer.what) for timer in timers}
+        return set.intersection(*owed) <= {*map(self._owed, again.taken), *reset_timers}
 
-    def _put_off(self, begin: int) -> dict[int, int]:
+    def _timer_resets(self, begin: int) -> dict[int, int]:
         """Map the label of each timer reset after state `begin` to a step that resets it."""
         steps = enumerate(self.taken[begin:], begin + 1)
-        return {self.space.labels.of(timer): at for at, offer in steps for timer in offer.put_off}
+        return {
+            self.space.labels.of(timer): at for at, offer in steps for timer in offer.reset_timers
+        }
 
-    def _excuse(self, timer: int, step: int) -> str:
+    def _reset_text(self, timer: int, step: int) -> str:
         label = self.space.labels.values[timer]
         return (
             f"step {step} resets the timer `{label.name}` of {label.node}, so it need not fire, "
@@ -247,10 +255,10 @@ class Walk:
 
     def _reason(self, cycle: int) -> str:
         last, space = len(self.taken), self.space
-        lacks = space.lacks(self.states[self._last_bad]) or self._unmet
-        parts = [f"{lacks}, from step {self.since} on" if self.since else lacks]
+        unmet_reason = space.unmet_reason(self.states[self._last_bad]) or self._unmet
+        parts = [f"{unmet_reason}, from step {self.since} on" if self.since else unmet_reason]
         if space.stays and cycle:
-            parts = [f"{lacks}: false after step {self._last_bad}, in every round"]
+            parts = [f"{unmet_reason}: false after step {self._last_bad}, in every round"]
         steps = f"steps {last - cycle + 1} to {last}" if cycle > 1 else f"step {last}"
         parts.append(f"{steps} can repeat for ever" if cycle else "the run can stop here")
         if space.identity(self.states[-1]) != space.identity(self.states[last - cycle]):

@@ -27,9 +27,9 @@ from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.programs.live_walk import LiveWalker, Walked
-from happysim.search.programs.mixed_scheduler import Mix, Profile
-from happysim.search.programs.run_script import Script
+from happysim.search.programs.live_walk import LiveWalker, RunResult
+from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
+from happysim.search.programs.run_script import RunScript
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -60,7 +60,7 @@ class _Batch(NamedTuple):
 
 
 class _Result(NamedTuple):
-    walked: Walked
+    walked: RunResult
     seen: Profile
     # See `ProgramControl.learned`; None for a run that was made in the search's process.
     learned: object
@@ -89,13 +89,13 @@ class _Plan:
         """Make the run numbered `batch.first + offset`."""
         number = batch.first + offset
         random = Random(self.seed, f"complete run {number}")
-        mix = Mix(random, batch.profile, number, self.seed)
+        mix = MixedScheduler(random, batch.profile, number, self.seed)
         patience = max(batch.patience_min, _PATIENCE * _luby(number + 1))
 
-        def goes_on(steps: int) -> bool:
+        def should_continue(steps: int) -> bool:
             return mix.seen.steps < patience + 2 * max(mix.last_novelty, batch.longest)
 
-        walked = self.walker.walk(mix, *self.walker.beginning(random), goes_on, batch.skip)
+        walked = self.walker.walk(mix, *self.walker.beginning(random), should_continue, batch.skip)
         return _Result(walked, mix.seen, None if self._is_home else self.walker.programs.learned())
 
     def result_on_executor(self, batch: _Batch, offset: int) -> _Result | None:
@@ -199,10 +199,10 @@ class CompleteRuns:
         if suspect and not {self.search.properties[at] for at in suspect.found} <= {*self.found}:
             self._plan.walker.confirm(suspect, partial(self._note, suspect.script))
 
-    def _note(self, script: Script, start: int, schedule: list[Choice]) -> None:
+    def _note(self, script: RunScript, start: int, schedule: list[Choice]) -> None:
         search = self.search
         how = info(f"found in random run {self.runs:,} of the portfolio", detail=script)
-        for prop, finding in search.judge.findings.items():
+        for prop, finding in search.checker.findings.items():
             if prop not in self.found:
                 verdict = search.verdict(prop, finding, (*schedule,), [*search.starts][start])
                 self.found[prop] = replace(verdict, notes=(how,))

@@ -19,7 +19,7 @@ from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, Offe
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.programs.run_script import Scribe, Script
+from happysim.search.programs.run_script import RunScript, ScriptRecorder
 from happysim.search.property_checker import Finding, PropertyChecker, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
@@ -30,7 +30,7 @@ from happysim.worlds.world import World
 # Seconds by which a step may overrun the time limit.
 PATIENCE_SECONDS = 0.5
 # The tables keep every state, so they are replaced after this many steps.
-_STEPS_A_TABLE = 4096
+_STEPS_PER_TABLE = 4096
 _OWN_STEP = Offer(OfferKind.EVENT, "step", "", "step")
 _NOT_REPEATED = Note(
     NoteKind.WARNING,
@@ -46,14 +46,14 @@ class Suspect(NamedTuple):
     `faults` has the crashes and restarts of a program that is a node, by the number of their step.
     """
 
-    script: Script
+    script: RunScript
     decisions: Decisions
     faults: dict[int, Choice]
     found: dict[int, str]
     has_raised: bool
 
 
-class Walked(NamedTuple):
+class RunResult(NamedTuple):
     """The result of one random run of programs. `has_ended` is False if a limit cut it short."""
 
     steps: int
@@ -70,34 +70,34 @@ def has_live_runs(tables: Tables) -> bool:
 class _Walk:
     """Takes the steps of one run of programs from `world`, and passes each to `checker`."""
 
-    def __init__(self, judge: PropertyChecker, world: World, run: GuidedRun) -> None:
-        self.judge, self.run = judge, run
-        self.world = judge.world_of(world.numbers)
+    def __init__(self, checker: PropertyChecker, world: World, run: GuidedRun) -> None:
+        self.checker, self.run = checker, run
+        self.world = checker.world_of(world.numbers)
         self.schedule: list[Choice] = []
         self.has_raised = False
-        self.is_over = bool(judge.world(0, self.world.numbers) & (OUTSIDE | DONE))
+        self.is_over = bool(checker.world(0, self.world.numbers) & (OUTSIDE | DONE))
 
     def enabled(self) -> list[Enabled]:
         """Return the programs' next step and their node's faults. Check the state if quiescent."""
         found = [*events_in(self.world)]
-        if self.judge.judges_quiescence and not any(_is_own(each[0]) for each in found):
-            self.is_over |= bool(self.judge.quiescent(0, self.world.numbers) & DONE)
+        if self.checker.judges_quiescence and not any(_is_own(each[0]) for each in found):
+            self.is_over |= bool(self.checker.quiescent(0, self.world.numbers) & DONE)
         self.is_over |= not found
         return found
 
     def take(self, event: Enabled) -> None:
-        judge, before = self.judge, self.world
+        checker, before = self.checker, self.world
         with self.run.stepping():
             move: Move = moves_of(event)[0]
         self.schedule.append(move.choice)
         if move.raised is not None:
             self.has_raised = self.is_over = True
-            judge.raised(0, 0, move)
+            checker.raised(0, 0, move)
             return
         self.world = before.take(move.choice, 0, move)
-        bits = judge.world(0, self.world.numbers)
-        if judge.judges_steps and not bits & OUTSIDE:
-            bits |= judge.step(0, before.numbers, self.world.numbers)
+        bits = checker.world(0, self.world.numbers)
+        if checker.judges_steps and not bits & OUTSIDE:
+            bits |= checker.step(0, before.numbers, self.world.numbers)
         self.is_over = bool(bits & (OUTSIDE | DONE))
 
 
@@ -128,27 +128,29 @@ class LiveWalker:
         guide: Guide,
         start: int,
         sample: int,
-        goes_on: Callable[[int], bool],
+        should_continue: Callable[[int], bool],
         skip: Collection[int],
-    ) -> Walked:
-        """Make one run from the state `start`, scheduled by `guide`, while `goes_on(steps)`.
+    ) -> RunResult:
+        """Make one run from `start`, scheduled by `guide`, while `should_continue(steps)`.
 
         The properties whose indexes are in `skip` are not checked.
         """
         search, starts = self.search, self._starts()
-        guide, properties = (scribe := Scribe(guide)), search.properties
+        guide, properties = (recorder := ScriptRecorder(guide)), search.properties
         # A checker's cache refers to earlier states, and those of a live run end with the run.
-        judge = PropertyChecker(starts[0].tables, properties, search.bounds.within, search.history)
+        checker = PropertyChecker(
+            starts[0].tables, properties, search.bounds.within, search.history
+        )
         stabilizes, self._has_stabilized = not self._has_stabilized, True
         faults: dict[int, Choice] = {}
         had_choice = len(starts) > 1
-        judge.reopen({properties[at]: Finding(0, "") for at in skip})
+        checker.reopen({properties[at]: Finding(0, "") for at in skip})
         running = self.programs.running(guide, sample, stabilizes, self._shows_tasks)
         with running as run, interruptible(PATIENCE_SECONDS):
-            walk = _Walk(judge, starts[start], run)
+            walk = _Walk(checker, starts[start], run)
             while not walk.is_over:
                 enabled = walk.enabled()
-                if walk.is_over or not goes_on(len(walk.schedule)):
+                if walk.is_over or not should_continue(len(walk.schedule)):
                     break
                 event = enabled[0]
                 if enabled[1:] or not _is_own(event[0]):
@@ -158,36 +160,41 @@ class LiveWalker:
                     faults[len(walk.schedule)] = event[0]
                 walk.take(event)
         self._steps += len(walk.schedule)
-        findings = enumerate(map(judge.findings.get, properties))
+        findings = enumerate(map(checker.findings.get, properties))
         found = {at: each.reason for at, each in findings if each and at not in skip}
-        script = Script(start, sample, (*scribe.turns,))
+        script = RunScript(start, sample, (*recorder.turns,))
         suspect = Suspect(script, run.decisions, faults, found, walk.has_raised) if found else None
         had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
-        return Walked(len(walk.schedule), walk.is_over, had_choice, suspect)
+        return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect)
 
     def confirm(self, suspect: Suspect, note: Callable[[int, list[Choice]], None]) -> None:
         """Repeat the run `suspect` in the state search, and call `note` after each new finding."""
-        search, judge = self.search, self.search.judge
+        search, checker = self.search, self.search.checker
         wanted = [search.properties[at] for at in suspect.found]
-        run, count = self.programs.repeating(suspect.decisions), len(judge.findings)
-        with interruptible(PATIENCE_SECONDS), search.looking():
-            walk = _Walk(judge, [*search.starts.values()][suspect.script.start], run)
+        run, count = self.programs.repeating(suspect.decisions), len(checker.findings)
+        with interruptible(PATIENCE_SECONDS), search.setting_uses_up():
+            walk = _Walk(checker, [*search.starts.values()][suspect.script.start], run)
             while True:
                 enabled = [] if walk.is_over else walk.enabled()
-                if len(judge.findings) > count:
-                    count = len(judge.findings)
+                if len(checker.findings) > count:
+                    count = len(checker.findings)
                     note(suspect.script.start, walk.schedule)
                 fault = suspect.faults.get(len(walk.schedule))
                 events = [e for e in enabled if (e[0] == fault if fault else _is_own(e[0]))]
-                if walk.is_over or run.is_over or not events or judge.findings.keys() >= {*wanted}:
+                if (
+                    walk.is_over
+                    or run.is_over
+                    or not events
+                    or checker.findings.keys() >= {*wanted}
+                ):
                     break
                 walk.take(events[0])
-        if suspect.has_raised and not walk.has_raised and not judge.findings.keys() >= {*wanted}:
+        if suspect.has_raised and not walk.has_raised and not checker.findings.keys() >= {*wanted}:
             self.warnings = (_NOT_REPEATED,)
 
     def _starts(self) -> list[World]:
         """Return the initial states in the tables of the live runs."""
-        if not self._own or self._steps > _STEPS_A_TABLE:
+        if not self._own or self._steps > _STEPS_PER_TABLE:
             self._own, self._steps = [*self.search.scenario.with_new_tables().worlds.values()], 0
         return self._own
 
@@ -207,9 +214,9 @@ class LiveWalks:
     def run(self, number: int, policy: Any) -> None:
         """See `Walks.run`."""
         search, random = self.walker.search, Random(self.seed, f"run {number}")
-        most, judge = search.bounds.max_worlds, search.judge
+        most, checker = search.bounds.max_worlds, search.checker
         limit = policy.steps if most is None else min(policy.steps, most - self.worlds - 1)
-        skip = [at for at, each in enumerate(search.properties) if each in judge.findings]
+        skip = [at for at, each in enumerate(search.properties) if each in checker.findings]
         start, sample = self.walker.beginning(random)
         walked = self.walker.walk(policy.guide(random), start, sample, limit.__gt__, skip)
         self.worlds, self.steps = self.worlds + walked.steps + 1, self.steps + walked.steps
@@ -217,7 +224,7 @@ class LiveWalks:
         if walked.suspect is not None:
             self.walker.confirm(walked.suspect, self.note)
         asked = search.properties[:-1]
-        if asked and is_decided(asked, judge.findings, search.tables):
+        if asked and is_decided(asked, checker.findings, search.tables):
             self.stopped = "done"
         elif self.worlds == most:
             self.stopped = "worlds"

@@ -18,7 +18,7 @@ from itertools import compress
 
 from happysim.content.prng import Random
 from happysim.model.program_runs import Offer, OfferKind, PickKind
-from happysim.search.programs.strand_schedulers import Picking
+from happysim.search.programs.strand_schedulers import BiasedPicks
 
 # A program that polls never lets time pass, so all biases are dropped after at least this many
 # steps.
@@ -48,7 +48,7 @@ class Profile:
         return Profile(max(self.steps, other.steps), *counts)
 
 
-class Mix(Picking):
+class MixedScheduler(BiasedPicks):
     """Schedules the run `number` of programs with a random mix of biases. It implements `Guide`.
 
     `known` has the statistics of earlier runs, and `seen` collects those of this one.

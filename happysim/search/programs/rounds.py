@@ -43,7 +43,7 @@ _STEPS_MIN, _STEPS_MAX, _STEPS_IF_ENDLESS = 0.5, 64, 8
 _MIXED_WORK = 8
 # If a search uses up `max_worlds`, one complete run follows for each `_WORLDS_PER_LAST_RUN` of its
 # states, up to `_LAST_RUNS_MAX`. A single program may take `_LAST_STEPS` to end.
-_WORLDS_A_LAST_RUN, _LAST_RUNS_MAX, _LAST_STEPS = 4, 32, 4096
+_WORLDS_PER_LAST_RUN, _LAST_RUNS_MAX, _LAST_STEPS = 4, 32, 4096
 # The states of a narrowed search for each of the full one: if it leaves out values, and if not.
 _NARROWED_FACTORS = {True: 32, False: 4}
 # A counterexample from a run is not announced until searches of up to this many states have looked
@@ -92,14 +92,14 @@ class ProgramRounds:
         self.seed, self.places = seed, places
         # Hide `progress.found`, because a round's schedule is shortest only within its bound.
         self.progress = progress and partial(progress)
-        self.tell = announcer_of(progress)
+        self.announce = announcer_of(progress)
         self.found: dict[Property, Verdict] = {}
         self.tables = next(iter(scenario.worlds.values())).tables
         assert self.tables.programs is not None
         self.programs = self.tables.programs
         self.began, self.misses = time.perf_counter(), self.tables.misses
         self._last_depth = 0
-        self.told = set[Property]()
+        self.announced = set[Property]()
         self.sampler: CompleteRuns | MixedRuns | None = None
         self.left_out: set[PickKind] = set()
         self.narrows = not (self.programs.is_alone or self.programs.has_servers)
@@ -111,7 +111,7 @@ class ProgramRounds:
         while report.stopped == "worlds" and not self._is_decided:
             is_last = most is not None and worlds >= most
             if worlds > _PROOF_WORLDS:
-                self._tell()
+                self._announce()
             try:
                 with interruptible(PATIENCE_SECONDS):
                     report = self._between(report, min(worlds, most or worlds), is_last)
@@ -188,15 +188,15 @@ class ProgramRounds:
         return is_decided(self.properties, self.found, self.tables)
 
     @property
-    def _goes_on(self) -> bool:
+    def _should_continue(self) -> bool:
         return not self._is_decided and self._left().seconds != _NO_TIME
 
-    def _tell(self) -> None:
+    def _announce(self) -> None:
         """Pass the verdicts so far to `progress.found`, before a long search for the others."""
-        if self.tell is not None:
-            for prop in [each for each in self.found if each not in self.told]:
-                self.told.add(prop)
-                self.tell(prop, partial(self.found.__getitem__, prop))
+        if self.announce is not None:
+            for prop in [each for each in self.found if each not in self.announced]:
+                self.announced.add(prop)
+                self.announce(prop, partial(self.found.__getitem__, prop))
 
     # -- state searches ----------------------------------------------------------------------------
 
@@ -273,8 +273,8 @@ class ProgramRounds:
         self._advance(int(worlds * min(_STEPS_MAX, max(_STEPS_MIN, steps))), report)
         if is_last and self.programs.is_alone and not runs.length:
             self._one_run(runs, _LAST_STEPS, report)
-        count = min(_LAST_RUNS_MAX, worlds // _WORLDS_A_LAST_RUN)
-        while is_last and runs.length and runs.runs < count and self._goes_on:
+        count = min(_LAST_RUNS_MAX, worlds // _WORLDS_PER_LAST_RUN)
+        while is_last and runs.length and runs.runs < count and self._should_continue:
             self._one_run(runs, 0, report)
 
     def _one_run(self, runs: CompleteRuns, patience: int, report: Report) -> None:
@@ -285,11 +285,11 @@ class ProgramRounds:
     def _advance(self, work: int, report: Report | None = None) -> None:
         """Make random runs up to a total of `work`, and show the counts of `report` as progress."""
         assert self.sampler is not None
-        if not self._goes_on:
+        if not self._should_continue:
             return
         for _ in self.sampler.advance(work):
             self.found = self.sampler.found | self.found
-            if not self._goes_on:
+            if not self._should_continue:
                 return
             if self.progress is not None and report is not None:
                 self.progress(Exploration(report.worlds, report.steps, report.depth))
@@ -305,7 +305,7 @@ class ProgramRounds:
         if kind_of(self.tables.gap) is not NoteKind.SAMPLED or self.bounds.samples == 0:
             return
         samples = self._samples
-        while samples.steps < steps and self._goes_on:
+        while samples.steps < steps and self._should_continue:
             if samples.take(_SAMPLE_STEPS, self._left().seconds) == "interrupt":
                 raise KeyboardInterrupt
             self.found = samples.found | self.found

@@ -20,7 +20,7 @@ class Turn(NamedTuple):
     picks: tuple[tuple[PickKind, int], ...] = ()
 
 
-class Script(NamedTuple):
+class RunScript(NamedTuple):
     """The scheduling decisions of a run from the initial state numbered `start`.
 
     `sample` selects the values of large random draws; see `ProgramControl`.
@@ -31,7 +31,7 @@ class Script(NamedTuple):
     turns: tuple[Turn, ...]
 
 
-class Scribe:
+class ScriptRecorder:
     """A scheduler (`Guide`) that delegates to `guide`, and records its decisions in `turns`."""
 
     def __init__(self, guide: Guide) -> None:
@@ -48,7 +48,7 @@ class Scribe:
         return picked
 
 
-class Actor:
+class ScriptPlayer:
     """A scheduler (`Guide`) that replays `turns`: it takes the first remaining one that is enabled.
 
     If none is, it prefers an event to a repair, that to a timer, and that to a fault.

@@ -15,7 +15,7 @@ _PREEMPTION_RARITIES, _FAULT_RARITIES = (2, 8, 32, 128), (2, 4, 16)
 _FAULT_RARITY = 4
 
 
-class Picking:
+class BiasedPicks:
     """Makes the random decisions inside the steps of one run, with biases drawn once for the run.
 
     This is swarm testing. With a fair coin at each decision, the one allowed preemption would be
@@ -40,7 +40,7 @@ class Picking:
         return count // 2 if kind is PickKind.VALUE and self.has_equal_values else below(count)
 
 
-class StrandPriorities(Picking):
+class StrandPriorities(BiasedPicks):
     """PCT: each thread, task, connection and type of fault has a priority; see `pct`."""
 
     def __init__(self, random: Random, depth: int, steps: int) -> None:
@@ -63,7 +63,7 @@ class StrandPriorities(Picking):
         return self.random.choice([at for at, each in enumerate(offers) if each.strand == highest])
 
 
-class StrandDelays(Picking):
+class StrandDelays(BiasedPicks):
     """Delay-bounded scheduling of programs: events happen oldest first, with `depth` exceptions.
 
     Each exception holds back one thread, task or connection (a *strand*), or a whole program.

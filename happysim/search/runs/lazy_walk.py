@@ -15,7 +15,7 @@ from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import Inbox
 from happysim.model.program_node import is_searched_program
-from happysim.search.runs.walk import Drawing, Enabled, Picker, PlainWalks
+from happysim.search.runs.walk import Enabled, Picker, PlainWalks, RandomStrategy
 from happysim.step.local_step import Event
 from happysim.worlds.tables.joint_tables import JointTables
 from happysim.worlds.tables.rows import CRASH, FREE, NOWHERE, Effect, Move, is_ignored
@@ -31,7 +31,7 @@ _FAULT_RARITIES = 5
 _RETRY_RARITY = 16
 
 
-class _Planned(Move):
+class _LazyMove(Move):
     """A placeholder for a step whose handler has not run yet. `compute` runs it.
 
     Only its sender and whether it is a fault are known beforehand.
@@ -45,7 +45,7 @@ class _Planned(Move):
 class LazyWalks(PlainWalks):
     """Random runs that call only the chosen step's handler, for programs and external nodes."""
 
-    def run(self, number: int, policy: Drawing) -> None:
+    def run(self, number: int, policy: RandomStrategy) -> None:
         """See `PlainWalks.run`."""
         self._random = Random(self.seed, f"run {number}")
         self.start = self._random.below(len(self.starts))
@@ -61,8 +61,8 @@ class LazyWalks(PlainWalks):
             steps = self._steps(world, picker)
             step = next(steps, None) if taken < policy.steps else None
             is_moving = step is not None and _is_free(step[1][2])
-            if self.judge.judges_quiescence and not is_moving and _is_at_rest(world):
-                self.conclude(self.judge.quiescent(0, world.numbers))
+            if self.checker.judges_quiescence and not is_moving and _is_quiescent(world):
+                self.conclude(self.checker.quiescent(0, world.numbers))
             after = None
             while step is not None and after is None and not self.stopped:
                 picked, taking = step
@@ -88,25 +88,25 @@ class LazyWalks(PlainWalks):
 
     def _taking(self, world: World, event: Enabled) -> Iterator[Enabled]:
         """Yield the enabled outcomes of `event`."""
-        choice, slot, planned = event
-        if type(planned) is not _Planned:
+        choice, slot, lazy = event
+        if type(lazy) is not _LazyMove:
             yield event
             return
-        for move in self._outcomes(world.tables, planned):
+        for move in self._outcomes(world.tables, lazy):
             is_wanted = self._uses_up or not move.is_ignored
             if is_wanted and world.tables.can_take(world.ledger, move, slot):
                 yield move.choice, slot, move
         if choice.kind is Kind.DELIVER:
             self._ignored.add(choice)
 
-    def _outcomes(self, tables: Tables, planned: _Planned) -> Iterator[Move]:
+    def _outcomes(self, tables: Tables, lazy: _LazyMove) -> Iterator[Move]:
         """Run the step `lazy`, and yield its outcomes in random order."""
-        for _ in range(_DRAWS_MAX if planned.is_drawn else 1):
-            if planned.is_drawn and tables.programs is not None:
+        for _ in range(_DRAWS_MAX if lazy.is_drawn else 1):
+            if lazy.is_drawn and tables.programs is not None:
                 with tables.programs.drawing(self._random.below, self._fault_rarity):
-                    moves = planned.compute()
+                    moves = lazy.compute()
             else:
-                moves = planned.compute()
+                moves = lazy.compute()
             while moves:
                 yield moves.pop(self._random.below(len(moves)))
 
@@ -118,17 +118,17 @@ def moves_of(event: Enabled) -> list[Move]:
     """Return the outcomes of `event`, an item of `events_in`. Run its handler if necessary."""
     move = event[2]
     assert isinstance(move, Move)
-    return move.compute() if type(move) is _Planned else [move]
+    return move.compute() if type(move) is _LazyMove else [move]
 
 
 def _is_free(move: Move | int) -> bool:
     return isinstance(move, Move) and not move.cost
 
 
-def _is_at_rest(world: World) -> bool:
+def _is_quiescent(world: World) -> bool:
     """Return whether only faults are enabled. Stop at the first step that shows otherwise."""
     for _, _, move in events_in(world):
-        if type(move) is not _Planned:
+        if type(move) is not _LazyMove:
             if _is_free(move):
                 return False
         elif _is_free(move) and any(map(_is_free, move.compute())):
@@ -141,36 +141,36 @@ def events_in(world: World) -> Iterator[Enabled]:
     tables = world.tables
     for slot, cell in enumerate(world.cells):
         if slot in tables.costly_slots:
-            moves = [*_plans(tables, slot, *tables.cells[slot].values[cell])]
+            moves = [*_lazy_moves(tables, slot, *tables.cells[slot].values[cell])]
         else:
             moves = [each for some in tables.moves(slot, cell) for each in some]
         for move in moves:
             # The cost of a program's fault is only known afterwards.
-            is_open = slot in tables.joint and type(move) is _Planned and move.source == NOWHERE
+            is_open = slot in tables.joint and type(move) is _LazyMove and move.source == NOWHERE
             if is_open or tables.can_take(world.ledger, move, slot):
                 yield move.choice, slot, move
-    for ledger, choice in tables.fault_budgets.network_faults(world.ledger):
-        yield choice, -1, ledger
+    for fault_state, choice in tables.fault_budgets.network_faults(world.ledger):
+        yield choice, -1, fault_state
 
 
-def _plans(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator[Move]:
+def _lazy_moves(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator[Move]:
     """Yield the moves of process `slot`, with a placeholder for each that would run a handler."""
     name, value = tables.names[slot], tables.states[slot].values[state]
 
-    def own(choice: Choice, cost: int, effects: Callable[[], list[Effect]]) -> _Planned:
-        made = _Planned(-1, (), 0, cost, NOWHERE, choice)
+    def own(choice: Choice, cost: int, effects: Callable[[], list[Effect]]) -> _LazyMove:
+        made = _LazyMove(-1, (), 0, cost, NOWHERE, choice)
         made.compute = lambda: [tables.move(slot, inbox, each) for each in effects()]
         made.is_drawn = is_program and choice.kind in (Kind.FIRE, Kind.RESTART)
         return made
 
-    def uncached(event: Event, choice: Choice, cost: int) -> _Planned:
+    def uncached(event: Event, choice: Choice, cost: int) -> _LazyMove:
         return own(choice, cost, partial(tables.effects_of, slot, state, event, choice, cost))
 
     is_program = is_searched_program(tables.fixed_kinds[slot])
     for number in tables.network.heads(inbox) if tables.receives(slot, state) else ():
         envelope = tables.envelopes.values[number]
         choice = Choice(Kind.DELIVER, name, tables.names[envelope.source], envelope.text)
-        made = _Planned(-1, (), 0, FREE, envelope.source, choice)
+        made = _LazyMove(-1, (), 0, FREE, envelope.source, choice)
         made.compute = partial(_deliveries, tables, slot, state, inbox, number)
         yield made
     yield from tables.faults_of(slot, state, inbox, [])

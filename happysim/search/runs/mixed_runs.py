@@ -26,12 +26,12 @@ from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 from happysim.step.process import NodeProcess
 
-_WAYS: dict[str, Callable[..., RandomRuns]] = {
+_STRATEGIES: dict[str, Callable[..., RandomRuns]] = {
     "delays": delays,
     "uniform": uniform,
     "pct": partial(pct, depth=5),
 }
-_IN_TIME = "swarm"
+_SIMULATED = "swarm"
 
 # The work of a handler call on frozen values. A step or a simulated event counts as 1.
 _CALL = 4
@@ -41,7 +41,7 @@ _STALE_STEP = 32
 # If runs still find new local states after this many calls, there may be infinitely many.
 _MANY_CALLS = 1500
 # The length of the shortest runs, how often it is doubled, and the factor for simulated runs.
-_STEPS, _DOUBLINGS, _LONGER_IN_TIME = 25, 4, 40
+_STEPS, _DOUBLINGS, _SIMULATED_FACTOR = 25, 4, 40
 
 
 class MixedRuns:
@@ -55,17 +55,17 @@ class MixedRuns:
         self.work = 0
         self._schedules: Schedules = {}
         self._walks = uniform(seed).walks(search, self._schedules)
-        self._runs = dict.fromkeys([*_WAYS, _IN_TIME], 0)
-        self._spent = dict.fromkeys(_WAYS, 0)
+        self._runs = dict.fromkeys([*_STRATEGIES, _SIMULATED], 0)
+        self._spent = dict.fromkeys(_STRATEGIES, 0)
         self._stale_runs = 0
         self._swarms: dict[str, Any] = {}
         nodes = [each for each in search.tables.processes if isinstance(each, NodeProcess)]
         has_timers = any(each.kind.happysim_handlers.timers for each in nodes)
         # A simulated run would soon leave any bound.
-        self._wants_time = has_timers and search.bounds.within is None
+        self._wants_simulation = has_timers and search.bounds.within is None
         # A simulated run of programs is not a run of their search.
-        self._wants_time &= not search.tables.has_programs
-        self._wants_time &= search.tables.network.kind != "causal"
+        self._wants_simulation &= not search.tables.has_programs
+        self._wants_simulation &= search.tables.network.kind != "causal"
 
     @property
     def runs(self) -> int:
@@ -100,44 +100,46 @@ class MixedRuns:
 
     def run(self) -> None:
         """Make the next run, with the strategy that has had the least work."""
-        way = min(self._spent, key=self._spent.__getitem__)
-        number = self._runs[way]
-        work = self._run_in_time(number) if way == _IN_TIME else self._walk(way, number)
+        strategy = min(self._spent, key=self._spent.__getitem__)
+        number = self._runs[strategy]
+        work = (
+            self._simulated_run(number) if strategy == _SIMULATED else self._walk(strategy, number)
+        )
         if work is None:
-            del self._spent[way]
+            del self._spent[strategy]
             return
-        self._runs[way] += 1
-        self._spent[way] += work
+        self._runs[strategy] += 1
+        self._spent[strategy] += work
         self.work += work
         # Simulations serve to go deep. They join in once some run has hit its length limit, and
         # another strategy has had as much work as the first simulation takes.
-        is_due = self._spent[way] >= self._event_work * _LONGER_IN_TIME * _STEPS
-        if self._wants_time and is_due and self._walks.depth > _STEPS:
-            self._wants_time, self._spent[_IN_TIME] = False, min(self._spent.values())
+        is_due = self._spent[strategy] >= self._event_work * _SIMULATED_FACTOR * _STEPS
+        if self._wants_simulation and is_due and self._walks.depth > _STEPS:
+            self._wants_simulation, self._spent[_SIMULATED] = False, min(self._spent.values())
 
-    def _walk(self, way: str, number: int) -> int:
+    def _walk(self, strategy: str, number: int) -> int:
         walks, search = self._walks, self.search
         steps, calls = walks.steps, walks.calls
         # In long runs of the other strategies, messages pile up and make each step slower.
-        length = _length(number) if way == "delays" else min(_length(number), 4 * _STEPS)
-        with search.looking():
-            walks.run(number, _WAYS[way](self.seed, steps=length))
+        length = _length(number) if strategy == "delays" else min(_length(number), 4 * _STEPS)
+        with search.setting_uses_up():
+            walks.run(number, _STRATEGIES[strategy](self.seed, steps=length))
         for prop, (start, schedule) in self._schedules.items():
             if prop not in self.found:
-                finding = search.judge.findings[prop]
-                self._note(prop, search.verdict(prop, finding, schedule, start), way)
+                finding = search.checker.findings[prop]
+                self._note(prop, search.verdict(prop, finding, schedule, start), strategy)
         steps, calls = walks.steps - steps + 1, walks.calls - calls
         self._stale_runs += not calls
         return steps + _CALL * calls if calls else _STALE_STEP * steps
 
-    def _run_in_time(self, number: int) -> int | None:
+    def _simulated_run(self, number: int) -> int | None:
         """Make a simulated run and return its work, or None if the scenario cannot be simulated.
 
         A violation counts only if an untimed replay within the fault budgets reproduces it.
         """
         from happysim.sim.declared_swarm import DeclaredSwarm  # noqa: PLC0415 - seldom needed
 
-        search, events = self.search, _LONGER_IN_TIME * _length(number)
+        search, events = self.search, _SIMULATED_FACTOR * _length(number)
         start, world = list(search.starts.items())[number % len(search.starts)]
         *asked, no_raise = search.properties
         try:
@@ -153,11 +155,11 @@ class MixedRuns:
                 run = follow(world, schedule, prop, skip_missing=True)
             if run.wrong is not None:
                 verdict = search.verdict(prop, Finding(0, run.wrong), run.schedule, start)
-                self._note(prop, verdict, _IN_TIME)
+                self._note(prop, verdict, _SIMULATED)
         return self._event_work * events + _CALL * len(schedule)
 
-    def _note(self, prop: Property, verdict: Verdict, way: str) -> None:
-        how = f"found in random run {self.runs + 1:,} of the portfolio, by {way}"
+    def _note(self, prop: Property, verdict: Verdict, strategy: str) -> None:
+        how = f"found in random run {self.runs + 1:,} of the portfolio, by {strategy}"
         self.found[prop] = replace(verdict, notes=(info(how),))
 
 

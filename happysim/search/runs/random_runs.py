@@ -18,7 +18,7 @@ from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.model.program_runs import Guide
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.liveness_routing import also_of_runs
+from happysim.search.liveness_routing import routes_liveness
 from happysim.search.programs.live_walk import LiveWalks, has_live_runs
 from happysim.search.runs.lazy_walk import LazyWalks
 from happysim.search.runs.walk import Picker, PlainWalks, Walks, choices_at
@@ -29,7 +29,7 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stopped import after_runs
 from happysim.spec.verdict import Unknown, Verdict
 
-_RUNS_A_TICK = 16
+_RUNS_PER_TICK = 16
 _WORD = (1 << 64) - 1
 
 # For each property that a run violated or reached: the initial state's name, and the schedule.
@@ -68,7 +68,7 @@ class RandomRuns:
         """The name and depth of the equivalent native picker, or None if there is none."""
         return None
 
-    @also_of_runs
+    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -79,23 +79,23 @@ class RandomRuns:
         """See `Policy`."""
         search = CheckedSearch(scenario, properties, bounds)
         schedules: Schedules = {}
-        told: set[Property] = set()
-        tell = announcer_of(progress)
+        announced: set[Property] = set()
+        announce = announcer_of(progress)
 
         def verdict_on(prop: Property) -> Verdict:
             start, schedule = schedules[prop]
-            return search.verdict(prop, search.judge.findings[prop], schedule, start)
+            return search.verdict(prop, search.checker.findings[prop], schedule, start)
 
-        def look(found: Exploration) -> None:
+        def report_progress(found: Exploration) -> None:
             if progress is not None:
                 progress(found)
-            if tell is not None:
-                for prop in [each for each in schedules if each not in told]:
-                    told.add(prop)
-                    tell(prop, partial(verdict_on, prop))
+            if announce is not None:
+                for prop in [each for each in schedules if each not in announced]:
+                    announced.add(prop)
+                    announce(prop, partial(verdict_on, prop))
 
-        with search.looking():
-            exploration = _make_runs(self.walks(search, schedules), self, bounds, look)
+        with search.setting_uses_up():
+            exploration = _make_runs(self.walks(search, schedules), self, bounds, report_progress)
         verdicts = {
             prop: verdict_on(prop) if prop in schedules else _undecided(prop, exploration)
             for prop in search.properties
@@ -104,30 +104,30 @@ class RandomRuns:
 
     def walks(self, search: CheckedSearch, schedules: Schedules) -> Walks:
         """Return the walker that makes this strategy's runs and adds findings to `schedules`."""
-        names, worlds, judge = list(search.starts), list(search.starts.values()), search.judge
+        names, worlds, checker = list(search.starts), list(search.starts.values()), search.checker
 
         def note(start: int, schedule: list[Choice]) -> None:
-            for prop in judge.findings:
+            for prop in checker.findings:
                 if prop not in schedules:
                     schedules[prop] = (names[start], tuple(schedule))
 
         def note_places(start: int, places: list[int]) -> None:
-            if any(prop not in schedules for prop in judge.findings):
+            if any(prop not in schedules for prop in checker.findings):
                 note(start, choices_at(worlds[start], places))
 
-        if judge.tables.costly_slots and not search.needs_all_steps:
-            if has_live_runs(judge.tables) and self.guide(Random(self.seed)) is not None:
+        if checker.tables.costly_slots and not search.needs_all_steps:
+            if has_live_runs(checker.tables) and self.guide(Random(self.seed)) is not None:
                 return LiveWalks(search, note, self.seed)
             return LazyWalks(search, note, self.seed)
         native = getattr(kernel(), "Walks", None)
-        if native is None or self.native_picker is None or judge.tables.joint:
+        if native is None or self.native_picker is None or checker.tables.joint:
             return PlainWalks(search, note, self.seed)
         walks: Walks = native(
-            judge.tables,
+            checker.tables,
             [world.numbers for world in worlds],
-            judge,
+            checker,
             note_places,
-            bool(judge.tables.faults.partitions),
+            bool(checker.tables.faults.partitions),
             search.history,
             seed_words(self.seed),
             search.bounds.max_worlds,
@@ -165,7 +165,7 @@ def _make_runs(
             if bounds.seconds is not None and time.perf_counter() - began > bounds.seconds:
                 found.stopped = "seconds"
                 break
-            if number % _RUNS_A_TICK == 0 and progress is not None:
+            if number % _RUNS_PER_TICK == 0 and progress is not None:
                 count()
                 progress(found)
     except KeyboardInterrupt:

@@ -35,7 +35,7 @@ class Picker:
         """
 
 
-class Drawing(Protocol):
+class RandomStrategy(Protocol):
     """The part of a random strategy that a run needs: its most steps, and its `Picker`."""
 
     @property
@@ -62,7 +62,7 @@ class Walks(Protocol):
     @property
     def stopped(self) -> str | None: ...
 
-    def run(self, number: int, policy: Drawing) -> None:
+    def run(self, number: int, policy: RandomStrategy) -> None:
         """Make run `number` with the picker of `policy`."""
 
 
@@ -78,12 +78,12 @@ class PlainWalks:
         note: Callable[[int, list[Choice]], None],
         seed: int,
     ) -> None:
-        self.judge = search.judge
-        self.starts = [self.judge.world_of(each.numbers) for each in search.starts.values()]
+        self.checker = search.checker
+        self.starts = [self.checker.world_of(each.numbers) for each in search.starts.values()]
         self.max_worlds = search.bounds.max_worlds
         self.note, self.seed = note, seed
         self.local_states: set[tuple[int, int]] = set()
-        self.fine: set[tuple[int, ...]] = set()
+        self.passed: set[tuple[int, ...]] = set()
         self.worlds = self.steps = self.depth = self.calls = self.start = 0
         self.stopped: str | None = None
         self.schedule: list[Choice] = []
@@ -101,10 +101,10 @@ class PlainWalks:
             return False
         tables = world.tables
         local = (*map(tables.state, range(len(world.cells)), world.cells), world.history_number)
-        if local in self.fine:
+        if local in self.passed:
             self.worlds += 1
             return True
-        bits = self.judge.world(0, world.numbers)
+        bits = self.checker.world(0, world.numbers)
         if bits & OUTSIDE:
             return False
         self.worlds += 1
@@ -114,15 +114,15 @@ class PlainWalks:
                 self.local_states.add((slot, state))
                 self.calls += self.calls_at(inbox)
         if bits & LOCAL:
-            self.fine.add(local)
+            self.passed.add(local)
         self.conclude(bits)
         return True
 
     def calls_at(self, inbox: Inbox) -> int:
         """Estimate the handler calls needed to expand a new local state that has this `inbox`."""
-        return 1 + len([*self.judge.tables.network.heads(inbox)])
+        return 1 + len([*self.checker.tables.network.heads(inbox)])
 
-    def run(self, number: int, policy: Drawing) -> None:
+    def run(self, number: int, policy: RandomStrategy) -> None:
         """See `Walks.run`. Each run has its own random stream, so runs are independent.
 
         In every second run, ignored messages stay in flight. If they could always be consumed, few
@@ -141,8 +141,8 @@ class PlainWalks:
                 each for each in world.enabled() if number % 2 == 1 or not is_ignored(each[2])
             ]
             moving = any(isinstance(move, Move) and not move.cost for _, _, move in enabled)
-            if not moving and self.judge.judges_quiescence:
-                self.conclude(self.judge.quiescent(0, world.numbers))
+            if not moving and self.checker.judges_quiescence:
+                self.conclude(self.checker.quiescent(0, world.numbers))
             if self.stopped or taken == policy.steps:
                 return
             after = self.advance(world, enabled, picker)
@@ -168,7 +168,7 @@ class PlainWalks:
         self.schedule.append(choice)
         if isinstance(move, Move) and move.raised is not None:
             self.steps += 1
-            self.conclude(self.judge.raised(0, slot, move))
+            self.conclude(self.checker.raised(0, slot, move))
             return None
         after = world.take(choice, slot, move)
         if not self.arrive(after):
@@ -176,8 +176,8 @@ class PlainWalks:
             return None
         self.steps += 1
         took(len(self.schedule))
-        if self.judge.judges_steps and not is_ignored(move):
-            self.conclude(self.judge.step(0, world.numbers, after.numbers))
+        if self.checker.judges_steps and not is_ignored(move):
+            self.conclude(self.checker.step(0, world.numbers, after.numbers))
         return after
 
 

@@ -16,11 +16,11 @@ from happysim.search.schedule import Run
 from happysim.worlds.world import World
 
 # The receiver of a message, its sender, and its text.
-_Letter = tuple[str, str, str]
+_MessageKey = tuple[str, str, str]
 
 
 class _InFlight(NamedTuple):
-    letter: _Letter
+    message: _MessageKey
     sent: int
     is_delayed: bool = False
 
@@ -33,7 +33,7 @@ class _Tally(NamedTuple):
 
     @classmethod
     def first(cls, world: World) -> _Tally:
-        return cls(tuple(_InFlight(each, 0) for each in _letters(world).elements()), 0)
+        return cls(tuple(_InFlight(each, 0) for each in _in_flight(world).elements()), 0)
 
     def taking(self, choice: Choice) -> _Tally:
         """Return the tally after `choice` overtakes messages, but before it sends any."""
@@ -41,29 +41,29 @@ class _Tally(NamedTuple):
             return self
         waiting, count, taken = list(self.in_flight), self.delayed, None
         if choice.kind is Kind.DELIVER:
-            letter = choice.node, choice.source, choice.what
-            taken = next((each for each in waiting if each.letter == letter), None)
+            message = choice.node, choice.source, choice.what
+            taken = next((each for each in waiting if each.message == message), None)
             if taken is None:
                 return _Tally(self.in_flight, count + 1)
             waiting.remove(taken)
-        for at, (letter, sent, is_delayed) in enumerate(waiting):
-            is_overtaken = taken is None or (letter[0] == choice.node and sent < taken.sent)
+        for at, (message, sent, is_delayed) in enumerate(waiting):
+            is_overtaken = taken is None or (message[0] == choice.node and sent < taken.sent)
             if is_overtaken and not is_delayed:
-                waiting[at], count = _InFlight(letter, sent, is_delayed=True), count + 1
+                waiting[at], count = _InFlight(message, sent, is_delayed=True), count + 1
         return _Tally(tuple(waiting), count)
 
     def sending(self, number: int, before: World, choice: Choice, after: World) -> _Tally:
         """Return the tally with the messages that `choice`, step `number`, has sent and lost."""
-        old, new = _letters(before), _letters(after)
+        old, new = _in_flight(before), _in_flight(after)
         if choice.kind is Kind.DELIVER and before.tables.network.kind != "duplicating":
             old[choice.node, choice.source, choice.what] -= 1
-        waiting = [each for each in self.in_flight if new[each.letter]]
+        waiting = [each for each in self.in_flight if new[each.message]]
         waiting += (_InFlight(each, number) for each in (new - old).elements())
         return _Tally(tuple(waiting), self.delayed)
 
 
-def _letters(world: World) -> Counter[_Letter]:
-    tables, found = world.tables, Counter[_Letter]()
+def _in_flight(world: World) -> Counter[_MessageKey]:
+    tables, found = world.tables, Counter[_MessageKey]()
     for slot, name in enumerate(tables.names):
         for number, copies in tables.network.waiting(world.read(("inbox", slot))):
             envelope = tables.envelopes.values[number]
@@ -111,8 +111,8 @@ def less_delayed(
             if made.wrong is not None or len(made.worlds) == 1 or len(longer) >= len(run.schedule):
                 continue
             counted = counted.sending(len(longer), world, choice, made.world)
-            letters = (each.letter for each in counted.in_flight)
-            key = made.world.numbers, len(longer), counted.delayed, *letters
+            messages = (each.message for each in counted.in_flight)
+            key = made.world.numbers, len(longer), counted.delayed, *messages
             if key not in seen:
                 seen.add(key)
                 stack.append((longer, made.world, counted))

@@ -25,7 +25,7 @@ from happysim.errors import NotReproduced, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.raised import site_of
 from happysim.search.run_checker import ResumableMonitor
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed
 from happysim.search.shrinking.local_search import LocalSearch
@@ -46,7 +46,7 @@ _REORDERING_MAX = 40_000
 _DELAYS_BY_ORDER, _DELAYS_BY_SEARCH = 4_000, 1_000
 
 
-class _SpentError(Exception):
+class _OutOfEffortError(Exception):
     """The limit on replayed steps or on time has been reached."""
 
 
@@ -93,14 +93,14 @@ class DeltaDebugger:
     ) -> None:
         self.broken, self.deadline = broken, deadline
         self.prop: Property = broken.of
-        self.world: World = first_world(broken.of.scenario, broken.start)
+        self.world: World = initial_world(broken.of.scenario, broken.start)
         self.progress = progress
         self.tried: set[tuple[Choice, ...]] = set()
         # The steps replayed so far, and their limit.
         self.effort, self.effort_max = 0, effort_max
         self.reordering = 0  # the part of the effort spent on reordering
-        self.hastening_left = _DELAYS_BY_ORDER
-        self.hastened: set[tuple[Choice, ...]] = set()
+        self.delay_effort_left = _DELAYS_BY_ORDER
+        self.delay_reduced: set[tuple[Choice, ...]] = set()
         # Whether a choice that is no longer enabled is replaced by a similar one.
         self.similar = False
         # A candidate must end in a happysim error if and only if the original does.
@@ -108,15 +108,15 @@ class DeltaDebugger:
         self.is_error = broken.reason in self.errors
         assert broken.schedule is not None
         # A simulation is bounded only by its duration.
-        in_time = broken.of.scenario.loose
-        self.within = broken.within or (None if in_time else broken.of.scenario.bounds.within)
+        is_simulated = broken.of.scenario.loose
+        self.within = broken.within or (None if is_simulated else broken.of.scenario.bounds.within)
         # Deleting a choice invalidates the timestamps of a simulation.
         untimed = [replace(each, at=None) for each in broken.schedule if not each.kind.is_timed]
         # Snapshots of the monitor along the best run, by the number of steps.
-        self.kept: dict[int, Any] = {}
-        judge = self.judge(0)
-        self.best = self.follow(self.world, untimed, judge)
-        self.kept = judge.kept if judge is not None else {}
+        self.snapshots: dict[int, Any] = {}
+        monitor = self.monitor_from(0)
+        self.best = self.follow(self.world, untimed, monitor)
+        self.snapshots = monitor.snapshots if monitor is not None else {}
         # No step can be deleted from a run that a search has proved shortest.
         self.is_shortest = broken.shortest and len(self.best.schedule) == len(broken.schedule)
         # A schedule that raises must go on raising in the same handler.
@@ -125,7 +125,7 @@ class DeltaDebugger:
             raise NotReproduced.of(self.prop.name)
 
     def follow(
-        self, world: World, schedule: Sequence[Choice], judge: ResumableMonitor | None
+        self, world: World, schedule: Sequence[Choice], monitor: ResumableMonitor | None
     ) -> Run:
         """Replay `schedule` from `world`, within the bound of the original search."""
         run = follow(
@@ -135,20 +135,20 @@ class DeltaDebugger:
             skip_missing=True,
             similar=self.similar,
             within=self.within,
-            judge=judge,
+            checker=monitor,
         )
         self.effort += len(run.schedule)
         return run
 
-    def judge(self, same: int) -> ResumableMonitor | None:
+    def monitor_from(self, same: int) -> ResumableMonitor | None:
         """Return the monitor for a candidate that shares its first `same` steps with the best.
 
         It resumes from the latest snapshot at or before that step. Other properties need none.
         """
         if self.prop.sort is not Sort.MONITOR:
             return None
-        at = max((at for at in self.kept if at <= same), default=0)
-        return ResumableMonitor(self.prop, at, self.kept.get(at))
+        at = max((at for at in self.snapshots if at <= same), default=0)
+        return ResumableMonitor(self.prop, at, self.snapshots.get(at))
 
     def breaks(self, run: Run) -> bool:
         if run.wrong is None or self.is_error != (run.wrong in self.errors):
@@ -160,7 +160,7 @@ class DeltaDebugger:
         try:
             self.run()
             is_minimal = self.effort < self.effort_max
-        except _SpentError:
+        except _OutOfEffortError:
             is_minimal = False
         schedule, reason = self.best.schedule, self.best.wrong or ""
         return replace(self.broken, schedule=schedule, reason=reason, minimal=is_minimal)
@@ -169,14 +169,14 @@ class DeltaDebugger:
         """Return the shrunk result of a local search, or the same verdict if it finds nothing."""
         start = self.best
         search = LocalSearch(start, self.prop, self.breaks, self.within)
-        with suppress(_SpentError):
+        with suppress(_OutOfEffortError):
             for schedule in search.improvements(effort_max, self.deadline):
                 self.attempt(0, schedule)
         return self.broken if self.best is start else self.shrunk()
 
     def run(self) -> None:
         """Apply the shrinking passes until none of them improves the schedule."""
-        passes: list[Callable[[], bool]] = [self.simplify_crashes, self.hasten, self.reorder]
+        passes: list[Callable[[], bool]] = [self.simplify_crashes, self.reduce_delays, self.reorder]
         if not self.is_shortest:
             self.shorten()
             passes = [self.delete_faults, self.simplify_crashes, self.delete, *passes[1:]]
@@ -266,12 +266,12 @@ class DeltaDebugger:
             size //= 2
         return improved
 
-    def hasten(self) -> bool:
+    def reduce_delays(self) -> bool:
         """Try to delay fewer messages, by moving one choice or finding another run as short."""
-        best, stop = self.best, self.effort + self.hastening_left
-        if best.schedule in self.hastened or not _delayed(best):
+        best, stop = self.best, self.effort + self.delay_effort_left
+        if best.schedule in self.delay_reduced or not _delayed(best):
             return False
-        self.hastened.add(best.schedule)
+        self.delay_reduced.add(best.schedule)
         candidates = _moves(best.schedule)
         # A monitor cannot check a step alone, and the steps of a program are slow.
         if self.prop.sort is not Sort.MONITOR and not self.world.tables.has_programs:
@@ -283,7 +283,7 @@ class DeltaDebugger:
             for same, schedule in takewhile(lambda _: self.effort < stop, candidates):
                 if self.attempt(same, schedule):
                     break
-            self.hastening_left = stop - self.effort
+            self.delay_effort_left = stop - self.effort
             return self.best is not best or any(self.attempt(0, each) for each in others)
         return False
 
@@ -342,12 +342,12 @@ class DeltaDebugger:
         if tuple(schedule) in self.tried:
             return False
         if self.effort >= self.effort_max or self.deadline.has_passed():
-            raise _SpentError
+            raise _OutOfEffortError
         self.tried.add(tuple(schedule))
         # Start after the common prefix. It has no violation, or the best run would be shorter.
-        judge = self.judge(same)
-        same = same if judge is None else judge.seen
-        tail = self.follow(self.best.worlds[same], schedule[same:], judge)
+        monitor = self.monitor_from(same)
+        same = same if monitor is None else monitor.seen
+        tail = self.follow(self.best.worlds[same], schedule[same:], monitor)
         run = Run(
             (*self.best.schedule[:same], *tail.schedule),
             (*self.best.worlds[:same], *tail.worlds),
@@ -357,8 +357,10 @@ class DeltaDebugger:
         if not self.breaks(run) or not _is_better(run, self.best):
             return False
         self.best = run
-        if judge is not None:
-            self.kept = {at: each for at, each in self.kept.items() if at <= same} | judge.kept
+        if monitor is not None:
+            self.snapshots = {
+                at: each for at, each in self.snapshots.items() if at <= same
+            } | monitor.snapshots
         if self.progress is not None:
             self.progress(run.schedule)
         return True

@@ -8,7 +8,7 @@ No edit adds a fault.
 from __future__ import annotations
 
 from happysim.content.prng import Random
-from happysim.search.shrinking.plans import Matcher, PlanRun, Step
+from happysim.search.shrinking.plans import PlanMatcher, PlanRun, Step
 from happysim.worlds.tables.rows import NOWHERE
 
 Plan = list[Step]
@@ -40,7 +40,7 @@ def _swapped(step: Step, one: int, other: int) -> Step:
 class Editor:
     """Makes random edits to a counterexample for the local search: deletions, moves, insertions."""
 
-    def __init__(self, matcher: Matcher, random: Random) -> None:
+    def __init__(self, matcher: PlanMatcher, random: Random) -> None:
         self._matcher, self._random = matcher, random
         self._run = PlanRun([], [], [])
         self._edits = (

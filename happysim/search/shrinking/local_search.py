@@ -20,7 +20,7 @@ from happysim.search.run_checker import RunChecker, checker_of
 from happysim.search.schedule import Run
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.edits import Editor, Plan
-from happysim.search.shrinking.plans import Matcher, PlanRun, Step
+from happysim.search.shrinking.plans import PlanMatcher, PlanRun, Step
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.tables.rows import NOWHERE, Move
@@ -59,12 +59,12 @@ class _CachedChecker(RunChecker):
     def __init__(self, prop: Property) -> None:
         self._prop, self._cached = prop, MemoizedProperty.of(prop)
         self._is_of_steps = prop.sort is Sort.STEP_ALWAYS
-        self._is_at_rest = prop.sort is Sort.QUIESCENT
+        self._is_quiescent = prop.sort is Sort.QUIESCENT
 
     def step(self, before: World, choice: Choice, after: World) -> str | None:
         if self._is_of_steps:
             return self._cached(before, after).wrong
-        if self._is_at_rest and not self._prop.applies_to(after):
+        if self._is_quiescent and not self._prop.applies_to(after):
             return None
         return self._cached(after).wrong
 
@@ -88,11 +88,11 @@ class LocalSearch:
     ) -> None:
         self._prop, self._breaks, self._within = prop, breaks, within
         self._random = Random(_SEED, "shrink")
-        self._matcher = Matcher(start.worlds[0].tables)
+        self._matcher = PlanMatcher(start.worlds[0].tables)
         self._editor = Editor(self._matcher, self._random)
-        self._judge = RunChecker() if prop.sort is Sort.NO_RAISE else None
+        self._checker = RunChecker() if prop.sort is Sort.NO_RAISE else None
         if prop.sort not in (Sort.NO_RAISE, Sort.MONITOR):
-            self._judge = _CachedChecker(prop)
+            self._checker = _CachedChecker(prop)
         self._best = self._current = self._matcher.planned(start)
         # Steps replayed, plus one for each candidate.
         self.effort = 0
@@ -151,11 +151,11 @@ class LocalSearch:
         pairs = enumerate(zip(plan, base.steps, strict=False))
         same = next((at for at, (a, b) in pairs if a is not b), min(len(plan), len(base.steps)))
         run = PlanRun(plan[:same], base.matches[:same], base.worlds[: same + 1])
-        judge = self._judge or self._monitor_after(run)
+        checker = self._checker or self._monitor_after(run)
         sent = {step.id: match.sent for step, match in zip(run.steps, run.matches, strict=True)}
-        for step, message in self._bound(plan[same:], sent, run):
+        for step, message in self._steps_to_replay(plan[same:], sent, run):
             self.effort += 1
-            if self._take(step, message, run, judge):
+            if self._take(step, message, run, checker):
                 sent[step.id] = run.matches[-1].sent
             else:
                 run.missed.append(step)
@@ -166,7 +166,7 @@ class LocalSearch:
         run.missed = [step for step in run.missed if step.id in planned]
         return run
 
-    def _bound(
+    def _steps_to_replay(
         self, plan: Plan, sent: dict[int, tuple[int, ...]], run: PlanRun
     ) -> Iterator[tuple[Step, int]]:
         """Yield each step to replay, with the number of the message that it delivers.
@@ -196,7 +196,7 @@ class LocalSearch:
             yield self._matcher.delivery(run, len(run.steps), ahead), ahead
         yield step, message
 
-    def _take(self, step: Step, message: int, run: PlanRun, judge: RunChecker) -> bool:
+    def _take(self, step: Step, message: int, run: PlanRun, checker: RunChecker) -> bool:
         """Extend `run` by `step`, and return whether that was possible."""
         before = run.worlds[-1]
         match = self._matcher.match(step, message, before)
@@ -212,16 +212,16 @@ class LocalSearch:
             if self._within is not None and not self._within(after):
                 return False
             run.worlds.append(after)
-            run.wrong = judge.step(before, choice, after)
+            run.wrong = checker.step(before, choice, after)
         run.steps.append(step)
         run.matches.append(match)
         return True
 
     def _monitor_after(self, run: PlanRun) -> RunChecker:
         """Return a new monitor that has seen `run`."""
-        judge = checker_of(self._prop)
-        judge.first(run.worlds[0])
+        checker = checker_of(self._prop)
+        checker.first(run.worlds[0])
         for match, (before, after) in zip(run.matches, pairwise(run.worlds), strict=True):
-            judge.step(before, match.choice, after)
+            checker.step(before, match.choice, after)
         self.effort += len(run.steps)
-        return judge
+        return checker

@@ -13,7 +13,7 @@ from itertools import count, pairwise
 from typing import NamedTuple
 
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
-from happysim.search.schedule import Run, message_class, stand_in
+from happysim.search.schedule import Run, message_class, similar_choice
 from happysim.step.local_step import Event
 from happysim.worlds.lookup import find
 from happysim.worlds.tables.rows import NOWHERE, Cell, Effect, Move
@@ -82,7 +82,7 @@ class PlanRun:
         return Run(tuple(each.choice for each in self.matches), tuple(self.worlds), self.wrong)
 
 
-class Matcher:
+class PlanMatcher:
     """Matches the steps of a plan, which name messages by their cause, with enabled choices."""
 
     def __init__(self, tables: Tables) -> None:
@@ -257,7 +257,7 @@ class Matcher:
     def _found(self, world: World, choice: Choice, message: int) -> Match | None:
         found = find(world, choice)
         if found is None and message == NOWHERE:
-            found = stand_in(world, choice)
+            found = similar_choice(world, choice)
         if found is None:
             return None
         choice, node, move = found

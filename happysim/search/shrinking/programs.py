@@ -18,7 +18,7 @@ from happysim.model.program_runs import OfferKind, PickKind
 from happysim.model.raised import site_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
-from happysim.search.programs.run_script import Actor, Script, Turn
+from happysim.search.programs.run_script import RunScript, ScriptPlayer, Turn
 from happysim.search.shrinking.deadline import Deadline
 from happysim.spec.property import Sort
 from happysim.spec.scenario import Bounds
@@ -31,9 +31,9 @@ _PLAIN_FIRST = PickKind.FAULT, PickKind.PREEMPTION, PickKind.OVERLAP, PickKind.C
 _WINDOW_MIN = 3
 
 
-def script_of(broken: Broken) -> Script | None:
+def script_of(broken: Broken) -> RunScript | None:
     """Return the recorded scheduling decisions of the random run that found `broken`, or None."""
-    return next((each.detail for each in broken.notes if type(each.detail) is Script), None)
+    return next((each.detail for each in broken.notes if type(each.detail) is RunScript), None)
 
 
 def simplified(broken: Broken, deadline: Deadline) -> Broken:
@@ -44,7 +44,7 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
     prop = broken.of
     bounds = Bounds(within=broken.within, history=True)
     search = CheckedSearch(prop.scenario, [prop] * (prop.sort is not Sort.NO_RAISE), bounds)
-    walker, findings = LiveWalker(search), search.judge.findings
+    walker, findings = LiveWalker(search), search.checker.findings
     best = _Simplifier(walker, script, site_of(broken.reason), deadline).best()
     found: list[Broken] = []
 
@@ -61,14 +61,14 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
 
 
 def _without_script(note: Note) -> Note:
-    return info(note.text) if type(note.detail) is Script else note
+    return info(note.text) if type(note.detail) is RunScript else note
 
 
 class _Simplifier:
     """Searches for a simpler `script` that still violates the first property at the same `site`."""
 
     def __init__(
-        self, walker: LiveWalker, script: Script, site: object, deadline: Deadline
+        self, walker: LiveWalker, script: RunScript, site: object, deadline: Deadline
     ) -> None:
         self._walker, self._script, self._site, self._deadline = walker, script, site, deadline
         self._best: Suspect | None = None
@@ -105,7 +105,7 @@ class _Simplifier:
 
     def _attempt(self, turns: tuple[Turn, ...]) -> None:
         start, sample, old = self._script
-        walked = self._walker.walk(Actor(turns), start, sample, len(old).__gt__, ())
+        walked = self._walker.walk(ScriptPlayer(turns), start, sample, len(old).__gt__, ())
         self._steps += walked.steps
         suspect = walked.suspect
         is_same = suspect and 0 in suspect.found and site_of(suspect.found[0]) == self._site

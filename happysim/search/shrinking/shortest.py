@@ -13,7 +13,7 @@ from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import site_of
 from happysim.search.check import explore
 from happysim.search.runs.sampler import HEAD_START
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import Policy
@@ -95,7 +95,7 @@ def shortest(
     Return it, or else `best`, which is marked `shortest` if the search was exhaustive. If it was
     not, the strategy `by` is tried too.
     """
-    schedule, world = best.schedule or (), first_world(best.of.scenario, best.start)
+    schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
     if is_skipped or deadline.has_passed():
         return replace(best, shortest=len(schedule) <= 1)

@@ -13,7 +13,7 @@ from dataclasses import replace
 from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import shrink_lasso
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.search.shrinking.local_search import EFFORT_MAX
@@ -109,7 +109,7 @@ def shrink(
 def _is_worth_a_local_search(best: Broken) -> bool:
     if best.shortest or not best.minimal or len(best.schedule) < _DEEP:
         return False
-    tables = first_world(best.of.scenario, best.start).tables
+    tables = initial_world(best.of.scenario, best.start).tables
     has_slow_steps = tables.has_programs or tables.externals or tables.costly_slots
     # A simulation has a shrinker of its own, which keeps the times.
     is_timed = best.of.scenario.loose or any(choice.reading for choice in best.schedule)

@@ -22,7 +22,7 @@ from happysim.search.checkpoint import (
 from happysim.search.checkpoint.file import check_writable
 from happysim.search.distributed import Distributed
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
-from happysim.search.liveness_routing import also_of_runs
+from happysim.search.liveness_routing import routes_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -64,7 +64,7 @@ class Bfs:
             limitations.append("in this process, without the executor")
         return LivenessSearch(limitations=tuple(limitations))
 
-    @also_of_runs
+    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -137,7 +137,7 @@ class Bfs:
             raise CheckpointError(f"{self.resume}: the checkpoint is inconsistent") from None
         if checkpointer is not None and checkpointer.trouble:
             warnings.append(f"no checkpoint could be written: {checkpointer.trouble}")
-        verdicts = search.verdicts(exploration, plan, nearest=search.settled)
+        verdicts = search.verdicts(exploration, plan, is_shortest=search.settled)
         return search.report(exploration, verdicts, warnings)
 
     def _checkpointer(self, search: Exhaustive, path: str) -> Checkpointer:
@@ -160,7 +160,9 @@ class Bfs:
             self.memory,
             search.history,
         )
-        return Checkpointer(str(Path(path).resolve()), self.every, of, search.judge, search.tables)
+        return Checkpointer(
+            str(Path(path).resolve()), self.every, of, search.checker, search.tables
+        )
 
 
 def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:

@@ -9,7 +9,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration, Plan
 from happysim.search.exhaustive import Exhaustive, Memory, check_memory, check_reduce
-from happysim.search.liveness_routing import also_of_runs
+from happysim.search.liveness_routing import routes_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -33,7 +33,7 @@ class Dfs:
     judges_runs: ClassVar[bool] = False
     liveness_search: ClassVar[LivenessSearch] = LivenessSearch()
 
-    @also_of_runs
+    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -47,7 +47,7 @@ class Dfs:
         if self.deepening:
             return search.report(*_deepening(search, plan))
         exploration = search.visit(plan)
-        return search.report(exploration, search.verdicts(exploration, plan, nearest=False))
+        return search.report(exploration, search.verdicts(exploration, plan, is_shortest=False))
 
 
 def _deepening(search: Exhaustive, plan: Plan) -> tuple[Exploration, dict[Property, Verdict]]:
@@ -58,12 +58,12 @@ def _deepening(search: Exhaustive, plan: Plan) -> tuple[Exploration, dict[Proper
         depth += 1
         left = plan.seconds and max(1e-9, plan.seconds - (time.perf_counter() - began))
         cut = replace(plan, depth=depth, seconds=left)
-        search.judge.quiescent_worlds = search.judge.waiting_worlds = 0
+        search.checker.quiescent_worlds = search.checker.waiting_worlds = 0
         exploration = search.visit(cut)
         verdicts = search.verdicts(exploration, cut, search.settled, decided)
         if exploration.stopped or not exploration.depth_limited or depth == plan.depth:
             return exploration, verdicts
-        decided = {prop: verdicts[prop] for prop in search.judge.findings}
+        decided = {prop: verdicts[prop] for prop in search.checker.findings}
 
 
 @register_policy

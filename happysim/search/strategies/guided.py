@@ -14,7 +14,7 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.guided.episode import Limits, Tally
 from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
-from happysim.search.liveness_routing import also_of_runs
+from happysim.search.liveness_routing import routes_liveness
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
@@ -27,7 +27,7 @@ from happysim.worlds.world import World
 
 # The limits of a search that was given none.
 _RUNS, _QUIET_RUNS = 50_000, 2_000
-_RUNS_A_TICK = 64
+_RUNS_PER_TICK = 64
 # The seconds that workers get to return their results after the time limit.
 _PATIENCE = 2.0
 
@@ -59,7 +59,7 @@ class Guided:
         """See `Capabilities`."""
         return replace(self, workers=1, executor=None)
 
-    @also_of_runs
+    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -85,11 +85,11 @@ class Guided:
         limits = self._limits(search.bounds)
 
         def tick(tally: Tally) -> None:
-            if progress is not None and tally.runs % _RUNS_A_TICK == 0:
+            if progress is not None and tally.runs % _RUNS_PER_TICK == 0:
                 progress(explored_by(tally, limits))
 
         options = Options(self.seed, self.novelty, limits, self.workers, self.executor, tick)
-        runs = GuidedSearch(search, options, search.judge)
+        runs = GuidedSearch(search, options, search.checker)
         stopped = _run(runs, progress)
         asked = search.properties[:-1]
         if asked and all(each in runs.found for each in asked):

@@ -23,12 +23,12 @@ from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.checkpoint import Checkpoint
-from happysim.search.exhaustive import BROKEN_OFF, Exhaustive
+from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.guided_search import GuidedSearch, Options
-from happysim.search.liveness_routing import also_of_runs
+from happysim.search.liveness_routing import routes_liveness
 from happysim.search.programs.rounds import ProgramRounds, has_programs
-from happysim.search.property_checker import OF_WORLDS
+from happysim.search.property_checker import STATE_SORTS
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.random_runs import check_counts, check_seed
 from happysim.search.runs.sampler import HEAD_START, Sampler
@@ -48,7 +48,7 @@ _BOUNDED_STATES = 1 << 16
 # Guided runs get an early turn when the visited states reach these multiples of the head start,
 # provided that the head start divided by `_EARLY_MARK` is expanded by then.
 _EARLY_TURNS, _EARLY_MARK = (1, 2, 4), 32
-_RUNS_A_TICK = 16
+_RUNS_PER_TICK = 16
 # Samplers get their work divided by this in a search by fields, whose states are that much cheaper
 # than the handler calls of a run.
 _BY_FIELD = 32
@@ -74,7 +74,7 @@ class Portfolio(Bfs):
         monitors = Guided(self.seed, workers=self.workers)
         return replace(super().liveness_search, runs=uniform(self.seed), monitors=monitors)
 
-    @also_of_runs
+    @routes_liveness
     def explore(
         self,
         scenario: Scenario,
@@ -94,7 +94,7 @@ class Portfolio(Bfs):
         if rounds.sampler is None or report.stopped not in STOPPED:
             return report
         verdicts = {
-            prop: _with_what_was_covered(each, report, bounds, [rounds.sampler])
+            prop: _with_coverage_text(each, report, bounds, [rounds.sampler])
             for prop, each in report.verdicts.items()
             if isinstance(each, Unknown)
         }
@@ -182,7 +182,7 @@ class _Interleaving:
             self.mark += (self.mark + 1) // 2
 
     def is_past_mark(self, explored: Exploration) -> bool:
-        return explored.expanded > self.mark and explored.stopped not in BROKEN_OFF
+        return explored.expanded > self.mark and explored.stopped not in EXTERNAL_STOPS
 
     def new_samplers(self) -> list[Sampler]:
         search = self.search
@@ -194,17 +194,17 @@ class _Interleaving:
         side, policy = self.side_search(), self.policy
         if self.search.symmetry is not None:
             # The search's checker evaluates every symmetric image, which needs whole states.
-            side.judge = side.checker_of(side.properties)
+            side.checker = side.checker_of(side.properties)
         # A checkpoint replays the tables' steps in order, so guided runs must not add partial ones.
         has_checkpoints = policy.checkpoint or policy.resume
         limits = Limits(steps=self.search.bounds.max_worlds or Limits().steps)
         options = Options(policy.seed, limits=limits, workers=policy.workers, tick=self.tick)
-        return GuidedSearch(side, options, None if has_checkpoints else side.judge)
+        return GuidedSearch(side, options, None if has_checkpoints else side.checker)
 
     def tick(self, _: object = None) -> None:
         """Report progress now and then during a turn of the samplers."""
         self.ticks += 1
-        if self.search.progress is not None and self.ticks % _RUNS_A_TICK == 0:
+        if self.search.progress is not None and self.ticks % _RUNS_PER_TICK == 0:
             self.search.progress(self.explored)
 
     def side_search(self) -> CheckedSearch:
@@ -215,7 +215,7 @@ class _Interleaving:
         )
         side = CheckedSearch(search.scenario, self.properties, bounds)
         side.began = search.began
-        side.properties, side.judge = search.properties, search.judge.fork()
+        side.properties, side.checker = search.properties, search.checker.fork()
         side.needs_all_steps |= bool(self.policy.checkpoint or self.policy.resume)
         return side
 
@@ -258,19 +258,19 @@ class _Interleaving:
 
         Later findings are ignored, because they depend on how far the kernel ran ahead.
         """
-        findings = self.search.judge.findings
+        findings = self.search.checker.findings
         checked = max(self.mark, self.visited)
         return {
             prop
             for prop, found in findings.items()
-            if found.at < (checked if prop.sort in OF_WORLDS else self.mark)
+            if found.at < (checked if prop.sort in STATE_SORTS else self.mark)
         }
 
     def announce(self, sampler: Sampler) -> None:
         """Pass new verdicts to `progress.found`, unless the search will announce its own."""
         found = announcer_of(self.search.progress)
         for prop in sampler.found:
-            if found and prop not in self.announced and prop not in self.search.judge.findings:
+            if found and prop not in self.announced and prop not in self.search.checker.findings:
                 self.announced.add(prop)
                 found(prop, partial(sampler.found.__getitem__, prop))
 
@@ -299,11 +299,11 @@ class _Interleaving:
                 return sampler.found[prop]
         is_cut_short = report.stopped in STOPPED and not self.is_decided
         if isinstance(verdict, Unknown) and is_cut_short:
-            return _with_what_was_covered(verdict, report, self.search.bounds, self.samplers)
+            return _with_coverage_text(verdict, report, self.search.bounds, self.samplers)
         return verdict
 
 
-def _with_what_was_covered(
+def _with_coverage_text(
     verdict: Unknown, report: Report, bounds: Bounds, samplers: Sequence[Sampler]
 ) -> Unknown:
     """Add the depth and the runs that were covered to the `verdict` of a stopped search."""

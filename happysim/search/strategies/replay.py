@@ -11,14 +11,14 @@ from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Unknown, Verdict
 
 # Matches a step of a program in a simulation, which uses another node class than a search.
-_IN_TIME = re.compile(r"fire \S+ next .* reading -?\d+")
+_SIMULATED_STEP = re.compile(r"fire \S+ next .* reading -?\d+")
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ class Replay:
     ) -> Report:
         """See `Policy`."""
         tables = next(iter(scenario.worlds.values())).tables
-        if tables.in_form is not None and any(map(_IN_TIME.fullmatch, self.schedule)):
+        if tables.in_form is not None and any(map(_SIMULATED_STEP.fullmatch, self.schedule)):
             loose = scenario.loosened()
             given = {replace(each, scenario=loose, case_of=each): each for each in properties}
             report = self.explore(loose, list(given), bounds, progress)
@@ -48,7 +48,7 @@ class Replay:
             )
         search = CheckedSearch(scenario, properties, bounds)
         start = next(iter(search.starts)) if self.start is None else self.start
-        world = first_world(scenario, start)
+        world = initial_world(scenario, start)
         verdicts: dict[Property, Verdict] = {}
         longest = 0
         for prop in search.properties:

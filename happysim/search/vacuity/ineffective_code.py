@@ -21,7 +21,7 @@ from happysim.spec.property import Property, Sort
 _SEPARATOR = re.compile(r"[.\[]")
 
 
-def slips_in(prop: Property) -> Iterator[str]:
+def ineffective_checks(prop: Property) -> Iterator[str]:
     """Yield the reasons why a check in the source of `prop` can never fail."""
     for _, definition in _definitions(prop.function):
         for node in ast.walk(definition):

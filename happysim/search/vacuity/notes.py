@@ -15,7 +15,7 @@ from happysim.search.vacuity.absent_classes import absent_classes, classes_in
 from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
 from happysim.search.vacuity.ineffective_code import (
     dropped_generators,
-    slips_in,
+    ineffective_checks,
     unchanging_globals,
 )
 from happysim.search.vacuity.sources import (
@@ -139,7 +139,7 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
             lack = "true from the start"
             yield vacuous(f"{prop.name} is {lack}, so it shows no step", lack, prop.name)
         return
-    yield from map(note, slips_in(prop))
+    yield from map(note, ineffective_checks(prop))
     programs = starts[0].tables.programs if starts else None
     for name in unchanging_globals(prop, programs.changed_globals) if programs else ():
         advice = f"; write world[PROGRAM].read(lambda: {name})"

@@ -39,8 +39,8 @@ class Witnesses:
 
     def hidden_from(self, progress: Any) -> Any:
         """Return a `progress` callback that is not notified of the companions."""
-        is_told = self.companions and hasattr(progress, "found")
-        return _Filtered(progress, self.companions) if is_told else progress
+        is_notified = self.companions and hasattr(progress, "found")
+        return _Filtered(progress, self.companions) if is_notified else progress
 
     def applied(self, report: Report) -> Report:
         """Return `report` without the hidden properties, and with a warning for each unreached."""

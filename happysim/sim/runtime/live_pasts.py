@@ -1,4 +1,4 @@
-"""Maintains the history variables (`Past`) in a simulation, as `PastKeeper` does in a search."""
+"""Maintains the history variables (`Past`) in a simulation, as `PastUpdater` does in a search."""
 
 from __future__ import annotations
 

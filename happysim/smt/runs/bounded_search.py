@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.search.check import explore
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.search.strategies.bfs import bfs
 from happysim.smt.runs.answer import Answer
 from happysim.spec.property import Property, Sort
@@ -74,7 +74,7 @@ class BoundedSearch:
         # The deepest level, and the steps that lead to it, may be incomplete.
         self.excluded = report.depth - 2
         if isinstance(found, (Broken, Holds)) and found.schedule is not None:
-            run = follow(first_world(self.scenario, found.start), found.schedule, self.prop)
+            run = follow(initial_world(self.scenario, found.start), found.schedule, self.prop)
             note = f"found by a search of {report.worlds:,} states, breadth-first"
             self._found = Answer(run, shortest=True, note=note, start=found.start)
             self._is_over = True

@@ -21,7 +21,7 @@ from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.lassos import follow_lasso
 from happysim.search.run_checker import checker_of
-from happysim.search.schedule import Run, first_world, follow, stand_in
+from happysim.search.schedule import Run, follow, initial_world, similar_choice
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Broken
 from happysim.trace.divergence.changed_programs import programs_of
@@ -216,7 +216,7 @@ class NearbySearch:
         if state.position < len(self._steps):
             wanted, latest = self._steps[state.position].choice, self._latest[state.position]
             found = find_with_extra_reads(state.world, wanted, latest)
-            found = found or stand_in(state.world, wanted)
+            found = found or similar_choice(state.world, wanted)
             if found is not None:
                 yield found
 
@@ -226,7 +226,7 @@ def violation_along(trace: Trace, prop: Property) -> Broken | None:
 
     This costs no more than a few runs.
     """
-    world = first_world(prop.scenario, trace.start)
+    world = initial_world(prop.scenario, trace.start)
     violated, run = prop, follow(world, trace.schedule, prop, skip_missing=True)
     if run.wrong is None:
         found = NearbySearch(trace, prop, world, any_failure=True).run(4 * len(trace.steps))

@@ -13,7 +13,7 @@ from pathlib import Path
 from types import ModuleType
 
 from happysim.errors import HappysimError
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario
@@ -138,7 +138,7 @@ def start_of(trace: Trace, prop: Property) -> World:
     Raises `TraceError` if the scenario cannot create it.
     """
     try:
-        return first_world(prop.scenario, trace.start)
+        return initial_world(prop.scenario, trace.start)
     except HappysimError as error:
         where = trace.where("start" if trace.start else "scenario")
         raise TraceError(f"{where}: {error}") from error

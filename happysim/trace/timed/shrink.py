@@ -19,7 +19,7 @@ from happysim.errors import ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock, site_of
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.sim.losses import losses
 from happysim.sim.replay.fault_events import crashes_apart, ends_of, in_force
@@ -75,7 +75,7 @@ def shrink_in_time(
     if broken.reason in errors:
         # The live run may have noticed it some steps later.
         run = follow(
-            first_world(broken.of.scenario, broken.start), broken.schedule or (), broken.of
+            initial_world(broken.of.scenario, broken.start), broken.schedule or (), broken.of
         )
         if run.wrong is not None and run.wrong in errors:
             broken = replace(broken, schedule=run.schedule, reason=run.wrong)
@@ -97,7 +97,7 @@ class _Shrinker:
     def __init__(self, broken: Broken, progress: Progress | None, deadline: Deadline) -> None:
         self.broken, self.progress, self.deadline = broken, progress, deadline
         self.schedule = broken.schedule or ()
-        self.world = first_world(broken.of.scenario, broken.start)
+        self.world = initial_world(broken.of.scenario, broken.start)
         self.course = broken.course or course_of(self.schedule)
         self.declared = DeclaredFaults(broken)
         self.off_step = self.declared.off_step(crashes_apart(self.schedule))

@@ -78,7 +78,7 @@ def recorded(calls: Iterable[Any]) -> Events:
         try:
             contents = _contents(operations), _contents(results)
         except (TypeError, HappysimError):
-            _refuse_value(lanes, (operations, invoked, returned, results))
+            _raise_invalid_value(lanes, (operations, invoked, returned, results))
             raise
         pick = _picker(order)
         indexes, counts = list[int](), dict.fromkeys(lanes, 0)
@@ -177,7 +177,7 @@ def _contents(values: Sequence[Any]) -> list[Frozen]:
     return [known.setdefault(content, content) for content in map(freeze, values)]
 
 
-def _refuse_value(lanes: list[str], columns: Any) -> None:
+def _raise_invalid_value(lanes: list[str], columns: Any) -> None:
     """Raise the error of `check_value` for the first event that has an invalid value."""
     operations, invoked, returned, results = columns
     events = [(start, False, at) for at, start in enumerate(invoked)]

@@ -29,7 +29,7 @@ from happysim.worlds.client_history.total_order import events_of
 _first = itemgetter(0)
 
 
-class _Kept:
+class _CachedHash:
     """A base class with slots that cache an immutable value's frozen form and its hash."""
 
     __slots__ = ("_content", "_hash")
@@ -38,7 +38,7 @@ class _Kept:
 
 
 @dataclass(frozen=True, slots=True)
-class Call(_Kept):
+class Call(_CachedHash):
     """One operation in a `History`. Equality also compares the types of the values.
 
     Attributes:
@@ -119,7 +119,7 @@ class Span:
         return f"{self.call.client}[{self.index}] {self.call}"
 
 
-class _Grown(_Kept):
+class _WithOrigin(_CachedHash):
     """Slots for the source of a history: its predecessor in a search, or its recorded events."""
 
     __slots__ = ("_events", "_origin")
@@ -128,7 +128,7 @@ class _Grown(_Kept):
 
 
 @dataclass(frozen=True, slots=True)
-class History(_Grown):
+class History(_WithOrigin):
     """An immutable history of concurrent client operations, as used to check linearizability.
 
     Get one from `World.history`, `History.read` or `History.timed`, or build one from `History()`
@@ -373,7 +373,7 @@ class History(_Grown):
     def __str__(self) -> str:
         """Return one line per call. `after` lists only additions since the client's last call."""
         return "\n".join(
-            f"{client}[{index}] {call}{_news(calls, index)}"
+            f"{client}[{index}] {call}{_new_predecessors(calls, index)}"
             for client, calls in self.lanes
             for index, call in enumerate(calls)
         )
@@ -406,7 +406,7 @@ def _lanes_of(events: Events) -> tuple[Lane, ...]:
     return tuple([(client, (*calls,)) for client, calls in lanes.items()])
 
 
-def _news(calls: tuple[Call, ...], index: int) -> str:
+def _new_predecessors(calls: tuple[Call, ...], index: int) -> str:
     known: Iterable[tuple[str, int]] = calls[index - 1].after if index else ()
     news = [f"{other}[{last}]" for other, last in calls[index].after if (other, last) not in known]
     return f"  after {', '.join(news)}" if news else ""
@@ -414,6 +414,6 @@ def _news(calls: tuple[Call, ...], index: int) -> str:
 
 # Setters for the slots of the frozen dataclass.
 _set_lanes = vars(History)["lanes"].__set__
-_set_hash: Callable[[History, int], None] = vars(_Kept)["_hash"].__set__
-_set_events: Callable[[History, Events], None] = vars(_Grown)["_events"].__set__
-_set_origin = vars(_Grown)["_origin"].__set__
+_set_hash: Callable[[History, int], None] = vars(_CachedHash)["_hash"].__set__
+_set_events: Callable[[History, Events], None] = vars(_WithOrigin)["_events"].__set__
+_set_origin = vars(_WithOrigin)["_origin"].__set__

@@ -249,17 +249,18 @@ class Symmetry:
             known = self._known[swap]["history", history] = self.tables.histories.number(value)
         return known
 
-    def ledger(self, swap: int, ledger: int) -> int:
+    def ledger(self, swap: int, fault_state: int) -> int:
         """Return the number of the fault state that `swap` maps `fault_state` to.
 
         Raises `ScenarioError` if its partition is not declared.
         """
-        known = self._known[swap].get(("ledger", ledger))
+        known = self._known[swap].get(("ledger", fault_state))
         if known is None:
-            value: FaultState = self.tables.fault_budgets.values[ledger]
+            value: FaultState = self.tables.fault_budgets.values[fault_state]
             side = frozenset(self.slot(swap, slot) for slot in value.cut)
             image = value._replace(cut=self.tables.fault_budgets.side_like(side))
-            known = self._known[swap]["ledger", ledger] = self.tables.fault_budgets.number(image)
+            known = self.tables.fault_budgets.number(image)
+            self._known[swap]["ledger", fault_state] = known
         return known
 
     def world(self, swap: int, numbers: tuple[int, ...]) -> tuple[int, ...]:

@@ -80,7 +80,7 @@ class SymmetryCheck:
             mine = Counter(self._content(each, swap) for each in effects)
             theirs = Counter(self._content(each) for each in after)
             if mine != theirs:
-                self._refuse(swap, slot, state, effects, after)
+                self._raise_asymmetry(swap, slot, state, effects, after)
 
     def _effects(self, slot: int, state: int, envelope: int | None) -> list[Effect]:
         if envelope is not None:
@@ -110,7 +110,7 @@ class SymmetryCheck:
             }
         return state, own, tuple(sorted(batches.items())), records, effect.cost
 
-    def _refuse(
+    def _raise_asymmetry(
         self, swap: int, slot: int, state: int, effects: list[Effect], after: list[Effect]
     ) -> None:
         tables = self.tables
@@ -138,14 +138,12 @@ class SymmetryCheck:
             "treats them differently:\n"
             f"  in the state {node} = ({held:.600})\n"
             f"  there is the step `{wrong.choice}`;\n"
-            f"  with {one} and {other} swapped {self._what_differs(to, before, wanted, nearest)}\n"
+            f"  with {one} and {other} swapped {self._difference(to, before, wanted, nearest)}\n"
             "  A step may compare names for equality only. Anything that depends on their order (a "
             "list of names, the largest, the first peer) breaks symmetry."
         )
 
-    def _what_differs(
-        self, slot: int, before: int, wanted: _Content, found: _Content | None
-    ) -> str:
+    def _difference(self, slot: int, before: int, wanted: _Content, found: _Content | None) -> str:
         """Describe how the step `found` differs from the image `wanted`, for an error message."""
         tables = self.tables
         node = tables.names[slot]

@@ -37,24 +37,24 @@ class FaultBudgets(Numbering):
         self.paid: dict[tuple[int, int], int] = {}
         self.known_moves: dict[int, tuple[int, ...]] = {}
 
-    def pay(self, ledger: int, cost: int) -> int:
+    def pay(self, fault_state: int, cost: int) -> int:
         """Return the fault state after a fault of this `cost`, or -1 if its budget is used up."""
-        known = self.paid.get((ledger, cost))
+        known = self.paid.get((fault_state, cost))
         if known is None:
-            known = self.paid[ledger, cost] = self._pay(self.values[ledger], cost)
+            known = self.paid[fault_state, cost] = self._pay(self.values[fault_state], cost)
         return known
 
-    def _pay(self, ledger: FaultState, cost: int) -> int:
+    def _pay(self, fault_state: FaultState, cost: int) -> int:
         if cost == IGNORED:
-            return self.number(ledger)
+            return self.number(fault_state)
         if cost == FAIL:
-            return self.number(ledger._replace(down=ledger.down + 1))
-        down = ledger.down + (cost in CRASHES) - (cost in RESTARTS)
-        left = zip(BUDGETS, ledger.budgets, strict=True)
+            return self.number(fault_state._replace(down=fault_state.down + 1))
+        down = fault_state.down + (cost in CRASHES) - (cost in RESTARTS)
+        left = zip(BUDGETS, fault_state.budgets, strict=True)
         budgets = tuple(budget - (name in PAID[cost]) for name, budget in left)
         if min(budgets) < 0 or (cost in CRASHES and down > self.faults.down_max):
             return -1
-        return self.number(ledger._replace(budgets=budgets, down=down))
+        return self.number(fault_state._replace(budgets=budgets, down=down))
 
     def was_paid(self, budget: int) -> bool:
         """Return whether a fault with index `budget` in `Faults.budgets` was ever injected."""
@@ -63,12 +63,15 @@ class FaultBudgets(Numbering):
             name in PAID.get(cost, ()) and after >= 0 for (_, cost), after in self.paid.items()
         ) or (
             budget + 1 in (PARTITION, HEAL)
-            and any(ledger.budgets[budget] != self.faults.budgets[budget] for ledger in self.values)
+            and any(
+                fault_state.budgets[budget] != self.faults.budgets[budget]
+                for fault_state in self.values
+            )
         )
 
-    def network_faults(self, ledger: int) -> list[tuple[int, Choice]]:
+    def network_faults(self, fault_state: int) -> list[tuple[int, Choice]]:
         """Return the enabled partitions and heals, each as (next fault state, choice)."""
-        value: FaultState = self.values[ledger]
+        value: FaultState = self.values[fault_state]
         made = []
         if value.budgets[PARTITION - 1] and not value.cut:
             for side in self.splits:
@@ -80,12 +83,12 @@ class FaultBudgets(Numbering):
             made.append((self.number(after), Choice(Kind.HEAL)))
         return made
 
-    def moves(self, ledger: int) -> tuple[int, ...]:
+    def moves(self, fault_state: int) -> tuple[int, ...]:
         """Return the fault states that a partition or a heal leads to from `fault_state`."""
-        known = self.known_moves.get(ledger)
+        known = self.known_moves.get(fault_state)
         if known is None:
-            known = tuple(after for after, _ in self.network_faults(ledger))
-            self.known_moves[ledger] = known
+            known = tuple(after for after, _ in self.network_faults(fault_state))
+            self.known_moves[fault_state] = known
         return known
 
     def cut_text(self, side: frozenset[int]) -> str:
@@ -97,9 +100,9 @@ class FaultBudgets(Numbering):
         here = tuple(self.names[slot] for slot in self._nodes if slot in side)
         return here, tuple(self.names[slot] for slot in self._nodes if slot not in side)
 
-    def blocked(self, ledger: int, source: int, target: int) -> bool:
+    def blocked(self, fault_state: int, source: int, target: int) -> bool:
         """Return whether a partition blocks messages from `source` to `target`."""
-        cut = self.values[ledger].cut
+        cut = self.values[fault_state].cut
         if not cut or source not in self._nodes or target not in self._nodes:
             return False
         return (source in cut) != (target in cut)

@@ -36,13 +36,13 @@ class _Waiting(NodeState):
 class _Moved(tuple[int, ...]):
     """A batch without messages, which tells a program the new `joint_state` of all programs."""
 
-    moment: str
+    joint_state: str
 
     def __eq__(self, other: object) -> bool:
-        return type(other) is _Moved and other.moment == self.moment
+        return type(other) is _Moved and other.joint_state == self.joint_state
 
     def __hash__(self) -> int:
-        return hash(self.moment)
+        return hash(self.joint_state)
 
 
 class _JointHost(Host):
@@ -69,18 +69,18 @@ class JointProcess(NodeProcess):
         super().__post_init__()
         self._known: dict[str, tuple[NodeState, set[str]]] = {}
 
-    def at_moment(self, moment: Any) -> tuple[NodeState, set[str]]:
+    def local_state_at(self, joint_state: Any) -> tuple[NodeState, set[str]]:
         """Return this program's local state in `joint_state`, and its kinds of enabled choices."""
-        if moment not in self._known:
-            values, has = self.kind.happysim_at(moment)
+        if joint_state not in self._known:
+            values, has = self.kind.happysim_at(joint_state)
             fields = tuple(freeze(values[name]) for name in self.kind.happysim_fields)
             kind = _Waiting if "waiting" in has else NodeState
             state = kind(DOWN if "down" in has else UP, fields, ("next",) * ("fire" in has))
-            self._known[moment] = state, has
-        return self._known[moment]
+            self._known[joint_state] = state, has
+        return self._known[joint_state]
 
     def initial(self) -> NodeState:
-        return self.at_moment("")[0]
+        return self.local_state_at("")[0]
 
     def run(self, state: NodeState, event: Event) -> list[Outcome]:
         return [outcome for outcome, _, _ in self.steps(state, event)]
@@ -95,7 +95,9 @@ class JointProcess(NodeProcess):
             host.others = {}
             given = host, state.fields[-1], event.kind, thaw(event.what), paid
             try:
-                after = self.at_moment(self._refusal("").run(self.kind.happysim_step, *given))[0]
+                after = self.local_state_at(self._refusal("").run(self.kind.happysim_step, *given))[
+                    0
+                ]
                 outcome = Outcome(after, tuple(host._sends), host._events)
             except HappysimError:
                 raise
@@ -119,15 +121,19 @@ class _JointBudgets(FaultBudgets):
         # A partition between programs is a step of those programs.
         self.between = [each for each in self.splits if programs & each and programs - each]
 
-    def _pay(self, ledger: FaultState, cost: int) -> int:
+    def _pay(self, fault_state: FaultState, cost: int) -> int:
         if cost <= IGNORED or cost in PAID:
-            return super()._pay(ledger, cost)
+            return super()._pay(fault_state, cost)
         paid, cut = self.costs.values[cost]
-        left = [n - paid.count(name) for name, n in zip(BUDGETS, ledger.budgets, strict=True)]
-        down = ledger.down + paid.count("crashes") - paid.count("restarts")
-        if min(left) < 0 or down > max(self.faults.down_max, ledger.down) or (cut and ledger.cut):
+        left = [n - paid.count(name) for name, n in zip(BUDGETS, fault_state.budgets, strict=True)]
+        down = fault_state.down + paid.count("crashes") - paid.count("restarts")
+        if (
+            min(left) < 0
+            or down > max(self.faults.down_max, fault_state.down)
+            or (cut and fault_state.cut)
+        ):
             return -1
-        return self.number(FaultState(tuple(left), down, ledger.cut if cut is None else cut))
+        return self.number(FaultState(tuple(left), down, fault_state.cut if cut is None else cut))
 
     def was_paid(self, budget: int) -> bool:
         costs = {cost for (_, cost), after in self.paid.items() if cost > IGNORED and after >= 0}
@@ -135,10 +141,10 @@ class _JointBudgets(FaultBudgets):
         name = list(BUDGETS)[budget]
         return super().was_paid(budget) or any(name in self.costs.values[n][0] for n in costs)
 
-    def network_faults(self, ledger: int) -> list[tuple[int, Choice]]:
-        if self.values[ledger].cut in self.between:
+    def network_faults(self, fault_state: int) -> list[tuple[int, Choice]]:
+        if self.values[fault_state].cut in self.between:
             return []
-        found = super().network_faults(ledger)
+        found = super().network_faults(fault_state)
         return [each for each in found if self.values[each[0]].cut not in self.between]
 
 
@@ -157,7 +163,7 @@ class JointTables(Tables):
         self.blocked, self.ledger_moves = budgets.blocked, budgets.moves
 
     def _has(self, slot: int, state: int) -> set[str]:
-        return self.joint[slot].at_moment(self.states[slot].values[state].fields[-1])[1]
+        return self.joint[slot].local_state_at(self.states[slot].values[state].fields[-1])[1]
 
     def receives(self, slot: int, state: int) -> bool:
         if slot in self.joint:
@@ -219,13 +225,13 @@ class JointTables(Tables):
                 effect = self._with_others(slot, effect, outcome.state.fields[-1], host)
             yield effect
 
-    def _with_others(self, slot: int, effect: Effect, moment: str, host: _JointHost) -> Effect:
+    def _with_others(self, slot: int, effect: Effect, joint_state: str, host: _JointHost) -> Effect:
         batches = {to: self.batches.values[batch] for to, batch in effect.sends}
         for name, other in host.others.items():
             for to, batch in self._post(self.slot_of[name], tuple(other._sends), ())[1]:
                 batches[to] = batches.get(to, ()) + self.batches.values[batch]
         moved = _Moved()
-        moved.moment = moment
+        moved.joint_state = joint_state
         batches |= {other: moved for other in self.joint if other != slot}
         sends = [(to, self.batches.number(batch)) for to, batch in batches.items()]
         return effect._replace(sends=tuple(sends))
@@ -234,5 +240,5 @@ class JointTables(Tables):
         moved = self.batches.values[batch]
         if type(moved) is not _Moved:
             return super().put(slot, cell, batch)
-        state = self.states[slot].number(self.joint[slot].at_moment(moved.moment)[0])
+        state = self.states[slot].number(self.joint[slot].local_state_at(moved.joint_state)[0])
         return self.cells[slot].number(Cell(state, self.cells[slot].values[cell].inbox))

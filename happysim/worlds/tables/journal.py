@@ -122,34 +122,34 @@ def _entry_text(tables: Tables, entry: Entry) -> str:
 # -- fault states, which are small enough to be saved by value --------------------------------
 
 
-def ledgers_as_data(tables: Tables) -> dict[str, Any]:
+def fault_states_as_data(tables: Tables) -> dict[str, Any]:
     """Return the numbered fault states and the transitions between them, as JSON data."""
-    ledgers = tables.fault_budgets
+    fault_budgets = tables.fault_budgets
     values = [
         [[None if math.isinf(each) else each for each in value.budgets], value.down, [*value.cut]]
-        for value in ledgers.values
+        for value in fault_budgets.values
     ]
     return {
         "values": values,
-        "paid": [[*key, after] for key, after in ledgers.paid.items()],
-        "moves": list(ledgers.known_moves.items()),
+        "paid": [[*key, after] for key, after in fault_budgets.paid.items()],
+        "moves": list(fault_budgets.known_moves.items()),
     }
 
 
-def ledgers_from_data(tables: Tables, data: dict[str, Any]) -> None:
+def fault_states_from_data(tables: Tables, data: dict[str, Any]) -> None:
     """Restore the numbered fault states from `data`. Raises `CheckpointError` on a mismatch."""
-    ledgers = tables.fault_budgets
+    fault_budgets = tables.fault_budgets
     for number, (budgets, down, cut) in enumerate(data["values"]):
         left = tuple(math.inf if each is None else each for each in budgets)
         # A checkpoint of an earlier release lacks the budgets that were added since.
         left += (0,) * (len(tables.budgets) - len(left))
-        if ledgers.number(FaultState(left, down, frozenset(cut))) != number:
+        if fault_budgets.number(FaultState(left, down, frozenset(cut))) != number:
             raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
-    for ledger, cost, after in data["paid"]:
-        if ledgers.pay(ledger, cost) != after:
+    for fault_state, cost, after in data["paid"]:
+        if fault_budgets.pay(fault_state, cost) != after:
             raise CheckpointError("the faults of the scenario differ from those of the checkpoint")
-    for ledger, after in data.get("moves", ()):
-        if ledgers.moves(ledger) != tuple(after):
+    for fault_state, after in data.get("moves", ()):
+        if fault_budgets.moves(fault_state) != tuple(after):
             raise CheckpointError(
                 "the partitions of the scenario differ from those of the checkpoint"
             )

@@ -31,7 +31,7 @@ from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.envelopes import Envelopes
 from happysim.worlds.tables.journal import DELIVER, OWN, Entry
-from happysim.worlds.tables.past_updater import PastKeeper
+from happysim.worlds.tables.past_updater import PastUpdater
 from happysim.worlds.tables.rows import (
     COST_OF,
     COSTS,
@@ -53,8 +53,8 @@ _new = tuple.__new__
 # Aliases, because looking up an enum member is slow in Python 3.11.
 _DELIVER, _INVOKE, _CRASH = Kind.DELIVER, Kind.INVOKE, Kind.CRASH
 # A node with `MANY_STATES` local states gets a `FieldCache`. The count is checked once every
-# `_MISSES_A_LOOK` cache misses.
-MANY_STATES, _MISSES_A_LOOK = 1000, 512
+# `_MISSES_PER_CHECK` cache misses.
+MANY_STATES, _MISSES_PER_CHECK = 1000, 512
 
 
 class LocalSteps:
@@ -74,7 +74,7 @@ class LocalSteps:
         self.batches = Numbering(())
         self.record_batches = Numbering(())
         self.misses = 0
-        self.pasts: PastKeeper | None = None
+        self.pasts: PastUpdater | None = None
         # Called with the slot, the state and the delivered message, or None, of each new step.
         self.on_computed: Callable[[int, int, int | None], None] | None = None
         # Which steps were computed, in order.
@@ -302,7 +302,7 @@ class LocalSteps:
         `choice.crashing` is set, only that crash is returned.
         """
         self.misses += 1
-        if not self.misses % _MISSES_A_LOOK:
+        if not self.misses % _MISSES_PER_CHECK:
             self._cache_by_field()
         before = self.states[slot].values[state]
         made, crashes, wanted = [], list[Effect](), choice.crashing

@@ -22,7 +22,7 @@ class FieldsByCell(dict[int, tuple[Frozen, ...]]):
         return fields
 
 
-class LetterLines(dict[tuple[int, int], str]):
+class InFlightLines(dict[tuple[int, int], str]):
     """Maps a message in flight to one process, and its count, to its line in a world's text."""
 
     def __init__(self, envelopes: Envelopes, names: Sequence[str], target: str) -> None:

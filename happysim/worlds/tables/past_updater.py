@@ -19,7 +19,7 @@ _STATUS, _TIMERS = -1, -2
 _Reads = frozenset[int]
 
 
-class PastKeeper:
+class PastUpdater:
     """Updates the history variables `pasts` in each new local state, and then numbers that state.
 
     `states` has the numbering of each process.

@@ -11,7 +11,7 @@ from happysim.model.choice import BUDGETS, NAMED_BUDGETS, Faults, Kind, unlimite
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past
-from happysim.worlds.tables.past_updater import PastKeeper
+from happysim.worlds.tables.past_updater import PastUpdater
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -49,11 +49,11 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
         batch = tuple(numbers[number] for number, copies in waiting for _ in range(copies))
         cells.append(tables.put(slot, cell, tables.batches.number(batch)) if batch else cell)
     value = own.fault_budgets.values[world.ledger]
-    ledger = tables.fault_budgets.number(
+    fault_state = tables.fault_budgets.number(
         value._replace(budgets=tables.faults.budgets) if loose else value
     )
     history = tables.histories.number(world.history)
-    made = World(tables, tuple(cells), ledger, history)
+    made = World(tables, tuple(cells), fault_state, history)
     if own.first == world.numbers and not tables.first:
         # It is the initial state of its own tables, so it is the initial state of these too.
         tables.first = made.numbers
@@ -86,7 +86,7 @@ def with_faults(tables: Tables, faults: Faults) -> Tables:
     made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
     made.in_form = tables.in_form
     if tables.pasts is not None:
-        made.pasts = PastKeeper(tables.pasts.pasts, made.processes, made.states)
+        made.pasts = PastUpdater(tables.pasts.pasts, made.processes, made.states)
     return made
 
 
@@ -96,7 +96,7 @@ def with_pasts(tables: Tables, pasts: Sequence[Past[Any]]) -> Tables:
     if all(each in kept for each in pasts):
         return tables
     made = with_faults(tables, tables.faults)
-    made.pasts = PastKeeper([*dict.fromkeys((*kept, *pasts))], made.processes, made.states)
+    made.pasts = PastUpdater([*dict.fromkeys((*kept, *pasts))], made.processes, made.states)
     return made
 
 

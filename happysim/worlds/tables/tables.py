@@ -29,7 +29,7 @@ from happysim.worlds.tables.fault_budgets import FaultBudgets
 from happysim.worlds.tables.journal import RECORD
 from happysim.worlds.tables.kernel_view import KernelView
 from happysim.worlds.tables.local_steps import LocalSteps
-from happysim.worlds.tables.lookup_caches import FieldsByCell, LetterLines
+from happysim.worlds.tables.lookup_caches import FieldsByCell, InFlightLines
 from happysim.worlds.tables.rows import (
     DROP,
     DUPLICATE,
@@ -93,7 +93,9 @@ class Tables(LocalSteps):
             for each in self.processes
         )
         self._slots_of: dict[type[Node], tuple[int, ...]] = {}
-        self.letter_lines = [LetterLines(self.envelopes, self.names, name) for name in self.names]
+        self.in_flight_lines = [
+            InFlightLines(self.envelopes, self.names, name) for name in self.names
+        ]
         self._state_texts: list[dict[int, tuple[tuple[str, str], ...]]] = [{} for _ in slots]
         program_kinds = [
             kind for kind in self.fixed_kinds if kind and issubclass(kind, ProgramNode)
@@ -258,11 +260,11 @@ class Tables(LocalSteps):
             inbox = self.network.put(inbox, number, source, self.envelopes.rank)
         return self.cells[slot].number(Cell(state, inbox))
 
-    def can_take(self, ledger: int, move: Move, slot: int) -> bool:
+    def can_take(self, fault_state: int, move: Move, slot: int) -> bool:
         """Return whether no partition blocks `move`, and `fault_state` has the budget for it."""
-        if self.blocked(ledger, move.source, slot):
+        if self.blocked(fault_state, move.source, slot):
             return False
-        return not move.cost or self.pay(ledger, move.cost) >= 0
+        return not move.cost or self.pay(fault_state, move.cost) >= 0
 
     def state(self, slot: int, cell: int) -> int:
         """Return the number of the local state in `cell`."""

@@ -172,12 +172,12 @@ def test_shrinking_resumes_a_monitor_from_a_copy_that_shares_nothing_mutable() -
             return True
 
     prop, world = monitor(workers)(Log), workers()
-    judge = ResumableMonitor(prop)
+    checker = ResumableMonitor(prop)
     for _ in range(KEPT_EVERY + 3):
         choice = world.choices()[0]
-        judge.step(world, choice, world := world.step(choice))
+        checker.step(world, choice, world := world.step(choice))
     for _ in range(2):
-        resumed = ResumableMonitor(prop, KEPT_EVERY, judge.kept[KEPT_EVERY]).judge.watch
+        resumed = ResumableMonitor(prop, KEPT_EVERY, checker.snapshots[KEPT_EVERY]).checker.monitor
         assert (len(resumed.names), resumed.total) == (KEPT_EVERY, KEPT_EVERY)
         resumed.names.clear()
 

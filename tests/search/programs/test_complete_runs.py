@@ -38,7 +38,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs import complete_runs
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import LiveWalker
-from happysim.search.programs.mixed_scheduler import Mix, Profile
+from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.until_raised import until_raised
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.spec.stopped import stop_in
@@ -229,14 +229,14 @@ def assert_repeats(scenario, names, read, count):
     walker, profile, ends = LiveWalker(search), Profile(), []
     for number in range(count):
         draw = Random(number)
-        mix = Mix(draw, profile, number, seed=1)
+        mix = MixedScheduler(draw, profile, number, seed=1)
         suspect = walker.walk(mix, *walker.beginning(draw), lambda steps: True, ()).suspect
         profile |= mix.seen
         if suspect is None:
             continue
-        search.judge.reopen({})
+        search.checker.reopen({})
         walker.confirm(suspect, lambda *_: None)
-        findings = enumerate(map(search.judge.findings.get, search.properties))
+        findings = enumerate(map(search.checker.findings.get, search.properties))
         assert {at: each.reason for at, each in findings if each} == suspect.found
         ends += suspect.found.values()
     assert len(set(ends)) > 1
@@ -373,6 +373,6 @@ def test_a_run_loses_its_needless_faults():
     while not (runs.found and faults(runs.found[never_ends])):
         assert runs.runs < 20
         runs.found.clear()
-        runs.search.judge.reopen({})
+        runs.search.checker.reopen({})
         next(runs.advance(runs.work + 1))
     assert not faults(shrink(runs.found[never_ends], prove_worlds=0, effort_max=1))

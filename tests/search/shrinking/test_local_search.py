@@ -33,7 +33,7 @@ from happysim import (
     step_always,
     unordered,
 )
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.local_search import LocalSearch
 from happysim.search.shrinking.plans import PlanRun
@@ -110,7 +110,7 @@ NEEDLESS = ["act c campaign", "deliver c -> a Ask(term=1)", *wins(2)]
 
 
 def run_of(prop: Property, schedule: Any) -> Run:
-    run = follow(first_world(prop.scenario, ""), schedule, prop)
+    run = follow(initial_world(prop.scenario, ""), schedule, prop)
     assert run.wrong is not None
     assert len(run.schedule) == len(schedule)
     return run
@@ -340,7 +340,7 @@ deliver n1 -> n2 Vote(term=7)
 
 def test_figure_8_shrinks_to_its_four_terms() -> None:
     prop = leader_completeness.over(raft)
-    world, schedule = first_world(prop.scenario, ""), []
+    world, schedule = initial_world(prop.scenario, ""), []
     for start in FIGURE_8.strip().splitlines():
         (text,) = (str(each) for each in world.choices() if str(each).startswith(start))
         world = world.step(text)

@@ -51,7 +51,7 @@ from happysim import (
     uniform,
 )
 from happysim.content.prng import Random
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.search.shrinking.shortest import measure
 from happysim.spec.property import no_handler_raises
@@ -165,7 +165,7 @@ EVERY = [*(pytest.param(never(kind), id=kind.value) for kind in NEEDS),
 def wander(prop: Property, seed: int, steps: int) -> Broken | None:
     """Make a random run up to the first violation, with all kinds of choice equally likely."""
     random = Random(seed, "wander")
-    first = world = first_world(prop.scenario, "")
+    first = world = initial_world(prop.scenario, "")
     schedule: list[Choice] = []
     for _ in range(steps):
         kinds: dict[Kind, list[Any]] = {}
@@ -197,20 +197,20 @@ def schedule_of(broken: Broken) -> tuple[Choice, ...]:
 
 def broken_by(prop: Property, *schedule: str) -> Broken:
     """Return the verdict for `schedule`, whose last choice must break `prop`."""
-    run = follow(first_world(prop.scenario, ""), schedule, prop)
+    run = follow(initial_world(prop.scenario, ""), schedule, prop)
     assert run.wrong is not None
     assert len(run.schedule) == len(schedule)
     return Broken(prop, schedule=run.schedule, reason=run.wrong)
 
 
 def breaks(prop: Property, schedule: tuple[Choice, ...]) -> bool:
-    world = first_world(prop.scenario, "")
+    world = initial_world(prop.scenario, "")
     return follow(world, schedule, prop, skip_missing=True).wrong is not None
 
 
 def assert_is_minimal(broken: Broken) -> None:
     schedule = schedule_of(broken)
-    run = follow(first_world(broken.of.scenario, broken.start), schedule, broken.of)
+    run = follow(initial_world(broken.of.scenario, broken.start), schedule, broken.of)
     assert run.schedule == schedule
     assert run.wrong == broken.reason
     for at in range(len(schedule)):
@@ -292,7 +292,7 @@ def test_a_violation_in_the_initial_state_shrinks_to_the_empty_schedule() -> Non
     def never_true(world: World) -> str:
         return "as always"
 
-    some = first_world(never_true.scenario, "").choices()[:2]
+    some = initial_world(never_true.scenario, "").choices()[:2]
     small = shrink(Broken(never_true, schedule=some))
     assert (small.schedule, small.reason, small.shortest) == ((), "as always", True)
 
@@ -455,7 +455,7 @@ def test_a_schedule_of_bfs_stays_shortest_without_another_search(prop: Property)
 
 
 def test_a_schedule_that_breaks_nothing_is_rejected() -> None:
-    harmless = follow(first_world(is_small.scenario, ""), ["act a up"]).schedule
+    harmless = follow(initial_world(is_small.scenario, ""), ["act a up"]).schedule
     with pytest.raises(
         ValueError, match=r"the schedule does not violate is_small when it is replayed"
     ):

@@ -115,7 +115,7 @@ def test_a_monitor_guides_the_runs(monkeypatch):
     # A random run turns one of four dials 25 times in a row with a probability of 1e-15.
     assert check(turns_in_a_row(25), by=guided()).broken
     monkeypatch.setattr(graph_search, "HEAD_START", 200)
-    monkeypatch.setattr(graph_search, "_WORK_A_STATE", 20_000)
+    monkeypatch.setattr(graph_search, "_WORK_PER_STATE", 20_000)
     assert "guided run" in check(turns_in_a_row(25), max_worlds=2000).notes[0]
 
 
@@ -243,6 +243,6 @@ def test_the_portfolios_workers_apply_to_monitors_too(monkeypatch):
     monkeypatch.setattr(guided_search, "results", results)
     monkeypatch.setattr(episode, "_STEPS_MAX", 20)
     monkeypatch.setattr(graph_search, "HEAD_START", 200)
-    monkeypatch.setattr(graph_search, "_WORK_A_STATE", 1000)
+    monkeypatch.setattr(graph_search, "_WORK_PER_STATE", 1000)
     check(turns_in_a_row(99), by=Portfolio(workers=1), max_worlds=2000)
     assert asked == [1]

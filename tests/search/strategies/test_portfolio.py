@@ -114,7 +114,7 @@ def test_no_result_depends_on_the_kernel_or_on_when_it_reports_progress(
     properties.append(step_always(dials)(lambda _, after: after["d7"].at < 3))
     wanted = told(*properties, by=EAGER, max_worlds=4000)
     monkeypatch.setenv(VARIABLE, "reference")
-    monkeypatch.setattr(reference, "_WORLDS_A_TICK", tick)
+    monkeypatch.setattr(reference, "_WORLDS_PER_TICK", tick)
     assert told(*properties, by=EAGER, max_worlds=4000) == wanted
     assert wanted[-1] > 0
 

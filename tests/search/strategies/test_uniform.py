@@ -77,7 +77,7 @@ def test_nothing_found_is_unknown_and_never_complete() -> None:
 
 
 @pytest.mark.parametrize(
-    ("sort", "judge"),
+    ("sort", "function"),
     [
         (always, lambda world: world["n"].at != "bad"),
         (reachable, lambda world: world["n"].at == "bad"),
@@ -88,9 +88,9 @@ def test_nothing_found_is_unknown_and_never_complete() -> None:
 )
 @pytest.mark.parametrize("steps", [2, 3])
 def test_every_sort_of_property_is_checked_up_to_the_last_step(
-    sort: Any, judge: Any, steps: int
+    sort: Any, function: Any, steps: int
 ) -> None:
-    verdict = check(sort(fork)(judge), by=uniform(1, runs=100, steps=steps))
+    verdict = check(sort(fork)(function), by=uniform(1, runs=100, steps=steps))
 
     assert [str(choice) for choice in verdict.schedule] == [  # type: ignore[attr-defined]
         "act n take_middle",

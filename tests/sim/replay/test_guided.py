@@ -27,7 +27,7 @@ from happysim import (
     message,
     on,
 )
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.sim.replay.fault_events import ends_of, in_force
 from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
@@ -88,7 +88,7 @@ FAULTS: dict[str, list[Any]] = {
 
 @pytest.mark.parametrize("name", FAULTS)
 def test_guided_replay_repeats_an_unchanged_run(name: str) -> None:
-    world = first_world(scenario_of(talk).loosened(), "")
+    world = initial_world(scenario_of(talk).loosened(), "")
     run = LossRecordingSimulation(world, seed=3, faults=FAULTS[name], trace=True).run(5)
     guide = Guide(run.schedule, trips_of(follow(world, run.schedule)))
     again = GuidedSimulation(world, guide).run(5)
@@ -101,7 +101,7 @@ def test_guided_replay_repeats_an_unchanged_run(name: str) -> None:
 
 
 def test_a_run_without_a_fault_has_none_of_its_effects() -> None:
-    world = first_world(scenario_of(talk).loosened(), "")
+    world = initial_world(scenario_of(talk).loosened(), "")
     run = LossRecordingSimulation(world, seed=3, faults=FAULTS["clog"], trace=True).run(5)
     well = [each for each in run.schedule if each.kind.value not in ("clog", "release")]
     guide = Guide(well, trips_of(follow(world, run.schedule)))
@@ -116,7 +116,7 @@ def _travels(schedule: Any, world: World) -> list[float]:
 
 
 def test_the_ends_of_active_faults_are_found() -> None:
-    world = first_world(scenario_of(talk).loosened(), "")
+    world = initial_world(scenario_of(talk).loosened(), "")
     run = LossRecordingSimulation(world, faults=FAULTS["two cuts"], trace=True).run(5)
     early = [each for each in run.schedule if (each.at or 0) < 1.7e9]
     assert [str(each) for each in in_force(early)] == ["cut a | b c", "cut b -> a"]

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from happysim import Broken, Faults, World, always, bfs, check
-from happysim.search.schedule import Run, first_world, follow
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.smt.local.closure import build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.violations import violating_boxes
@@ -39,7 +39,7 @@ def never_three(world: World) -> bool:
 
 def finder_of(prop: Property, best: Answer | None = None, seconds: float = 60) -> RunFinder:
     """Return a `RunFinder` for a violation of `prop` that is shorter than `best`."""
-    start = first_world(prop.scenario, "")
+    start = initial_world(prop.scenario, "")
     closure = build_closure(start)
     boxes = (
         violating_boxes(PropertyEvaluator(closure.tables, prop.judge).boxes(closure.space)) or []
@@ -61,7 +61,7 @@ def longer_by(more: int) -> Run:
     verdict = check(never_three, by=bfs())
     assert isinstance(verdict, Broken)
     assert len(verdict.schedule) == SHORTEST
-    start = first_world(never_three.scenario, "")
+    start = initial_world(never_three.scenario, "")
     other = [choice for choice, _ in start.steps() if str(choice) == "act m up"]
     run = follow(start, [*other * more, *verdict.schedule], never_three)
     assert run.wrong is not None

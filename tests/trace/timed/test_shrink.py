@@ -8,7 +8,7 @@ import pytest
 
 from happysim import Broken, Jump, Partition, Property, at, check, simulated, swarm
 from happysim.model.choice import Kind
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.scripted import replay_in_time
 from happysim.trace.timed.shrink import shrink_in_time
@@ -37,7 +37,7 @@ def faults_in(broken: Broken) -> list[str]:
 def check_happens(broken: Broken) -> None:
     """Check that the schedule replays at its times, and fails with its last choice."""
     assert broken.schedule is not None
-    world = first_world(broken.of.scenario, broken.start)
+    world = initial_world(broken.of.scenario, broken.start)
     run = replay_in_time(world, broken.schedule, broken.of)
     assert run.broken is not None
     assert run.schedule == broken.schedule

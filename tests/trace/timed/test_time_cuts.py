@@ -37,7 +37,7 @@ from happysim import faults as f
 from happysim.model.choice import Choice, Kind
 from happysim.networks import Link, Network, constant, uniform_latency
 from happysim.objects import Read, Register, Write
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.scripted import replay_in_time
 from happysim.spec.property import no_handler_raises
@@ -119,7 +119,7 @@ def shrunk(broken: Broken) -> Broken:
     """Shrink, and check that the result happens in virtual time exactly as it stands."""
     small = shrink_in_time(broken)
     assert small.schedule is not None
-    run = replay_in_time(first_world(small.of.scenario, small.start), small.schedule, small.of)
+    run = replay_in_time(initial_world(small.of.scenario, small.start), small.schedule, small.of)
     assert run.broken is not None
     assert run.schedule == small.schedule
     return small

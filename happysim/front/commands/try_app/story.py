@@ -9,7 +9,7 @@ from happysim.model.program_step import StepKind
 from happysim.model.raised import raised_in, stacks_of
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.packets import DATA, Packet
-from happysim.search.schedule import first_world, follow
+from happysim.search.schedule import follow, initial_world
 from happysim.spec.verdict import Broken
 from happysim.trace.render.causes import stack_lines
 from happysim.trace.render.program_captions import ProgramCaption, program_caption
@@ -49,7 +49,7 @@ class FailureText(NamedTuple):
 
 def steps_of(verdict: Broken) -> list[Step]:
     """Return the events of the app in a counterexample, each with its notes."""
-    world = first_world(verdict.of.scenario, verdict.start)
+    world = initial_world(verdict.of.scenario, verdict.start)
     run = follow(world, verdict.schedule or (), verdict.of)
     steps = map(program_caption, run.schedule, run.worlds, [*run.worlds[1:], None])
     return [_step(each) for each in steps if each and each.drawn.node != "clients"]

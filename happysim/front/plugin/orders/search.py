@@ -32,7 +32,7 @@ from happysim.programs.server import ENGINES
 from happysim.programs.servers.relay import relay_of
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
-from happysim.search.schedule import first_world
+from happysim.search.schedule import initial_world
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import bounded, scenario_of
@@ -133,7 +133,7 @@ class Search:
             self._fail(*found)
         verdict, report = self._explore()
         if isinstance(verdict, Holds):
-            is_single = not verdict.bounds and has_one_schedule(first_world(report.scenario, ""))
+            is_single = not verdict.bounds and has_one_schedule(initial_world(report.scenario, ""))
             extent = Extent.ONE_SCHEDULE if is_single else Extent.EXHAUSTIVE
             within = f"{extent.value} within {verdict.bounds}" * bool(verdict.bounds)
             return Result(extent, "", verdict.notes, within)
@@ -209,7 +209,7 @@ class Search:
         # A real run would write to redirected servers, and lack any delay that the test asks for.
         if any(map(relay_of, ENGINES.values())) or start.latency[0] or verdict.of.scenario.loose:
             return
-        first = first_world(verdict.of.scenario, "")
+        first = initial_world(verdict.of.scenario, "")
         # An error on another schedule must not hide the failure.
         with self.test.until_deadline(), suppress(HappysimError):
             is_different = always_fails(first, 2 * len(verdict.schedule) + 64)
