@@ -31,6 +31,7 @@ from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.note import NoteKind
 from happysim.programs.states import live_steps
+from happysim.programs.states.error_location import with_location
 from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.live_steps import LiveSteps
 from happysim.sandbox import watchdog
@@ -268,7 +269,7 @@ def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(fault
 
 def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
     def fails_if_live(running, happened, scheduler):
-        return real(running, happened, scheduler) or running._placed(ValueError())
+        return real(running, happened, scheduler) or with_location(running.loop, ValueError())
 
     real = live_steps.happen
     monkeypatch.setattr(live_steps, "happen", fails_if_live)
