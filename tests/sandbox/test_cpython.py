@@ -9,7 +9,7 @@ import pytest
 
 from happysim import DeterminismError, Node, World, action, always, check
 from happysim.content.snapshots.snapshot import Snapshot
-from happysim.programs.heap.fingerprint import HeapEncoder, digest
+from happysim.programs.heap.fingerprint import Walk, digest
 from happysim.programs.heap.places import Slots
 from happysim.sandbox.cpython import attributes_of, base_in_c, locals_of, suspended_state
 
@@ -51,7 +51,7 @@ class Lazy:
 
 
 def fingerprint_in_python(value):
-    walk = HeapEncoder({})
+    walk = Walk({})
     walk.add(value)
     return walk.digest()
 

@@ -15,10 +15,10 @@ from happysim.sandbox.cpython import local_values
 from happysim.sandbox.stacks import StackState, Unreadable, stack_state
 
 
-def hash_stacks(walk: HeapEncoder, threads: ThreadScheduler) -> None:
-    """Add each paused thread to `walk`. Raises `Opaque` if a stack cannot be read."""
+def hash_stacks(encoder: HeapEncoder, threads: ThreadScheduler) -> None:
+    """Add each paused thread to `encoder`. Raises `Opaque` if a stack cannot be read."""
     if values := stack_values(threads):
-        walk.all((*values, threads.preemptions))
+        encoder.all((*values, threads.preemptions))
 
 
 def stack_values(threads: ThreadScheduler) -> list[Any]:
@@ -56,18 +56,22 @@ def paused(threads: ThreadScheduler) -> list[ProgramThread]:
     return [each for each in threads.all if each.is_ready is not None or is_plain]
 
 
-def hash_locks(walk: HeapEncoder, locks: Locks) -> None:
+def hash_locks(encoder: HeapEncoder, locks: Locks) -> None:
     """Add the held locks and the contents of simple queues. Call it after all else was added."""
     if locks.queues:
         queues = [(box, *held) for box, held in locks.queues.items()]
-        walk.all(walk.in_order([each for each in queues if each[1:] != (real_items(each[0]), [])]))
+        encoder.all(
+            encoder.in_order([each for each in queues if each[1:] != (real_items(each[0]), [])])
+        )
     if locks.held:
-        walk.all(walk.in_order([*locks.held.items()]))
+        encoder.all(encoder.in_order([*locks.held.items()]))
 
 
-def hash_locals(walk: HeapEncoder, threads: ThreadScheduler, known: list[threading.local]) -> None:
-    """Add what each thread has in the `known` thread-local objects, and in those of `walk`."""
+def hash_locals(
+    encoder: HeapEncoder, threads: ThreadScheduler, known: list[threading.local]
+) -> None:
+    """Add what each thread has in the `known` thread-local objects, and in those of `encoder`."""
     others = [each for each in threads.all if each.number and each.strand.has_started]
-    found = [*known, *(each for each in walk.kept if issubclass(type(each), threading.local))]
+    found = [*known, *(each for each in encoder.kept if issubclass(type(each), threading.local))]
     for thread in sorted(others, key=lambda each: each.number) if found else ():
-        walk.all(thread.strand.ask(partial(local_values, found)))
+        encoder.all(thread.strand.ask(partial(local_values, found)))

@@ -26,7 +26,7 @@ def said(walk, parts):
 def compare(*parts, known=None):
     known = known or {}
     native = content._NativeWalk(known, id(known), content._PLANS)
-    assert said(native, parts) == said(content.HeapEncoder(known), parts), REMEDY
+    assert said(native, parts) == said(content.Walk(known), parts), REMEDY
 
 
 @needs_native
