@@ -18,6 +18,14 @@ from happysim.programs.library import FingerprintRule, Library, OrmHooks
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import attributes_of, dict_of
 
+# The queries by which SQLAlchemy inspects a PostgreSQL server when it first connects. That of the
+# version comes first.
+POSTGRES_VERSION_QUERY = b"select pg_catalog.version()"
+POSTGRES_SETUP_QUERY = re.compile(
+    rb"select (pg_catalog.version|current_schema)\(\)|show [a-z_ ]+|(BEGIN|ROLLBACK);?"
+    rb'|(SAVEPOINT|RELEASE) "_pg3_1"'
+    rb"|\s*SELECT\s+(typname AS name|t.oid, typarray)[^;]+pg_type[^;]+;?\s*"
+)
 # The `id()` in the name of an anonymous label or parameter.
 _ANONYMOUS = re.compile(r"%\(\d+ ")
 

@@ -6,12 +6,12 @@ parameters and from the bytes since the last request began, so a link hashes the
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from hashlib import blake2b
 from typing import Any
 
 from happysim.programs import packets
+from happysim.programs.libraries.sqlalchemy import POSTGRES_SETUP_QUERY, POSTGRES_VERSION_QUERY
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.postgres_wire import Parse
@@ -21,12 +21,6 @@ from happysim.programs.shims.install import install_shim
 _NO_KEY = wire.message(wire.KEY, bytes(8))
 # Not 0, because a fingerprint leaves out attributes that are false.
 _OVER = -1
-_VERSION = b"select pg_catalog.version()"
-_SETUP_QUERY = re.compile(
-    rb"select (pg_catalog.version|current_schema)\(\)|show [a-z_ ]+|(BEGIN|ROLLBACK);?"
-    rb'|(SAVEPOINT|RELEASE) "_pg3_1"'
-    rb"|\s*SELECT\s+(typname AS name|t.oid, typarray)[^;]+pg_type[^;]+;?\s*"
-)
 _BEGUN = wire.joined([(wire.COMPLETE, b"BEGIN\0"), (wire.READY, wire.IN_TRANSACTION)])
 
 
@@ -132,8 +126,8 @@ class Link(ServerEndpoint):
     def _follow_setup_queries(self, found: list[wire.Message]) -> None:
         """Notice the queries by which SQLAlchemy gets to know a server. They read no user table."""
         texts = self._statements_in(found) if self.setup_requests_left > 0 else []
-        is_known = bool(texts) and all(map(_SETUP_QUERY.fullmatch, texts))
-        self.is_prompt = is_known and (self.is_prompt or texts == [_VERSION])
+        is_known = bool(texts) and all(map(POSTGRES_SETUP_QUERY.fullmatch, texts))
+        self.is_prompt = is_known and (self.is_prompt or texts == [POSTGRES_VERSION_QUERY])
         self.setup_requests_left = self.setup_requests_left - 1 if is_known else _OVER
 
     def _statements_in(self, found: list[wire.Message]) -> list[bytes]:
