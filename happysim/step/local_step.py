@@ -112,7 +112,7 @@ class Outcome(NamedTuple):
 
     `forged` has (claimed sender, receiver, frozen message). `delays` has the name and the range in
     seconds of each timer that was set; a search ignores it. `progress` is set if the node may crash
-    inside this handler; see `interrupted.py`.
+    inside this handler; see `crash_points.py`.
     """
 
     state: Any

@@ -20,7 +20,7 @@ from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError
 from happysim.step.local_step import NEW, Event, ScriptState
 from happysim.step.process import NodeProcess
-from happysim.step.repeat import repeat_guard, repeat_handler
+from happysim.step.rerun_handler import repeat_guard, repeat_handler
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.lookup import event_of, take_again
 from happysim.worlds.world import World

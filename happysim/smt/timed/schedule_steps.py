@@ -16,7 +16,7 @@ from happysim.content.freeze import Frozen
 from happysim.errors import HappysimError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.script import Operation
-from happysim.step.interrupted import interrupted
+from happysim.step.crash_points import interrupted
 from happysim.step.local_step import UP, NodeState, Outcome, ScriptState
 from happysim.step.local_step import Event as LocalEvent
 from happysim.step.process import NodeProcess

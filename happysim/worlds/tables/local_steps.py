@@ -24,9 +24,9 @@ from happysim.model.program_control import RunsDiffer
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
+from happysim.step.crash_points import interrupted
 from happysim.step.field_cache import FieldCache, can_cache
 from happysim.step.guard_error import GuardError
-from happysim.step.interrupted import interrupted
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.envelopes import Envelopes
