@@ -13,7 +13,7 @@ from typing import Any
 
 from happysim.errors import CheckpointError
 from happysim.kernel.contract import Numbers
-from happysim.spec.remember import Evaluation, MemoizedProperty
+from happysim.spec.memoization.memoized_property import Evaluation, MemoizedProperty
 from happysim.worlds.tables.rows import Cell, Numbering
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World

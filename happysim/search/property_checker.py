@@ -16,9 +16,9 @@ from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
+from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import OF_STATES, MemoizedProperty
 from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move, Numbering
 from happysim.worlds.tables.tables import Tables

@@ -9,7 +9,7 @@ from happysim.content.value_table import ValueTable
 from happysim.kernel.by_field import State
 from happysim.model.node import Node
 from happysim.search.by_field.states import FieldStates
-from happysim.spec.remember import MemoizedProperty
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.step.local_step import NEW, UP
 from happysim.worlds.views.view import view_class_with
 from happysim.worlds.world import World

@@ -15,7 +15,7 @@ from happysim.model.actions import Action
 from happysim.search.by_field.checks import FieldChecks
 from happysim.search.by_field.states import FieldStates, UnsupportedModel
 from happysim.search.property_checker import PropertyChecker
-from happysim.spec.remember import MemoizedProperty
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.step.field_steps import FieldSteps, Result
 from happysim.step.local_step import Event
 from happysim.step.process import CHECKED_EVERY, NodeProcess

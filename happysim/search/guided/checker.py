@@ -13,8 +13,8 @@ from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import Finding, PropertyChecker
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import PropertyError, Sort
-from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.tables.rows import Cell, Effect
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import Log

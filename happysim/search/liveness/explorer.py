@@ -16,7 +16,7 @@ from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.product_space import ProductSpace, State
 from happysim.search.property_checker import PropertyChecker
-from happysim.spec.remember import MemoizedProperty
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 
 # A view is tested on this many states beyond those that the search generated.
 _FURTHER = 2000

@@ -26,8 +26,8 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.liveness.piled_messages import can_pile_up, key_without_piles
 from happysim.search.property_checker import bound
 from happysim.search.run_checker import moves_a_process
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World

@@ -21,8 +21,8 @@ from happysim.search.schedule import Run
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.edits import Editor, Plan
 from happysim.search.shrinking.plans import PlanMatcher, PlanRun, Step
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import MemoizedProperty
 from happysim.worlds.tables.rows import NOWHERE, Move
 from happysim.worlds.world import World
 

@@ -25,8 +25,8 @@ from happysim.search.vacuity.sources import (
     unused_parameters,
 )
 from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.remember import MemoizedProperty
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite

@@ -1,1 +1,1 @@
-"""Checks that memoizing a property (`remember.py`) is sound: it is stateless and symmetric."""
+"""Memoizes properties, and checks that this is sound: that they are stateless and symmetric."""

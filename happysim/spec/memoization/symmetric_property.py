@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.spec.memoization.memoized_property import Evaluation, MemoizedProperty, are_local
 from happysim.spec.property import PropertyError
-from happysim.spec.remember import Evaluation, MemoizedProperty, are_local
 from happysim.worlds.symmetry.symmetry import Symmetry
 from happysim.worlds.world import World
 

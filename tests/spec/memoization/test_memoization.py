@@ -23,7 +23,7 @@ from happysim import (
     ordered,
     step_always,
 )
-from happysim.spec.remember import MemoizedProperty
+from happysim.spec.memoization.memoized_property import MemoizedProperty
 from tests.support.nodes import Ping, chain, ring
 
 
