@@ -29,7 +29,7 @@ from happysim.real.real_host import SYSTEM_RANDOM, RealHost, Receivers
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
 from happysim.step.local_step import raised_by
-from happysim.step.process import NodeProcess, refuse_result
+from happysim.step.process import NodeProcess, reject_result
 
 
 class NodeContext(NamedTuple):
@@ -152,7 +152,7 @@ class RealNode:
             result = self._call(handler, host, arguments)
             host._closed = True
             if result is not None:
-                refuse_result(result, where)
+                reject_result(result, where)
             self._changes.end_step(where)
             self._write()
             self._send(host)

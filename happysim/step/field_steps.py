@@ -66,7 +66,7 @@ class FieldSteps:
         self._helper_results: dict[Helper, tuple[Reads, Any]] = {}
         self._class = tracked_class(kind, process.name, self._runner.field, self._memoized)
         self._host = _ChoosingHost(process, self._runner)
-        self._sandboxed = process._refusal("").run
+        self._sandboxed = process._sandbox_of("").run
 
     def run(self, action: Action, state: tuple[int, ...]) -> Result | None:
         """Run `action` and its guard in `state`. Return the fields read and each outcome's writes.

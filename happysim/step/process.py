@@ -140,7 +140,7 @@ class NodeProcess:
             return action.enabled(None)
         name = action.name
         try:
-            ask = self._refusal(name).run
+            ask = self._sandbox_of(name).run
             steps = again = ask(action.enabled, self._thaw(state.fields))
             if self._should_rerun(action.when or action.over):
                 again = run_shifted(lambda: ask(action.enabled, self._thaw(state.fields)))
@@ -179,9 +179,9 @@ class NodeProcess:
 
     def _where(self, name: str) -> str:
         """Return the description of the handler `name` for error messages."""
-        return self._refusal(name).where
+        return self._sandbox_of(name).where
 
-    def _refusal(self, name: str) -> RejectingSandbox:
+    def _sandbox_of(self, name: str) -> RejectingSandbox:
         """Return the sandbox in which the handler `name` runs."""
         known = self._sandboxes.get(name)
         if known is None:
@@ -231,7 +231,7 @@ class NodeProcess:
         """
         old, new = self.at(state), self.upgrades[number - 1]
         fields = migrated_fields(
-            old.kind, state.fields, new.kind, new.made_with, new._refusal("migrate")
+            old.kind, state.fields, new.kind, new.made_with, new._sandbox_of("migrate")
         )
         return new.disk.tracked(NodeState(DOWN, fields, version=number, full=state.full))
 
@@ -250,7 +250,7 @@ class NodeProcess:
         elif event.kind == "fire" and is_searched_program(self.kind):
             name = self._handler_of(event, state) or ""
             self._calls[name] = 1
-            return self._refusal(name).run(outcomes_of_programs, self, state, self._where(name))
+            return self._sandbox_of(name).run(outcomes_of_programs, self, state, self._where(name))
         elif event.kind in ("crash", "fill", "free"):
             return [self._after_fault(state, event)]
         else:
@@ -325,7 +325,7 @@ class NodeProcess:
         # Unpacking is faster than reading the fields of a named tuple one by one.
         kind, what, source, operation, readings, _ = event
         was, before, timers, _, bad_records, _, version, is_full, past, clock = state
-        sandbox = self._sandboxes.get(name) or self._refusal(name)
+        sandbox = self._sandboxes.get(name) or self._sandbox_of(name)
         where = sandbox.where
         host = Host(self.site, where, timers, picks, source or None, operation)
         carried = self._handler_arguments(host, kind, what, state) if kind != "deliver" else ()
@@ -350,7 +350,7 @@ class NodeProcess:
         host._closed = True
         host._on_sync = tuple  # Breaks a reference cycle, which would cost a collection.
         if result is not None:
-            refuse_result(result, where)
+            reject_result(result, where)
         used = tuple(host._picks)
         chosen = picks_text(host._options, used) if used else ""
         if raised is not None:
@@ -429,7 +429,7 @@ def _other_picks(
     ]
 
 
-def refuse_result(result: object, where: str) -> NoReturn:
+def reject_result(result: object, where: str) -> NoReturn:
     """Raise `ProtocolError` because a handler returned `result` instead of None."""
     if isinstance(result, Coroutine):
         result.close()

@@ -16,7 +16,7 @@ def repeat_guard(process: NodeProcess, state: NodeState, action: str) -> None:
     """Call the guard of `action`, once for each of its values. Raises what the guard raises."""
     process = process.at(state)
     declared = process.kind.happysim_handlers.actions[action_name(action)]
-    process._refusal(declared.name).run(declared.enabled, process._thaw(state.fields))
+    process._sandbox_of(declared.name).run(declared.enabled, process._thaw(state.fields))
 
 
 def repeat_handler(

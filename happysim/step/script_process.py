@@ -54,7 +54,7 @@ class ScriptProcess:
         self._steps: dict[tuple[Frozen, ...], Step] = {}
         # The latest generator and its responses, for the first run and for the determinism check.
         self._latest: dict[bool, tuple[tuple[Frozen, ...], LiveScript]] = {}
-        self._refusal = RejectingSandbox(f"script {self.name}", self.site.allows)
+        self._sandbox = RejectingSandbox(f"script {self.name}", self.site.allows)
 
     @property
     def name(self) -> str:
@@ -102,7 +102,7 @@ class ScriptProcess:
         return known
 
     def _replay(self, answers: tuple[Frozen, ...], *, is_again: bool = False) -> Step:
-        return self._refusal.run(self._run_again, answers, is_again)
+        return self._sandbox.run(self._run_again, answers, is_again)
 
     def _run_again(self, answers: tuple[Frozen, ...], is_again: bool) -> Step:
         before, live = self._latest.pop(is_again, ((), None))

@@ -94,9 +94,9 @@ class Repetition:
             if isinstance(process, ScriptProcess):
                 live = self._scripts[process.name] = LiveScript(process.script)
                 with observed():
-                    process._refusal.run(live.start)
+                    process._sandbox.run(live.start)
                 for answer in state.answers:  # The scenario has taken steps with `after`.
-                    process._refusal.run(live.answer, thaw(answer))
+                    process._sandbox.run(live.answer, thaw(answer))
             elif state.status != NEW and not is_program(process.kind):
                 with suppress(ProtocolError):  # It reads a clock, so only `after` can start it.
                     repeat_handler(process, process.initial(), Event("start"), "", observed)
@@ -143,7 +143,7 @@ class Repetition:
 
     def _answer(self, step: int, process: ScriptProcess, answer: Frozen) -> None:
         with self.observer.during(step, Part.HANDLER):
-            process._refusal.run(self._scripts[process.name].answer, thaw(answer))
+            process._sandbox.run(self._scripts[process.name].answer, thaw(answer))
 
 
 def _state(world: World, slot: int) -> Any:

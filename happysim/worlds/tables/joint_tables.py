@@ -95,9 +95,9 @@ class JointProcess(NodeProcess):
             host.others = {}
             given = host, state.fields[-1], event.kind, thaw(event.what), paid
             try:
-                after = self.local_state_at(self._refusal("").run(self.kind.happysim_step, *given))[
-                    0
-                ]
+                after = self.local_state_at(
+                    self._sandbox_of("").run(self.kind.happysim_step, *given)
+                )[0]
                 outcome = Outcome(after, tuple(host._sends), host._events)
             except HappysimError:
                 raise
