@@ -26,11 +26,11 @@ from functools import partial
 from pathlib import Path
 
 from happysim import World, bfs, program, run_programs, show
-from happysim.front.reporting.replays import evidence_of
+from happysim.front.reporting.replay_text import evidence_of
 from happysim.search.programs.until_raised import until_raised
+from happysim.trace.bug_search import Effort
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
-from happysim.trace.searches import Effort
 
 PEERS = {
     name: importlib.import_module(name)

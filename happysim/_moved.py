@@ -58,15 +58,17 @@ _MOVES = {
         "guide guided scripted_client scripted_cluster scripted_node scripted_route scripted_steps"
     ),
     ("trace", "trace.file"): (
-        "format reading>parser saved_lines spelling content_texts files>storage record "
-        "first_world>initial_state class_names imports stated_in>project_text resolve"
+        "format reading>parser saved_lines>normalize_lines spelling "
+        "content_texts>canonical_values files>storage record "
+        "first_world>initial_state class_names>class_arguments imports>safe_import "
+        "stated_in>source_check resolve"
     ),
     ("trace", "trace.divergence"): (
         "another_order>set_order never_taken>impossible_steps new_fields stale_names "
-        "more_looks>extra_clock_reads programs_again>changed_programs"
+        "more_looks>extra_clock_reads programs_again>legacy_programs"
     ),
     ("trace", "trace.timed"): (
-        "again>guided in_time>strict still_in_time>recheck shrink_in_time>shrink"
+        "again>guided in_time>strict still_in_time>timed_search shrink_in_time>shrink"
     ),
     ("trace", "trace.render"): (
         "captions program_captions diagram timeline time_axis picture>plot parting>diff"
@@ -90,11 +92,14 @@ _MOVES = {
     ),
     ("front", "front.discovery"): ("source_files property_files property_cases marks"),
     ("front", "front.reporting"): (
-        "counterexamples errors_as_text results coverage_text growth progress plain_console"
+        "counterexamples errors_as_text results coverage_text growth>state_growth progress "
+        "plain_console"
     ),
     ("front", "trace"): "short_run>minimize",
     ("front.reporting", "trace"): "short_run>minimize",
-    ("front", "front.web"): ("html_page history_page explored explorer_server"),
+    ("front", "front.web"): (
+        "html_page>run_page history_page explored>explorer_model explorer_server"
+    ),
     ("front", "front.commands"): (
         "mutation>mutate "
         "check_command>check diff_command>diff explore_command>explore realise_command>realise "
@@ -104,12 +109,12 @@ _MOVES = {
         "history_command>command history_contracts>consistency history_transactions>transactions"
     ),
     ("front", "front.commands.try_app"): (
-        "try_command>command try_options>options app_requests>requests app_trials>trials"
+        "try_command>command try_options>options app_requests>routes app_trials>trials"
     ),
     ("front.mutation", "front.commands.mutate"): (
         "command mutants trial wanted>selection apart>forking"
     ),
-    ("front", "front.plugin.orders"): "program_tests async_fixtures",
+    ("front", "front.plugin.every_order"): "program_tests>runner async_fixtures",
     ("front", "front.plugin"): (
         "property_items trace_items shared_searches pytest_settings>settings xdist_scheduler"
     ),

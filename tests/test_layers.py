@@ -116,14 +116,14 @@ ORDERS = {
     "trace": [
         "changes",
         "file render",
-        "divergence export fallback timed",
-        "minimize searches",
+        "divergence export timed whole_scenario_search",
+        "bug_search minimize",
         "replay",
     ],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
-        "hypothesis_strategies options reporting turns",
-        "debugging discovery other_scenarios policies web",
+        "hypothesis_strategies options reporting time_slicing",
+        "debugging discovery policy_options unused_code_warnings web",
         "commands pytest_plugin",
         "cli plugin",
     ],

@@ -193,7 +193,9 @@ def pytest_pycollect_makeitem(
     defining = sys.modules.get("happysim.spec.property")
     if defining is None or not _may_hold(obj, defining):
         return None
-    found: list[pytest.Item] | None = _loaded("plugin.among_tests").items_in(collector, name, obj)
+    found: list[pytest.Item] | None = _loaded("plugin.properties_in_tests").items_in(
+        collector, name, obj
+    )
     return found
 
 
@@ -217,7 +219,7 @@ _left = pytest.StashKey[list[str]]()
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Note which properties were not collected because tests use them."""
-    if plugin := sys.modules.get("happysim.front.plugin.among_tests"):
+    if plugin := sys.modules.get("happysim.front.plugin.properties_in_tests"):
         left = session.config.stash[_left] = plugin.left_to_tests(session.config)
         getattr(session.config, "workeroutput", {})["happysim_left"] = left
 
@@ -263,9 +265,11 @@ def pytest_configure(config: pytest.Config) -> None:
         "redis=True or postgres=True for a private server",
     )
     if config.getoption("every_order"):
-        _loaded("plugin.orders.order_options").of_flag(config)  # Reports a wrong option at once.
+        _loaded("plugin.every_order.order_options").of_flag(
+            config
+        )  # Reports a wrong option at once.
         if config.getoption("happysim_strict") and not config.getoption("collectonly"):
-            config.pluginmanager.register(_loaded("plugin.orders.summary").StrictSession())
+            config.pluginmanager.register(_loaded("plugin.every_order.summary").StrictSession())
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
@@ -273,9 +277,9 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     given = early_config.known_args_namespace
     if getattr(given, "every_order", False):
         lines = [*early_config.getini("every_order_options"), *given.every_order_option]
-        options = _loaded("plugin.orders.order_options").of_lines(lines)
+        options = _loaded("plugin.every_order.order_options").of_lines(lines)
         if not _SERVERS.isdisjoint(options):
-            _loaded("plugin.orders.real_servers").redirect(options, early_config)
+            _loaded("plugin.every_order.real_servers").redirect(options, early_config)
 
 
 _checked = pytest.StashKey[bool]()
@@ -318,12 +322,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         plugins = item.config.pluginmanager
         if not plugins.has_plugin(MARK):
             plugins.register(
-                _loaded("plugin.orders.discarded_runs").DiscardedRuns(_is_checked), MARK
+                _loaded("plugin.every_order.discarded_runs").DiscardedRuns(_is_checked), MARK
             )
-        _loaded("plugin.orders.async_fixtures").evict_real_values(item)
+        _loaded("plugin.every_order.async_fixtures").evict_real_values(item)
         if (mark := item.get_closest_marker(MARK)) and not _SERVERS.isdisjoint(mark.kwargs):
-            _loaded("plugin.orders.real_servers").redirect(mark.kwargs, item)
-    elif plugin := sys.modules.get("happysim.front.plugin.orders.async_fixtures"):
+            _loaded("plugin.every_order.real_servers").redirect(mark.kwargs, item)
+    elif plugin := sys.modules.get("happysim.front.plugin.every_order.async_fixtures"):
         plugin.evict_placeholders(item)
 
 
@@ -333,7 +337,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, object, object
     try:
         return (yield)
     finally:
-        if plugin := sys.modules.get("happysim.front.plugin.orders.real_servers"):
+        if plugin := sys.modules.get("happysim.front.plugin.every_order.real_servers"):
             plugin.end_redirection(item)
 
 
@@ -343,7 +347,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     if _is_checked(item):
         item.user_properties.append((MARK, ""))
         item.stash[FAILURE] = None
-        vars(item)["runtest"] = lambda: _loaded("plugin.orders.program_tests").check_test(item)
+        vars(item)["runtest"] = lambda: _loaded("plugin.every_order.runner").check_test(item)
     elif item.config.getoption("every_order") and isinstance(item, pytest.Function):
         item.user_properties += [(MARK, "not checked")] * (not hasattr(item, "prop"))
     if _is_checked(item) or "happysim.sandbox.debugger" in sys.modules:
@@ -391,7 +395,7 @@ def pytest_fixture_setup(fixturedef: Any, request: Any) -> Generator[None, objec
     vars(fixturedef).setdefault(DECLARED, fixturedef.func)
     if not _is_checked(request._pyfuncitem):
         return (yield)
-    return (yield from _loaded("plugin.orders.async_fixtures").set_up(fixturedef, request))
+    return (yield from _loaded("plugin.every_order.async_fixtures").set_up(fixturedef, request))
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
@@ -446,4 +450,4 @@ def _every_order_summary(reports: list[Any], config: pytest.Config) -> list[str]
     has_flag = config.getoption("every_order") and not config.getoption("collectonly")
     if not reports and not has_flag:
         return []
-    return [*_loaded("plugin.orders.summary").summary(reports, config)]
+    return [*_loaded("plugin.every_order.summary").summary(reports, config)]

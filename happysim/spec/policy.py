@@ -2,8 +2,8 @@
 
 A policy is a value with the method `explore`. It may also declare `Capabilities`; nothing else asks
 which kind of policy it is. To add one, write its file, export it from `happysim`, import it in
-`front/policies.py`, and test it. State searches are in `search/`, simulations in `sim/`, and proofs
-in `smt/`.
+`front/policy_options.py`, and test it. State searches are in `search/`, simulations in `sim/`, and
+proofs in `smt/`.
 """
 
 from __future__ import annotations

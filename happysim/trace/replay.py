@@ -14,16 +14,16 @@ from happysim.search.liveness.lassos import follow_lasso, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.trace.bug_search import BugSearch, BugSearchResult, Effort, SharedResults
 from happysim.trace.changes import changes, raised
-from happysim.trace.divergence.changed_programs import as_saved
 from happysim.trace.divergence.impossible_steps import impossible, is_recorded, misspelling
+from happysim.trace.divergence.legacy_programs import as_saved
 from happysim.trace.divergence.new_fields import is_as_recorded, new_fields
 from happysim.trace.divergence.set_order import ADVICE, advice_on, advice_on_first
 from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
 from happysim.trace.file.resolve import resolve, start_of
-from happysim.trace.searches import BugSearch, BugSearchResult, Effort, SharedResults
 from happysim.worlds.world import World
 
 _REMEDY = "Record the trace again, or correct the line."

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from happysim.front.cli import main
-from happysim.front.web.explored import ExplorerModel, Subject
+from happysim.front.web.explorer_model import ExplorerModel, Subject
 from tests.external.support import COMMAND
 
 MODULE = f"""

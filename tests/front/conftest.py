@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front import turns
+from happysim.front import time_slicing
 from happysim.front.commands import check_results
 from happysim.front.reporting import progress, search_listener
 from tests.support.project import LOCK, Project
@@ -28,7 +28,7 @@ def _other_imports(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(autouse=True)
 def _no_hurry(monkeypatch: pytest.MonkeyPatch) -> None:
     """Disable time slicing, so that a slow machine prints in the same order."""
-    monkeypatch.setattr(turns, "FIRST_SECONDS", 600.0)
+    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 600.0)
     monkeypatch.setattr(search_listener, "PATIENCE", 600.0)
     monkeypatch.setattr(progress, "_FIRST_SECONDS", 600.0)
     monkeypatch.setattr(check_results, "_LONG", 600.0)

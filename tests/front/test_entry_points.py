@@ -8,7 +8,7 @@ import pytest
 
 import happysim
 from happysim import check
-from happysim.front.policies import _PARAMETERS
+from happysim.front.policy_options import _PARAMETERS
 from happysim.front.pytest_plugin import SETTINGS
 from happysim.spec.policy import POLICIES
 from properties.support.sizes import sized

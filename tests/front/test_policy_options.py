@@ -8,7 +8,7 @@ import pytest
 
 from happysim import at, bfs, dfs, pct, portfolio, simulated, smt, swarm, uniform
 from happysim.faults import Crash
-from happysim.front.policies import PolicyOptions, policy_text
+from happysim.front.policy_options import PolicyOptions, policy_text
 from happysim.spec.policy import POLICIES
 
 FAULTS = [at(1, Crash("a"), lasting=1)]

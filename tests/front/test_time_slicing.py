@@ -9,8 +9,8 @@ from unittest import mock
 import pytest
 
 from happysim import Node, Report, Unknown, World, action, always, bfs, portfolio, smt
-from happysim.front import turns
-from happysim.front.turns import explore_for, interleave
+from happysim.front import time_slicing
+from happysim.front.time_slicing import explore_for, interleave
 from happysim.spec.scenario import scenario_of
 from happysim.spec.stopped import Stop
 
@@ -38,7 +38,7 @@ def run(needed: dict[str, float], interrupted: str = "") -> tuple[list[str], lis
 
     def search(name: str, seconds: float | None) -> Report | None:
         made.append(f"{name} {seconds}")
-        if name == interrupted and seconds != turns.FIRST_SECONDS:
+        if name == interrupted and seconds != time_slicing.FIRST_SECONDS:
             return report("interrupt")
         if seconds is not None and needed[name] > seconds:
             return report("turn")
@@ -49,7 +49,7 @@ def run(needed: dict[str, float], interrupted: str = "") -> tuple[list[str], lis
 
 @pytest.fixture(autouse=True)
 def _one_second(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(turns, "FIRST_SECONDS", 1.0)
+    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 1.0)
 
 
 def test_a_search_that_goes_on_has_its_next_turn_after_the_others() -> None:
@@ -126,7 +126,7 @@ def test_a_policy_gets_turns_by_declaring_that_it_can_pause() -> None:
     ],
 )
 def test_a_turn_shortens_only_a_search_that_will_have_another(policy, own, turn, given, stopped):
-    with mock.patch.object(turns, "explore", return_value=report("seconds")) as explore:
+    with mock.patch.object(time_slicing, "explore", return_value=report("seconds")) as explore:
         found = explore_for(turn, scenario_of(World.of), [], by=policy, seconds=own)
     assert found.stopped == stopped
     assert [call.kwargs["seconds"] for call in explore.call_args_list] == [given]

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
 from happysim.trace.file.parser import loads
-from happysim.trace.file.project import FILE, project_at
-from happysim.trace.file.project_text import file_of
-from happysim.trace.file.renamed import renamed
+from happysim.trace.file.project_settings import FILE, project_at
+from happysim.trace.file.source_check import file_of
 from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 

@@ -14,8 +14,7 @@ from happysim.front.commands.scenario_search import ScenarioSearch
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
 from happysim.front.discovery.source_files import FOLDER, TRACE_FOLDER
 from happysim.front.options import EXIT_CODES
-from happysim.front.other_scenarios import UnusedCodeWarnings
-from happysim.front.policies import (
+from happysim.front.policy_options import (
     PolicyOptions,
     add_search,
     budgets_of,
@@ -26,7 +25,8 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import add_json
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
-from happysim.front.turns import interleave
+from happysim.front.time_slicing import interleave
+from happysim.front.unused_code_warnings import UnusedCodeWarnings
 
 
 def add_check(commands: Any) -> None:

@@ -18,9 +18,8 @@ from happysim.front.options import BAD_INPUT
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.reporting.growth import growth_in
-from happysim.front.reporting.places import place_of
 from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter, Shown, not_checked, warned
 from happysim.front.reporting.results import (
     PropertyResult,
@@ -31,6 +30,7 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
+from happysim.front.reporting.state_growth import growth_in
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel

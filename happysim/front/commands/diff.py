@@ -9,7 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.reporting.replays import summary_of
+from happysim.front.reporting.replay_text import summary_of
 from happysim.search.schedule import Run
 from happysim.trace.changes import changes, raised
 from happysim.trace.file.storage import read

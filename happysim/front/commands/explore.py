@@ -12,7 +12,7 @@ from rich.console import Console
 from happysim.errors import HappysimError
 from happysim.front.discovery.property_files import cases_in, import_file, parse_target
 from happysim.front.options import UsageError, positive
-from happysim.front.web.explored import ExplorerModel, Subject, properties_over
+from happysim.front.web.explorer_model import ExplorerModel, Subject, properties_over
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of

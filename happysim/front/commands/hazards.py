@@ -13,8 +13,8 @@ from happysim.errors import HappysimError
 from happysim.front.reporting.plain_console import cell
 from happysim.spec.hazard import Hazard
 from happysim.spec.property import Property
+from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.record import home_of
-from happysim.trace.file.renamed import renamed
 from happysim.trace.file.storage import read, saved
 from happysim.trace.replay import replay
 

@@ -13,9 +13,9 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.commands.hosted import add_host_options, in_host, replay_trial
-from happysim.front.debugging.notes import StepNotes, notes_on
+from happysim.front.commands.hosted_traces import add_host_options, in_host, replay_trial
 from happysim.front.debugging.output_tap import OutputTap
+from happysim.front.debugging.step_notes import StepNotes, notes_on
 from happysim.front.options import Range, UsageError, add_timers, check_timers
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.json_output import (
@@ -25,8 +25,8 @@ from happysim.front.reporting.json_output import (
     verdict_fields,
     verdict_record,
 )
-from happysim.front.reporting.places import place_of
-from happysim.front.reporting.replays import (
+from happysim.front.reporting.property_locations import place_of
+from happysim.front.reporting.replay_text import (
     details_of,
     evidence_of,
     summary_of,
@@ -42,7 +42,7 @@ from happysim.search.schedule import Run, follow
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.fallback import PROGRAM_WORLDS_MAX, WORLDS_MAX
+from happysim.trace.bug_search import NEARBY_PROGRAM_STATES, NEARBY_STATES, Effort, SharedResults
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.hosted import TRIAL
 from happysim.trace.file.resolve import resolve, start_of
@@ -50,8 +50,8 @@ from happysim.trace.file.storage import read
 from happysim.trace.minimize import is_timed
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
-from happysim.trace.searches import NEARBY_PROGRAM_STATES, NEARBY_STATES, Effort, SharedResults
 from happysim.trace.timed.strict import StrictReplay, replay_trace
+from happysim.trace.whole_scenario_search import PROGRAM_WORLDS_MAX, WORLDS_MAX
 
 _NO_TIMES = (
     "this trace has no times, so some of its steps may be impossible in a simulation; "
@@ -213,7 +213,7 @@ def _replay_one(
             _add_to_document(options, path, result, notes)
         if options.pdb is not None:
             reporter.screen.write("")
-            tracing = import_module("happysim.front.debugging.tracing")  # pdb is slow to load.
+            tracing = import_module("happysim.front.debugging.debugger")  # pdb is slow to load.
             tracing.debug_step(result.run, result.prop, tap, options.pdb)
     return result
 

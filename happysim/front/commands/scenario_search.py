@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from happysim.front.policies import loses_faults, policy_text
+from happysim.front.policy_options import loses_faults, policy_text
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.turns import explore_for
+from happysim.front.time_slicing import explore_for
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from happysim.spec.report import Report

@@ -9,13 +9,13 @@ from typing import Any
 
 from rich.console import Console
 
-from happysim.front.commands.hosted import add_host_options, in_host
+from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.debugging.output_tap import muted
 from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.reporting.replays import summary_of, verdict_of
+from happysim.front.reporting.replay_text import summary_of, verdict_of
 from happysim.front.reporting.screen import Screen
-from happysim.front.web.html_page import save_page
+from happysim.front.web.run_page import save_page
 from happysim.spec.property import Sort
 from happysim.trace.changes import table
 from happysim.trace.export.itf import itf

@@ -12,7 +12,7 @@ from rich.console import Console
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.reporting.replays import summary_of, verdict_of
+from happysim.front.reporting.replay_text import summary_of, verdict_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
 from happysim.spec.verdict import Broken

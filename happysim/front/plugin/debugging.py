@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
+from happysim.front.debugging.debugger import own_traceback, post_mortem
 from happysim.front.debugging.output_tap import muted
-from happysim.front.debugging.tracing import own_traceback, post_mortem
 from happysim.front.pytest_plugin import FAILURE
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run

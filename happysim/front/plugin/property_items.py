@@ -20,7 +20,7 @@ from happysim.front.plugin.shared_searches import SharedSearches, searches_of
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.pytest_plugin import FAILURE, ROW
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.reporting.places import line_of, place_of
+from happysim.front.reporting.property_locations import line_of, place_of
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.results import (
     ResultStatus,

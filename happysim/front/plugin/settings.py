@@ -10,7 +10,7 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
-from happysim.front.policies import PolicyOptions, add_search, budgets_of
+from happysim.front.policy_options import PolicyOptions, add_search, budgets_of
 from happysim.front.pytest_plugin import SETTINGS
 
 # The values that turn off a setting which is a flag on the command line. Any other turns it on.

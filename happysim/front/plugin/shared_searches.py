@@ -13,29 +13,29 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.other_scenarios import UnusedCodeWarnings
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
-from happysim.front.policies import group_by_policy, policy_text
+from happysim.front.policy_options import group_by_policy, policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.reporting.growth import growth_in
-from happysim.front.reporting.places import place_of
-from happysim.front.reporting.replays import verdict_of
+from happysim.front.reporting.property_locations import place_of
+from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import error_behind, with_approximations
 from happysim.front.reporting.search_listener import SearchListener
-from happysim.front.turns import explore_for, interleave
+from happysim.front.reporting.state_growth import growth_in
+from happysim.front.time_slicing import explore_for, interleave
+from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken
+from happysim.trace.bug_search import Effort
+from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
 from happysim.trace.file.record import home_of
-from happysim.trace.file.renamed import renamed
 from happysim.trace.file.storage import read, saved
 from happysim.trace.replay import replay
-from happysim.trace.searches import Effort
 
 _Group = tuple[Scenario, list[Property]]
 

@@ -12,23 +12,23 @@ from typing import Any
 
 import pytest
 
-from happysim.front.debugging.notes import notes_on
 from happysim.front.debugging.output_tap import OutputTap
-from happysim.front.plugin.orders.traces import replay_options
+from happysim.front.debugging.step_notes import notes_on
+from happysim.front.plugin.every_order.traces import replay_options
 from happysim.front.plugin.terminal import terminal_width
 from happysim.front.pytest_plugin import FAILURE
 from happysim.front.reporting.counterexamples import replay_command, show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
-from happysim.front.reporting.replays import evidence_of, summary_of, verdict_of
+from happysim.front.reporting.replay_text import evidence_of, summary_of, verdict_of
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
+from happysim.trace.bug_search import Effort, SharedResults
 from happysim.trace.file.hosted import is_hosted
 from happysim.trace.file.resolve import resolve
 from happysim.trace.file.storage import is_trace, read
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import Replayed, replay
-from happysim.trace.searches import Effort, SharedResults
 
 _SHARED = pytest.StashKey[SharedResults]()
 

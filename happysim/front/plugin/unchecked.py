@@ -42,7 +42,7 @@ def pytest_make_collect_report(
     if not (declarations and report.passed and type(collector) is pytest.Module):
         return report
     if declarations.records_of(collector.obj):
-        among_tests = import_module("happysim.front.plugin.among_tests")
+        among_tests = import_module("happysim.front.plugin.properties_in_tests")
         try:
             report.result += among_tests.unnamed_items(collector)
         except collector.CollectError as error:

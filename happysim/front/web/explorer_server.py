@@ -5,7 +5,8 @@ loopback interface. So each request must name this server as its host, which pre
 Each API request must also come from our own page and carry the token from the printed address. The
 token follows `#`, so browsers never send it as part of a URL.
 
-`explored.py` implements the requests. They run one at a time in the main thread, as a search does.
+`explorer_model.py` implements the requests. They run one at a time in the main thread, as a search
+does.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ from starlette.routing import Route
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
 from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.web.explored import ExplorerModel
-from happysim.front.web.html_page import WEB
+from happysim.front.web.explorer_model import ExplorerModel
+from happysim.front.web.run_page import WEB
 
 HOST = "127.0.0.1"
 _FILES = {

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.content.plain_text import plain
-from happysim.front.web.html_page import filled, write_page
+from happysim.front.web.run_page import filled, write_page
 from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.files import FileHistory
 from happysim.histories.render.labels import beginning, brief, span_of

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import picks_of
-from happysim.trace.divergence.changed_programs import programs_of
+from happysim.trace.divergence.legacy_programs import programs_of
 from happysim.trace.divergence.stale_names import stale_name
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World

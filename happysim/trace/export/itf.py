@@ -25,7 +25,7 @@ from happysim.step.local_step import NodeState, ScriptState, is_response, respon
 from happysim.step.process import NodeProcess
 from happysim.trace.export.json_text import json_text
 from happysim.trace.export.steps import loop_start
-from happysim.trace.render.causes import outcome_of
+from happysim.trace.render.tracebacks import outcome_of
 from happysim.worlds.tables.rows import STATUS
 from happysim.worlds.world import World
 

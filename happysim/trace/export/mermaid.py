@@ -10,8 +10,8 @@ from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.export.steps import loop_start
 from happysim.trace.render.captions import Caption, Look, captions
-from happysim.trace.render.causes import outcome_of
 from happysim.trace.render.participants import participants_of
+from happysim.trace.render.tracebacks import outcome_of
 
 _ARROWS = {Kind.DELIVER: "->>", Kind.DROP: "--x", Kind.DUPLICATE: "--)"}
 # All but these characters mean something to Mermaid, to HTML or to Markdown in some place. A colon

@@ -56,7 +56,7 @@ from happysim.errors import HappysimError
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.property import Property
 from happysim.spec.verdict import Course
-from happysim.trace.file.project import project_of
+from happysim.trace.file.project_settings import project_of
 
 VERSION = 2
 VERSIONS = ("1", "2")  # the versions that can be read

@@ -20,7 +20,7 @@ from happysim.trace.file.format import (
     Trace,
     TraceError,
 )
-from happysim.trace.file.saved_lines import INDENT, lines_of
+from happysim.trace.file.normalize_lines import INDENT, lines_of
 from happysim.trace.file.spelling import FORMS, is_choice, odd_character, suggested_spelling
 
 # Headers that hold free text, which may contain any characters.

@@ -1,7 +1,7 @@
 """Finds the property and the initial state that a trace names.
 
 A trace is untrusted. Only the property's module is imported, if it lies below a given folder and
-its source defines properties (`project_text.py`), along with property files that define a class
+its source defines properties (`source_check.py`), along with property files that define a class
 among its arguments. Only that property's scenario is run.
 """
 
@@ -18,14 +18,14 @@ from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import NO_RAISE, Property, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
-from happysim.trace.file.class_names import class_of
-from happysim.trace.file.commands import check_commands
+from happysim.trace.file.apply_renames import renamed
+from happysim.trace.file.class_arguments import class_of
+from happysim.trace.file.external_commands import check_commands
 from happysim.trace.file.format import ClassName, Trace, TraceError
 from happysim.trace.file.hosted import is_hosted
-from happysim.trace.file.imports import import_below
-from happysim.trace.file.project import FILE, RENAME_ADVICE
+from happysim.trace.file.project_settings import FILE, RENAME_ADVICE
 from happysim.trace.file.record import no_raise_beside
-from happysim.trace.file.renamed import renamed
+from happysim.trace.file.safe_import import import_below
 from happysim.worlds.world import World
 
 
@@ -33,7 +33,7 @@ def resolve(trace: Trace, root: Path) -> Property:
     """Return the property that `trace` names, over the scenario and arguments that it names.
 
     Imports the property's module, which must be a file below `root` or be imported already, and the
-    modules that `class_names` allows. The rename table in `root` is applied first. Raises
+    modules that `class_arguments` allows. The rename table in `root` is applied first. Raises
     `TraceError` if a name does not exist, or is not a property.
     """
     if is_hosted(trace):

@@ -12,7 +12,7 @@ import unicodedata
 from dataclasses import replace
 
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
-from happysim.trace.file.content_texts import as_described, message_as_described
+from happysim.trace.file.canonical_values import as_described, message_as_described
 
 # The categories that the writer never produces: control, invisible and space-like characters. Which
 # other characters are printable depends on the Python version.

@@ -8,9 +8,9 @@ import os
 from pathlib import Path
 
 from happysim.trace.file.format import MAGIC, VERSION, Trace, TraceError, dumps
+from happysim.trace.file.normalize_lines import lines_of
 from happysim.trace.file.parser import loads
-from happysim.trace.file.project import project_of
-from happysim.trace.file.saved_lines import lines_of
+from happysim.trace.file.project_settings import project_of
 
 
 def saved(prop: str, folder: Path) -> list[Path]:

@@ -15,7 +15,7 @@ from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import reset_timers, sent_at
 from happysim.trace.render.field_edits import field_edits, timers_of
 from happysim.trace.render.folding import Observed, continues, with_origins
-from happysim.trace.render.narration import Narrator
+from happysim.trace.render.narrator import Narrator
 from happysim.trace.render.program_captions import (
     drawn_as,
     picks_text,

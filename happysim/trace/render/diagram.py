@@ -31,9 +31,9 @@ from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.captions import STRAY, Caption, Detail, Look, captions, states_of
-from happysim.trace.render.causes import cause_lines, outcome_of
 from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
 from happysim.trace.render.participants import names_in, participants_of
+from happysim.trace.render.tracebacks import cause_lines, outcome_of
 
 _WIDTH = 100
 # Distances between columns: the minimum for an arrow, a readable one, and the preferred range.

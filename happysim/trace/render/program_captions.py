@@ -1,6 +1,6 @@
 """Builds a short caption for a step of a program from the states around it, without running code.
 
-Graphs, JSON and the explorer's list of enabled steps use it. Diagrams say more; see `narration.py`.
+Graphs, JSON and the explorer's list of enabled steps use it. Diagrams say more; see `narrator.py`.
 """
 
 from __future__ import annotations

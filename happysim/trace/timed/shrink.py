@@ -27,9 +27,8 @@ from happysim.sim.replay.guide import Trip
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.verdict import Broken, Course, Verdict
-from happysim.trace.timed.cuts import cuts_of
-from happysim.trace.timed.declared import DeclaredFaults
-from happysim.trace.timed.episodes import SLOW_DISK, Episode, episodes_of
+from happysim.trace.timed.declared_faults import DeclaredFaults
+from happysim.trace.timed.fault_episodes import SLOW_DISK, Episode, episodes_of
 from happysim.trace.timed.guided import (
     GuidedReplay,
     course_of,
@@ -37,6 +36,7 @@ from happysim.trace.timed.guided import (
     steps_allowed,
     trips_of,
 )
+from happysim.trace.timed.time_cuts import cuts_of
 from happysim.trace.timed.timeline import Timeline
 
 # The steps that all candidates together may take: for removing faults, and for cutting out time.

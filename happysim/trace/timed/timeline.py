@@ -12,7 +12,7 @@ from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.spec.verdict import Course
 from happysim.trace.timed.clock_changes import retimed
-from happysim.trace.timed.episodes import Episode, episodes_of, link_of
+from happysim.trace.timed.fault_episodes import Episode, episodes_of, link_of
 
 
 @dataclass(frozen=True)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from happysim import Report, explore
-from happysim.front import turns
+from happysim.front import time_slicing
 from happysim.front.commands import check_results
 from happysim.front.reporting import search_listener
 from tests.support.project import Project
@@ -45,8 +45,8 @@ def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
 
 @pytest.fixture(autouse=True)
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
-    monkeypatch.setattr(turns, "explore", explore_by_worlds)
-    monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(time_slicing, "explore", explore_by_worlds)
+    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
 

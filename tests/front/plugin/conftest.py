@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 # pytester unloads what a test has imported, so the next one would get second copies of our classes.
-from happysim.front import turns
+from happysim.front import time_slicing
 from happysim.front.plugin import shared_searches  # noqa: F401
-from happysim.front.plugin.orders import program_tests  # noqa: F401
+from happysim.front.plugin.every_order import runner  # noqa: F401
 from tests.support.project import Project, fresh_imports
 
 
@@ -47,11 +47,11 @@ def run(pytester: pytest.Pytester) -> Runner:
 def searches(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, list[str]]]:
     """A list of the searches made, each with its scenario and its properties."""
     made = []
-    explore = turns.explore
+    explore = time_slicing.explore
 
     def counted(scenario: Any, *properties: Any, **options: Any) -> Any:
         made.append((str(scenario), [prop.name for prop in properties]))
         return explore(scenario, *properties, **options)
 
-    monkeypatch.setattr(turns, "explore", counted)
+    monkeypatch.setattr(time_slicing, "explore", counted)
     return made

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.front import turns
+from happysim.front import time_slicing
 from happysim.front.reporting import search_listener
 from happysim.trace import minimize
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
@@ -18,8 +18,8 @@ from tests.support.project import Project
 def test_a_counterexample_does_not_wait_for_its_turn(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
-    monkeypatch.setattr(turns, "explore", explore_by_worlds)
-    monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(time_slicing, "explore", explore_by_worlds)
+    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
     project.write("properties/p.py", ENDLESS + more)
@@ -34,8 +34,8 @@ def test_a_counterexample_does_not_wait_for_its_turn(
 
 @pytest.fixture
 def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
-    monkeypatch.setattr(turns, "explore", explore_by_worlds)
-    monkeypatch.setattr(turns, "FIRST_SECONDS", 0.05)
+    monkeypatch.setattr(time_slicing, "explore", explore_by_worlds)
+    monkeypatch.setattr(time_slicing, "FIRST_SECONDS", 0.05)
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from happysim.trace import searches as trace_searches
+from happysim.trace import bug_search
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project
@@ -46,13 +46,13 @@ def test_the_trace_and_the_last_failure_find_a_refactored_bug_without_a_new_sear
 def test_traces_of_one_property_share_the_search_of_its_scenario(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    made, search = [], trace_searches.search_worlds
+    made, search = [], bug_search.search_worlds
 
     def counted(*arguments: Any) -> Any:
         made.append(arguments)
         return search(*arguments)
 
-    monkeypatch.setattr(trace_searches, "search_worlds", counted)
+    monkeypatch.setattr(bug_search, "search_worlds", counted)
     project.write("properties/system.py", FAILURES["paid twice"].source)
     run(*CHECK).assert_outcomes(failed=1)
     (path,) = Path("traces").glob("*/*.trace")

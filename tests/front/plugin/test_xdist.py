@@ -23,16 +23,16 @@ def small(world):
 # Notes each search, with the seconds that it is given.
 NOTING = """
 import pytest
-from happysim.front import turns
+from happysim.front import time_slicing
 
 @pytest.fixture(autouse=True)
-def noting(monkeypatch, explore=turns.explore):
+def noting(monkeypatch, explore=time_slicing.explore):
     def noted(scenario, *properties, **options):
         with open("searches", "a") as file:
             file.write(f"{scenario} {options.get('seconds')}\\n")
         return explore(scenario, *properties, **options)
 
-    monkeypatch.setattr(turns, "explore", noted)
+    monkeypatch.setattr(time_slicing, "explore", noted)
 """
 
 

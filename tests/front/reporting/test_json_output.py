@@ -12,7 +12,7 @@ import pytest
 
 from happysim import shrink
 from happysim.front.cli import parser
-from happysim.front.commands.try_app import budget
+from happysim.front.commands.try_app import time_budget
 from happysim.trace import minimize
 from tests.support.json_output import document_of, strict_json
 from tests.support.project import Project
@@ -193,8 +193,8 @@ def test_an_interrupt_is_a_document_too(project: Project, source: str) -> None:
 
 
 def test_try_has_a_result_for_each_trial(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(budget, "_RUNS", (1,))
-    monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
+    monkeypatch.setattr(time_budget, "_RUNS", (1,))
+    monkeypatch.setattr(time_budget.TimeBudget, "_search", lambda *_, **__: None)
     project.write("shop.py", APP)
     requests = "--request", "POST /buy", "--request", "GET /none"
     document, results = run_json(project, "try", "shop:app", *requests, "--overlaps", "0")

@@ -23,7 +23,7 @@ from happysim import (
     message,
     on,
 )
-from happysim.front.reporting.growth import growth_in
+from happysim.front.reporting.state_growth import growth_in
 from happysim.spec.scenario import scenario_of
 
 

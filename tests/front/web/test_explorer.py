@@ -14,7 +14,7 @@ from happysim import Faults, Host, Node, World, action, always, eventually, mess
 from happysim.errors import ScheduleError
 from happysim.front.commands.explore import subject_of
 from happysim.front.options import UsageError
-from happysim.front.web.explored import ExploreError, ExplorerModel, Subject, properties_over
+from happysim.front.web.explorer_model import ExploreError, ExplorerModel, Subject, properties_over
 from happysim.spec.scenario import scenario_of
 from happysim.specifications import refines
 from happysim.trace.file.storage import read

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from happysim import Host, Node, World, action, check
-from happysim.front.web.html_page import save_page
+from happysim.front.web.run_page import save_page
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
 from happysim.trace.file.storage import read

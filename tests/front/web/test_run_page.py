@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from happysim import Host, Node, World, action, message, on, program
-from happysim.front.web.html_page import page, page_data
+from happysim.front.web.run_page import page, page_data
 from happysim.search.schedule import Run, follow
 from tests.support.project import Project
 

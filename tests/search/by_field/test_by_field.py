@@ -27,7 +27,7 @@ from happysim import (
     step_always,
 )
 from happysim.errors import DeterminismError, ProtocolError
-from happysim.front.reporting.growth import growth_in
+from happysim.front.reporting.state_growth import growth_in
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.property import PropertyError
 from happysim.spec.scenario import scenario_of

@@ -31,7 +31,7 @@ from happysim import (
     replay,
     step_always,
 )
-from happysim.front.reporting.growth import growth_in
+from happysim.front.reporting.state_growth import growth_in
 from happysim.kernel import reference
 from happysim.kernel.switch import VARIABLE
 from happysim.search.checked_search import CheckedSearch

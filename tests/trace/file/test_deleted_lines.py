@@ -10,10 +10,10 @@ import pytest
 
 from happysim import Host, Node, World, always, check, message, on
 from happysim.spec.property import Property
+from happysim.trace.bug_search import Effort
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
-from happysim.trace.searches import Effort
 
 ROOT = Path(__file__).parents[3]
 

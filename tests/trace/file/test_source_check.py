@@ -5,7 +5,7 @@ import inspect
 import pytest
 
 import happysim
-from happysim.trace.file.project_text import SourceCheck
+from happysim.trace.file.source_check import SourceCheck
 
 MAKERS = [
     name

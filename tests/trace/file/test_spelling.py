@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
-from happysim.trace.file.content_texts import as_described, message_as_described
+from happysim.trace.file.canonical_values import as_described, message_as_described
 from happysim.trace.file.spelling import is_choice, odd_character, suggested_spelling
 from properties.support.sizes import sized
 

@@ -11,15 +11,15 @@ from rich.console import Console
 
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
-from happysim.front.commands.history.models import ALIASES, NAMES, OwnModel, own_model
-from happysim.front.commands.history.readings import check_table, reading_of
-from happysim.front.commands.history.report import (
+from happysim.front.commands.history.ambiguities import check_table, reading_of
+from happysim.front.commands.history.file_summary import (
     call_records,
     counts_of,
     details_of,
     reading_lines,
     size_text,
 )
+from happysim.front.commands.history.models import ALIASES, NAMES, OwnModel, own_model
 from happysim.front.commands.history.result import HistoryResult, Proof
 from happysim.front.options import BAD_INPUT, UsageError, count, positive
 from happysim.front.reporting.errors_as_text import error_as_text, short_path

@@ -9,15 +9,15 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from happysim.front.commands.try_app.answers import Answers, VolatileFields
 from happysim.front.commands.try_app.database_setup import (
     SetUpFile,
     missing_table,
     serve_with_files,
 )
-from happysim.front.commands.try_app.sampling import Draw, Sample, Sampler
-from happysim.front.commands.try_app.story import FailureText, steps_of, story
+from happysim.front.commands.try_app.failure_text import FailureText, steps_of, story
+from happysim.front.commands.try_app.sampler import Draw, Sample, Sampler
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
+from happysim.front.commands.try_app.volatile_fields import Answers, VolatileFields
 from happysim.model.choice import Faults
 from happysim.model.note import NoteKind, as_notes, assumption
 from happysim.programs.config import RealClocks
@@ -29,7 +29,7 @@ from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken, Unknown, Verdict
-from happysim.trace.divergence.nearby import violation_along
+from happysim.trace.divergence.nearby_search import violation_along
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
 

@@ -13,12 +13,12 @@ from typing import Any, TextIO
 
 from rich.console import Console
 
-from happysim.front.commands.try_app.budget import TimeBudget
 from happysim.front.commands.try_app.checker import Checker, OutOfTime
+from happysim.front.commands.try_app.json_results import add_trials
+from happysim.front.commands.try_app.planner import Plan, Planner
 from happysim.front.commands.try_app.preparation import prepared
-from happysim.front.commands.try_app.requests import Route
-from happysim.front.commands.try_app.results import add_trials
-from happysim.front.commands.try_app.scene import Plan, Planner
+from happysim.front.commands.try_app.routes import Route
+from happysim.front.commands.try_app.time_budget import TimeBudget
 from happysim.front.commands.try_app.traces import options_of, save_trial, trial_of
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.reporting.reporter import Reporter

@@ -14,8 +14,8 @@ from typing import Any
 
 from happysim.front.commands.try_app import database_setup
 from happysim.front.commands.try_app.checker import Checker, OutOfTime
-from happysim.front.commands.try_app.examples import Style
-from happysim.front.commands.try_app.requests import Route, parse_request, routes_of
+from happysim.front.commands.try_app.example_values import Style
+from happysim.front.commands.try_app.routes import Route, parse_request, routes_of
 from happysim.front.commands.try_app.traces import module_of
 from happysim.front.commands.try_app.trials import Trial
 from happysim.front.options import UsageError

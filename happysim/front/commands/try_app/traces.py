@@ -19,7 +19,7 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.programs.http_clients import Reference, Request
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.hosted import TRIAL, hosted_trace, property_name
-from happysim.trace.file.project_text import file_of
+from happysim.trace.file.source_check import file_of
 from happysim.trace.file.storage import save
 
 # The options whose values a trace stores.

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 from itertools import combinations
 from pathlib import Path
 
-from happysim.front.commands.try_app.answers import Answers, VolatileFields
-from happysim.front.commands.try_app.items import nouns_of
-from happysim.front.commands.try_app.scene import Plan, joined
-from happysim.front.commands.try_app.story import FailureText
+from happysim.front.commands.try_app.failure_text import FailureText
+from happysim.front.commands.try_app.planner import Plan, joined
+from happysim.front.commands.try_app.resource_ids import nouns_of
+from happysim.front.commands.try_app.volatile_fields import Answers, VolatileFields
 from happysim.programs.http_clients import NO_ANSWER, Request
 from happysim.spec.verdict import Broken
 

@@ -10,8 +10,8 @@ from contextlib import closing
 
 import pytest
 
-from happysim.front.commands.try_app import budget
-from happysim.front.commands.try_app.scene import Plan
+from happysim.front.commands.try_app import time_budget
+from happysim.front.commands.try_app.planner import Plan
 from happysim.front.commands.try_app.trials import trials_of
 from happysim.programs.http_clients import Answer, Request
 from tests.support.postgres import needs_postgres
@@ -60,8 +60,8 @@ RACE = "POST /buy got 200 1, expected 200 0"
 @pytest.fixture(autouse=True)
 def _one_run_each(monkeypatch, request):
     if "search" not in request.node.name:
-        monkeypatch.setattr(budget, "_RUNS", (1,))
-        monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
+        monkeypatch.setattr(time_budget, "_RUNS", (1,))
+        monkeypatch.setattr(time_budget.TimeBudget, "_search", lambda *_, **__: None)
 
 
 def replay_in(out: str) -> list[str]:
@@ -164,11 +164,11 @@ def test_a_trace_holds_no_header_and_runs_no_setup(project) -> None:
 
 @pytest.mark.slow
 def test_a_failure_that_a_search_has_found_replays_by_its_steps(project, monkeypatch) -> None:
-    monkeypatch.setattr(budget, "_RUNS", ())
+    monkeypatch.setattr(time_budget, "_RUNS", ())
     project.write("shop.py", HEAD + SQLITE)
     command = replay_in(project.run("try", "shop:app", "--setup", SCHEMA).out)
     assert "fire programs next" in (project.root / command[-1]).read_text()
-    monkeypatch.setattr(budget.TimeBudget, "spend", lambda *_: None)
+    monkeypatch.setattr(time_budget.TimeBudget, "spend", lambda *_: None)
     said = project.run(*command)
     assert (said.code, RACE in said.out) == (1, True), said
 

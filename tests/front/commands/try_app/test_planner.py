@@ -8,9 +8,9 @@ import sys
 import pytest
 
 from happysim.front.cli import main
-from happysim.front.commands.try_app import budget
-from happysim.front.commands.try_app.answers import VolatileFields
-from happysim.front.commands.try_app.examples import ExampleValues, Style
+from happysim.front.commands.try_app import time_budget
+from happysim.front.commands.try_app.example_values import ExampleValues, Style
+from happysim.front.commands.try_app.volatile_fields import VolatileFields
 from happysim.programs.http_clients import Request
 from properties.support.sizes import sized
 
@@ -198,8 +198,8 @@ def tried(tmp_path, monkeypatch, capsys):
         return main(["try", "scene_app:app", "--seconds", "600", *options]), capsys.readouterr().out
 
     # A few random runs only, so that the result does not depend on the time.
-    monkeypatch.setattr(budget, "_RUNS", (1,))
-    monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
+    monkeypatch.setattr(time_budget, "_RUNS", (1,))
+    monkeypatch.setattr(time_budget.TimeBudget, "_search", lambda *_, **__: None)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.syspath_prepend(tmp_path)
@@ -245,7 +245,7 @@ def test_tokens_times_and_durations_are_no_failure(tried) -> None:
 
 
 def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch) -> None:
-    monkeypatch.setattr(budget, "_RUNS", (3,))
+    monkeypatch.setattr(time_budget, "_RUNS", (3,))
     code, text = tried(UNSYNCED, "--folder", "data")
     assert code == 1, text
     assert "the request was acknowledged, but its effect was lost" in text
@@ -260,7 +260,7 @@ def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
 
 @pytest.mark.slow
 def test_preemptions_find_a_race_between_two_lines(tried, monkeypatch) -> None:
-    monkeypatch.setattr(budget, "_RUNS", (1, 6))
+    monkeypatch.setattr(time_budget, "_RUNS", (1, 6))
     code, text = tried(LINES, "--preemptions", "1")
     assert code == 1, text
 

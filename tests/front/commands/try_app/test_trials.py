@@ -7,9 +7,9 @@ import sys
 import pytest
 
 from happysim.front.cli import main
-from happysim.front.commands.try_app import budget
-from happysim.front.commands.try_app.examples import Style
-from happysim.front.commands.try_app.requests import routes_of
+from happysim.front.commands.try_app import time_budget
+from happysim.front.commands.try_app.example_values import Style
+from happysim.front.commands.try_app.routes import routes_of
 
 fastapi, pydantic = map(pytest.importorskip, ("fastapi", "pydantic"))
 
@@ -40,8 +40,8 @@ def tried(tmp_path, monkeypatch, capsys, request):
         return main(["try", *options]), "".join(capsys.readouterr())
 
     if not request.node.get_closest_marker("slow"):
-        monkeypatch.setattr(budget, "_RUNS", (2,))
-        monkeypatch.setattr(budget.TimeBudget, "_search", lambda *_, **__: None)
+        monkeypatch.setattr(time_budget, "_RUNS", (2,))
+        monkeypatch.setattr(time_budget.TimeBudget, "_search", lambda *_, **__: None)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
     yield run

@@ -5,7 +5,7 @@ from __future__ import annotations
 import select
 import socket
 
-from happysim.front.plugin.orders import search
+from happysim.front.plugin.every_order import search
 
 TESTS = """
 import asyncio, os, socket, unittest

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from happysim.front.cli import main
-from happysim.front.plugin.orders import search
+from happysim.front.plugin.every_order import search
 from tests.support.project import fresh_imports
 
 RACE = """

@@ -18,7 +18,7 @@ from happysim import (
     shrink,
     uniform,
 )
-from happysim.front.turns import explore_for
+from happysim.front.time_slicing import explore_for
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 

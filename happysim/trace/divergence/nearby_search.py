@@ -24,8 +24,8 @@ from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, follow, initial_world, similar_choice
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Broken
-from happysim.trace.divergence.changed_programs import programs_of
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, latest_readings
+from happysim.trace.divergence.legacy_programs import programs_of
 from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
 from happysim.trace.file.format import Trace
 from happysim.worlds.program_forms import deadlock_in

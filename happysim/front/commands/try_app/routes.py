@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from happysim.front.commands.try_app.examples import ExampleValues, Style
+from happysim.front.commands.try_app.example_values import ExampleValues, Style
 from happysim.front.options import UsageError
 from happysim.programs.http_clients import JSON, Request
 

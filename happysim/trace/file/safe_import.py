@@ -10,8 +10,8 @@ from pathlib import Path
 from types import ModuleType
 
 from happysim.trace.file.format import TraceError
-from happysim.trace.file.project import RENAME_ADVICE
-from happysim.trace.file.project_text import SourceCheck, file_of
+from happysim.trace.file.project_settings import RENAME_ADVICE
+from happysim.trace.file.source_check import SourceCheck, file_of
 
 
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:

@@ -21,9 +21,9 @@ from happysim.model.program_step import (
     StepKind,
     Written,
 )
+from happysim.trace.render.actor_names import ActorNames, function_of
 from happysim.trace.render.folding import Observed, Origin, is_setup
-from happysim.trace.render.site_text import ActorNames, function_of
-from happysim.trace.render.slices import SliceSelection, has_place
+from happysim.trace.render.slice_selection import SliceSelection, has_place
 
 _CALLS_MAX, _EDITS_MAX, _OUTPUT_LINES_MAX, _SLICES_MAX = 5, 8, 20, 24
 # A server command with at least this many characters is written out only the first time.

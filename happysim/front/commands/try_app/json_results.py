@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from happysim.front.commands.try_app.scene import Plan
+from happysim.front.commands.try_app.planner import Plan
 from happysim.front.commands.try_app.trials import Status, Trial
 from happysim.front.reporting.json_output import Document, Fields, verdict_record
 from happysim.front.reporting.results import ResultStatus

@@ -15,7 +15,7 @@ from happysim.content.plain_text import plain
 from happysim.errors import HappysimError, NoClock
 from happysim.front.reporting.counterexamples import replay_command
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.web.html_page import lasso_data, page_data
+from happysim.front.web.run_page import lasso_data, page_data
 from happysim.model.choice import Choice
 from happysim.search.check import explore
 from happysim.search.liveness.lassos import lasso_of

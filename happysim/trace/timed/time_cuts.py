@@ -15,7 +15,7 @@ from itertools import islice, pairwise
 
 from happysim.model.choice import Choice, Kind
 from happysim.sim.replay.fault_events import FAULT_KINDS
-from happysim.trace.timed.declared import DeclaredFaults
+from happysim.trace.timed.declared_faults import DeclaredFaults
 from happysim.trace.timed.timeline import Timeline
 
 Span = tuple[int, int]

@@ -13,9 +13,9 @@ from itertools import count
 from typing import Any
 from urllib.parse import urlencode
 
-from happysim.front.commands.try_app import items
-from happysim.front.commands.try_app.examples import Style, words_of
-from happysim.front.commands.try_app.requests import Route
+from happysim.front.commands.try_app import resource_ids
+from happysim.front.commands.try_app.example_values import Style, words_of
+from happysim.front.commands.try_app.routes import Route
 from happysim.programs.http_clients import JSON, Answer, Reference, Request
 
 _STYLES = (Style(), Style(True), Style(False, False, 20, 8), Style(True, False, 2000, 12))
@@ -164,7 +164,11 @@ class Planner:
 
         def refer(name: str, schema: Any) -> Any:
             if name == "id" and name not in route.parameters and route.method != "POST":
-                name = route.parameters[-1] if route.parameters else f"{items.noun_of(route)}_id"
+                name = (
+                    route.parameters[-1]
+                    if route.parameters
+                    else f"{resource_ids.noun_of(route)}_id"
+                )
             if name not in values and (refers or name in route.parameters):
                 found = self._find(name, schema, route, used)
                 values[name] = found and add(*found)
@@ -181,7 +185,7 @@ class Planner:
         self, name: str, schema: Any, route: Route, used: dict[Route, int]
     ) -> tuple[Plan, Any] | None:
         """Create the resource that the field `name` refers to. Return its plan and its id."""
-        for creator in items.creators_of(name, route, self.routes):
+        for creator in resource_ids.creators_of(name, route, self.routes):
             # `PUT /users/{id}` has a `username`, which is not that of another user.
             is_own = route.shape.startswith(f"{creator.shape}/{{}}")
             if is_own and name not in route.parameters and name.lower().endswith("name"):
@@ -208,21 +212,21 @@ class Planner:
         Returns the plan whose response has the id, and the id or a reference to it.
         """
         assert plan.answer is not None
-        noun, is_text = items.noun_of(route), schema.get("type") == "string"
-        values, sent = plan.answer.values, items.fields_of(plan.request)
-        if found := items.find_id(name, noun, schema, values["body"]):
+        noun, is_text = resource_ids.noun_of(route), schema.get("type") == "string"
+        values, sent = plan.answer.values, resource_ids.fields_of(plan.request)
+        if found := resource_ids.find_id(name, noun, schema, values["body"]):
             return plan, Reference(plan.request.label, ("body", *found[0]), found[1], is_text)
         if values["location"]:
             return plan, Reference(plan.request.label, ("location",), values["location"])
-        if found := items.find_id(name, noun, schema, sent):
+        if found := resource_ids.find_id(name, noun, schema, sent):
             return plan, found[1]
         texts = {each for each in sent.values() if isinstance(each, str)}
         for listing in self._listings(plan) if texts else ():
             assert listing.answer is not None
-            keys, row = items.find_row(listing.answer.values, texts) or ((), None)
+            keys, row = resource_ids.find_row(listing.answer.values, texts) or ((), None)
             # A row of a table starts with its id.
             row_id = ((0,), row[0]) if isinstance(row, list) and type(row[0]) is int else None
-            if found := row_id or items.find_id(name, noun, schema, row):
+            if found := row_id or resource_ids.find_id(name, noun, schema, row):
                 return listing, Reference(listing.request.label, keys + found[0], found[1], is_text)
         return None
 
@@ -270,7 +274,7 @@ def _status(plan: Plan) -> str:
 
 
 def _with_token(plan: Plan) -> tuple[Plan, Reference] | None:
-    leaves = items.leaves_of(plan.answer.values) if plan.answer and plan.is_success else ()
+    leaves = resource_ids.leaves_of(plan.answer.values) if plan.answer and plan.is_success else ()
     tokens = (each for each in leaves if each[0][-1] in _TOKEN_NAMES)
     return next(((plan, Reference(plan.request.label, *each)) for each in tokens), None)
 
@@ -281,8 +285,8 @@ def _filled(form: Request, registered: Request) -> Iterator[Request]:
     Each name and email address is also tried as `username`, because OAuth 2 uses that field for
     both.
     """
-    user = items.fields_of(registered)
-    fields = {name: user.get(name, each) for name, each in items.fields_of(form).items()}
+    user = resource_ids.fields_of(registered)
+    fields = {name: user.get(name, each) for name, each in resource_ids.fields_of(form).items()}
     names = [each for name, each in user.items() if {"email", "name"} & {*words_of(name)}]
     for each in (fields, *(fields | {"username": name} for name in names if "username" in fields)):
         yield form._replace(body=json.dumps(each) if form.content_type == JSON else urlencode(each))

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from happysim.front.commands.history.models import OwnModel, check_contents
 from happysim.front.commands.history.result import HistoryResult
-from happysim.front.commands.history.unchecked import unchecked_results
+from happysim.front.commands.history.unchecked_results import unchecked_results
 from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.cells import has_lookalikes
 from happysim.histories.check.deletes import delete_results

@@ -11,16 +11,16 @@ from happysim.search.schedule import Run
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course, Holds
-from happysim.trace.divergence.nearby import NearbySearch
+from happysim.trace.divergence.nearby_search import NearbySearch
 from happysim.trace.divergence.stale_names import missing_process
-from happysim.trace.fallback import (
+from happysim.trace.file.format import Trace
+from happysim.trace.timed.timed_search import TimedSearch
+from happysim.trace.whole_scenario_search import (
     ScenarioSearchResult,
     search_simulated,
     search_worlds,
     search_worlds_if_possible,
 )
-from happysim.trace.file.format import Trace
-from happysim.trace.timed.recheck import TimedSearch
 
 # Budgets of the nearby search, in states, beyond two for each saved step. It spends a tenth before
 # the scenario's search, and the rest only if that is not exhaustive.

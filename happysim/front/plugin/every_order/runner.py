@@ -14,19 +14,19 @@ from unittest import TestCase
 import pytest
 
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
-from happysim.front.plugin.orders import order_options, other_loops
-from happysim.front.plugin.orders.async_fixtures import SetUpInEachRun, calls_of
-from happysim.front.plugin.orders.inside_runs import (
+from happysim.front.plugin.every_order import event_loops, order_options
+from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, calls_of
+from happysim.front.plugin.every_order.inside_runs import (
     FixtureNeeded,
     isolate_counters,
     main_of,
     run_case,
 )
-from happysim.front.plugin.orders.replay import host_of
-from happysim.front.plugin.orders.search import CheckedTest, DiffersFromStock, Search
-from happysim.front.plugin.orders.summary import Extent, Result, conclude
+from happysim.front.plugin.every_order.replay_host import host_of
+from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
+from happysim.front.plugin.every_order.summary import Extent, Result, conclude
 from happysim.front.plugin.settings import search_settings
-from happysim.front.policies import policy_text
+from happysim.front.policy_options import policy_text
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.errors import ProgramError
@@ -152,7 +152,7 @@ def _call(
     item, asked = test.item, list[SetUpInEachRun]()
     function = function or _function_of(item)
     given = {} if isinstance(item.instance, TestCase) else _fixtures_of(item) | example
-    if own_loop := other_loops.of_plugins(item):
+    if own_loop := event_loops.of_plugins(item):
         asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
     factory: Any = item.funcargs.get("tmp_path_factory")
     if factory:

@@ -16,7 +16,7 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.model.raised import raised_in
 from happysim.spec.property import Property
 from happysim.spec.verdict import Broken
-from happysim.trace.divergence.nearby import violation_along
+from happysim.trace.divergence.nearby_search import violation_along
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.hosted import TEST, hosted_trace, property_name
 from happysim.trace.file.storage import read, save, saved

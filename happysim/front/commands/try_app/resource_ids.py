@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 from urllib.parse import parse_qsl
 
-from happysim.front.commands.try_app.examples import words_of
-from happysim.front.commands.try_app.requests import Route
+from happysim.front.commands.try_app.example_values import words_of
+from happysim.front.commands.try_app.routes import Route
 from happysim.programs.http_clients import JSON, Request
 
 Keys = tuple[str | int, ...]

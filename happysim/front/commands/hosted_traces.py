@@ -31,7 +31,7 @@ def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T
     """Return `use(trace)`. If `trace` is from a pytest test, call it with the fixtures set up."""
     if trace.scenario != TEST:
         return use(trace)
-    host = import_module("happysim.front.plugin.orders.replay").ReplayHost(
+    host = import_module("happysim.front.plugin.every_order.replay_host").ReplayHost(
         trace, use
     )  # It needs pytest.
     result: _T = host.run(options.pytest)

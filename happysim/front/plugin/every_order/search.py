@@ -13,13 +13,13 @@ from typing import Any, NoReturn
 import pytest
 
 from happysim.errors import HappysimError
-from happysim.front.plugin.orders import order_options, real_servers
-from happysim.front.plugin.orders.failures import Failure
-from happysim.front.plugin.orders.inside_runs import ENDED
-from happysim.front.plugin.orders.schedules import always_fails, has_one_schedule
-from happysim.front.plugin.orders.stock import passes_on_stock
-from happysim.front.plugin.orders.summary import Extent, Result, record
-from happysim.front.plugin.orders.traces import Traces
+from happysim.front.plugin.every_order import order_options, real_servers
+from happysim.front.plugin.every_order.failures import Failure
+from happysim.front.plugin.every_order.inside_runs import ENDED
+from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
+from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
+from happysim.front.plugin.every_order.summary import Extent, Result, record
+from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.terminal import exit_if_interrupted, reporter_of
 from happysim.front.pytest_plugin import FAILURE, MARK
 from happysim.front.reporting.rows import headline_of

@@ -20,9 +20,9 @@ from typing import Any, NoReturn
 
 import pytest
 
-from happysim.front.plugin.orders import other_loops
-from happysim.front.plugin.orders.captured_output import capture_bytes, capture_text
-from happysim.front.plugin.orders.inside_runs import Call, Subtests, mentions
+from happysim.front.plugin.every_order import event_loops
+from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
+from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentions
 from happysim.front.pytest_plugin import DECLARED
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.ownership import Owner, Ownership
@@ -77,8 +77,8 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
     ):
         value = yield from _replaced(definition, lambda **_: placeholder)
-    elif key == _RUNNER and other_loops.is_default(**given):
-        value = yield from _replaced(definition, other_loops.lazy_runner)
+    elif key == _RUNNER and event_loops.is_default(**given):
+        value = yield from _replaced(definition, event_loops.lazy_runner)
     else:
         threads = set(threading.enumerate())
         try:
@@ -86,11 +86,11 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         except _NeedsRun:
             value = placeholder
         if issubclass(type(value), asyncio.AbstractEventLoop):
-            instead = other_loops.in_place_of(value, f"the fixture `{definition.argname}`")
+            instead = event_loops.in_place_of(value, f"the fixture `{definition.argname}`")
             value = SetUpInEachRun(definition.argname, instead, {}) if instead else placeholder
         elif is_own and not _is_deferred(value):
             has_thread = not all(map(is_pooled, set(threading.enumerate()) - threads))
-            value = placeholder if has_thread or other_loops.is_tied_to_real_io(value) else value
+            value = placeholder if has_thread or event_loops.is_tied_to_real_io(value) else value
     if type(value) is SetUpInEachRun:
         definition.cached_result = value, definition.cache_key(request), None
         if definition.scope != "function":
@@ -120,7 +120,7 @@ def evict_real_values(item: pytest.Function) -> None:
             if each.cached_result is None or _is_deferred(value := each.cached_result[0]):
                 continue
             function = _unwrapped(vars(each).get(DECLARED, each.func))
-            is_tied = _is_own(function, item) and other_loops.is_tied_to_real_io(value)
+            is_tied = _is_own(function, item) and event_loops.is_tied_to_real_io(value)
             if _is_async(function) or is_tied or isinstance(value, asyncio.AbstractEventLoop):
                 each.finish(item._request)  # type: ignore[arg-type]
 

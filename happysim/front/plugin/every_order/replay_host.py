@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from happysim.front.options import UsageError
-from happysim.front.plugin.orders.traces import root_of
+from happysim.front.plugin.every_order.traces import root_of
 from happysim.spec.property import Property
 from happysim.trace.file.format import Trace, TraceError
 

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
+from happysim.front.debugging.debugger import repeated_failure
 from happysim.front.debugging.output_tap import muted
-from happysim.front.debugging.tracing import repeated_failure
-from happysim.front.plugin.orders.traces import Traces
+from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.reporting.rows import count_of
 from happysim.model.raised import raised_in

@@ -19,7 +19,7 @@ from happysim.sim.replay.fault_events import FAULT_KINDS
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.spec.policy import capabilities
 from happysim.spec.verdict import Broken
-from happysim.trace.timed.episodes import Episode, episodes_of
+from happysim.trace.timed.fault_episodes import Episode, episodes_of
 
 
 class DeclaredFaults:

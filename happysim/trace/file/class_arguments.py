@@ -15,9 +15,9 @@ from typing import Any
 
 from happysim.model.node import Node
 from happysim.trace.file.format import ClassName, TraceError
-from happysim.trace.file.imports import import_below
-from happysim.trace.file.project import RENAME_ADVICE
-from happysim.trace.file.project_text import FOLDER
+from happysim.trace.file.project_settings import RENAME_ADVICE
+from happysim.trace.file.safe_import import import_below
+from happysim.trace.file.source_check import FOLDER
 
 _PROTOCOLS = "happysim.protocols"
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from happysim.front.plugin.orders import order_options
+from happysim.front.plugin.every_order import order_options
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.pytest_plugin import MARK, ROW
 from happysim.front.reporting.rows import Row

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from happysim.spec.property import NO_RAISE
 from happysim.trace.file.format import ClassName, Trace
-from happysim.trace.file.project import project_at
+from happysim.trace.file.project_settings import project_at
 
 
 def renamed(trace: Trace, root: Path) -> Trace:
