@@ -1,8 +1,8 @@
-"""The clock of one run. The time becomes part of the state only once the program reads it.
+"""The virtual clock of one run. The time is part of the state only once the program has read it.
 
-With a real server, timestamps of different processes are compared, and no two may be equal. So each
-reading there moves the clocks of the whole world on by a microsecond. Pending events do not come
-closer, because that would order events that race.
+In a world with a real server, timestamps of different processes are compared, and no two may be
+equal. So each reading there advances the clocks of the whole world by a microsecond. Pending events
+do not come closer, because that would order events that race.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from happysim.programs.library import library_of
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.sandbox.virtual_system import UPTIME_NS
 
-# How a program has read its clock: never; in a way that the earliest possible time satisfies; or
-# so that the time is a choice.
+# How precisely a program has read its clock: never; roughly, so that it gets the earliest possible
+# time; or exactly, so that the scheduler chooses among the possible times.
 NEVER, ROUGHLY, EXACTLY = range(3)
-# Code with none of these names reads no clock.
+# Code that uses none of these names does not read a clock.
 CLOCK_WORDS = frozenset(
     {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"}
     | {"now", "utcnow", "today", "current_time"}
@@ -45,14 +45,17 @@ def _is_discarded(package: str, caller: FrameType) -> bool:
 
 
 def monotonic_start_ns(config: ProgramConfig) -> int:
-    """Return the first reading of the monotonic clock of the program `config`."""
+    """Return the value at which the monotonic clock starts for the program with `config`."""
     return (
         config.real_clocks.monotonic_ns if config.real_clocks else UPTIME_NS * bool(config.servers)
     )
 
 
 class Clock:
-    """Virtual time in microseconds since any program of the world first asked."""
+    """The virtual clock of one run, in microseconds since any program of the world first read one.
+
+    `precision` is the most exact way in which this program has read it so far.
+    """
 
     def __init__(self, loop: Any) -> None:
         self._loop = loop
@@ -73,18 +76,19 @@ class Clock:
         return self.precision != NEVER
 
     def parts(self) -> Any:
-        """Return its part of the state."""
+        """Return the values that the clock adds to the state: none until it has been read."""
         anchors = sorted(self._anchors.items())
         return self.precision and (self.precision, self._ticks, anchors, self._reads_max)
 
     def keep_time(self) -> None:
-        """Make all later readings exact."""
+        """Make all later readings exact, so that each time that is possible gets explored."""
         self.precision = EXACTLY
 
     def read_us(self, caller: FrameType) -> int:
-        """Return the time for the code in `caller`.
+        """Return the virtual time in microseconds for the code in the frame `caller`.
 
-        asyncio only adds delays to what it reads, so it may get 0 until other code has looked.
+        asyncio only adds delays to the time that it reads, so it gets 0 until other code has read
+        the clock. A framework gets the earliest possible time. All other code gets an exact time.
         """
         package = package_of(caller)
         if self._is_shared and _is_discarded(package, caller):
@@ -107,17 +111,18 @@ class Clock:
         return self._now_us(self.precision)
 
     def _stamp(self) -> int:
+        """Return a time that no other reading in the world has, for a world with a real server."""
         now: int = self._loop.scheduler.stamp()
         self.answers = {False: now + 1, True: now + 1}
         return now
 
     def delay_us(self, delay: float) -> int:
-        """Return how long a timer for a positive `delay` in seconds takes."""
+        """Convert a timer's `delay` from seconds to microseconds; with a server, to whole ms."""
         found = microseconds(delay)
         return whole_milliseconds(found) if self._is_shared else found
 
     def _end_spinning(self) -> None:
-        """Let time pass in a loop that waits for the clock, which would otherwise never end."""
+        """Let time pass if the program busy-waits on the clock, or its loop would never end."""
         self._reads = self._reads + 1 if self.answers else 0
         if self._reads >= self._reads_max and self._loop.scheduler is not UNSCHEDULED:
             self._reads, self._reads_max = 0, _SPIN_READS_AGAIN
@@ -130,20 +135,21 @@ class Clock:
             self._loop.threads.stall(_SPIN_S)
 
     def monotonic(self, caller: FrameType) -> float:
-        """Return `loop.time()` for the code in `caller`."""
+        """Return `loop.time()`, in seconds, for the code in the frame `caller`."""
         time_us = self._origin_us + self.read_us(caller)
         if self.precision != EXACTLY or package_of(caller) == "asyncio":
             return time_us / US_PER_S
         return self.in_seconds(time_us * _NS_PER_US, is_wall=False)
 
     def peek(self, precision: int) -> float:
-        """Return `loop.time()` without counting it as a reading."""
+        """Return `loop.time()` with `precision`, without recording that the program has read it."""
         return (self._origin_us + self._now_us(precision)) / US_PER_S
 
     def in_seconds(self, time_ns: int, is_wall: bool) -> float:
-        """Convert a reading, so that rounding never makes the time since an earlier one too short.
+        """Convert the reading `time_ns` to seconds, so that rounding never shortens an interval.
 
         On a real machine sleeps overrun, so `time() - began >= 0.1` holds after `sleep(0.1)`.
+        `is_wall` says whether the reading is of the wall clock or of the monotonic one.
         """
         found = time_ns / _NS_PER_S
         if self.precision != EXACTLY or self._is_shared:  # A tick is longer than a rounding error.
@@ -157,6 +163,7 @@ class Clock:
         return found
 
     def _now_us(self, precision: int) -> int:
+        """Return the time with `precision`. The scheduler is asked once in a step for each kind."""
         if not precision:
             return 0
         is_exact = precision == EXACTLY

@@ -51,7 +51,7 @@ COMPILED_DRIVERS = frozenset(each.partition(".")[0] for each in _DRIVERS)
 _THREADED = [each.threaded_binary for each in LIBRARIES.values() if each.threaded_binary]
 # Python's own sockets are rejected by `sandbox/intercept.py`.
 _OF_PYTHON = ("libpython", "_socket.", "libc.", "libc-", "ld-", "libresolv", "libnss_")
-# By C function: its number of arguments, and what it returns if it fails.
+# By C function: its number of arguments, and its result if it fails.
 _LOOKUPS = {"getaddrinfo": (4, socket.EAI_FAIL), "gethostbyname": (1, 0)}
 _SENDS = {"send": 4, "sendto": 6, "sendmsg": 3, "sendmmsg": 4, "write": 3, "writev": 3}
 _FUNCTIONS = {"connect": (3, -1), **_LOOKUPS, **{name: (n, -1) for name, n in _SENDS.items()}}
@@ -61,7 +61,7 @@ _IMPORTS: Any = importlib._bootstrap
 
 
 class _Importing(threading.local):
-    """The sandbox of a program during a late import, which runs outside that sandbox."""
+    """Holds a program's sandbox while it imports a module, which happens outside that sandbox."""
 
     sandbox: Any = None
 
@@ -98,7 +98,11 @@ def _prototype(count: int) -> Any:
 
 @cache
 def _in_libc(name: str, count: int) -> Any:
-    """A paused call is hashed with its closure, so that must not hold the C function."""
+    """Return the C library's function `name`, which takes `count` arguments.
+
+    Interceptors look it up here, because a paused one is hashed with its closure, and a C function
+    cannot be hashed.
+    """
     return _prototype(count)((name, ctypes.CDLL(None)))
 
 
@@ -139,7 +143,7 @@ def _interceptor(name: str, library: str) -> Any:
 
 
 def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
-    """Return whether a scenario's driver makes this call, and if so record that error."""
+    """Return whether a scenario function's driver makes the C call `name`, and record the error."""
     if (guard := scenario_guard()) is None or libpq.RELAYS:
         return False
     package = driver_in_scenario()
@@ -156,7 +160,7 @@ def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
 def _cut_off(descriptor: int) -> bool:
     """Return whether `descriptor` is a socket that leads outside, and if so shut it down.
 
-    Otherwise its driver would wait for the answer to what was never sent.
+    Otherwise its driver would wait for the answer to a request that was never sent.
     """
     if descriptor <= 2:
         return False
@@ -178,6 +182,7 @@ def _cut_off(descriptor: int) -> bool:
 
 
 def _guarded(real: Any, title: str) -> Any:
+    """Wrap the driver function `real`, named `title`, to reject calls that would reach a server."""
     package = title.partition(".")[0]
 
     def call(*args: Any, **kwargs: Any) -> Any:
@@ -194,6 +199,7 @@ def _guarded(real: Any, title: str) -> Any:
 
 
 def _reject_entry(module: Any, path: str) -> None:
+    """Guard the function, class or method at the dotted `path` in a driver's `module`."""
     name, _, method = path.partition(".")
     found = getattr(module, name, None)
     if isinstance(found, type):
@@ -224,7 +230,7 @@ def _reject_method(kind: type, name: str) -> None:
 
 
 class CompiledDriverGuard:
-    """Armed during each step of a program."""
+    """Intercepts the network calls of compiled libraries during each step of a program."""
 
     def __init__(self) -> None:
         self._seen: set[Library] = set()
@@ -242,7 +248,7 @@ class CompiledDriverGuard:
             self._scan()
 
     def arm(self) -> None:
-        """Intercept all libraries, including those that are loaded before `disarm`."""
+        """Intercept the network calls of all C libraries, also of those loaded before `disarm`."""
         self.guard_entries()
         self._depth += 1
         if self._depth == 1:
@@ -259,7 +265,7 @@ class CompiledDriverGuard:
             self._release()
 
     def intercept(self) -> Callable[[], None]:
-        """Intercept the known libraries outside a step. Return the function that undoes this."""
+        """Intercept the known C libraries outside a step. Return a function that undoes this."""
         self._holds += 1
         if not self._depth:
             for slot, _, interceptor in self._slots:

@@ -1,4 +1,4 @@
-"""`Behavior`: one row of the table."""
+"""`Behavior`: a row that says how faithfully something is emulated, and `Table`, a list of rows."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ class Status(enum.Enum):
 
 @dataclass(frozen=True)
 class Behavior:
-    """A group of commands or calls, or one aspect of a system.
+    """How faithfully a group of commands or calls, or one aspect of a system, is emulated.
 
     Attributes:
-        status: Its fidelity.
+        status: Whether it is exact, approximated or rejected.
         title: Its name in the manual.
         names: The commands, functions or options that it covers, if the emulation looks them up.
         test: If it is exact: the differential test that shows it, as a pytest node ID.
         text: If it is approximated: what a run did instead. If it is rejected: why, or what to do.
         brief: If it is approximated: its name in a verdict. `{}` here and in `text` is the name
-            of what the run used.
+            of the command or call that the run used.
         pattern: If it is rejected SQL: the regular expression that finds it.
     """
 
@@ -40,12 +40,12 @@ class Behavior:
     pattern: str = ""
 
     def note(self, name: object = "") -> Note:
-        """Return the note for a run that has used this approximation."""
+        """Return the verdict's note for this approximation. `name` is the command or call used."""
         return approximation(self.text.format(name), self.brief.format(name))
 
 
 class Table(list[Behavior]):
-    """The rows of one system. Each method adds a row, and returns it."""
+    """The emulated behaviors of one system, such as Redis, with methods that add a row."""
 
     def exact(self, title: str, test: str, names: str = "") -> Behavior:
         return self._add(Behavior(Status.EXACT, title, tuple(names.split()), test))

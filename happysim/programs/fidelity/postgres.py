@@ -1,4 +1,7 @@
-"""The features of PostgreSQL. Statements are named by their first word."""
+"""Which features of PostgreSQL are exact, approximated or rejected.
+
+Statements are named by their first word.
+"""
 
 from happysim.programs.fidelity.behavior import Table
 

@@ -1,4 +1,4 @@
-"""The commands of Redis. A subcommand is written as in `CLIENT|ID`."""
+"""Which commands of Redis are exact, approximated or rejected. `CLIENT|ID` is a subcommand."""
 
 from happysim.programs.fidelity.behavior import Table
 

@@ -1,4 +1,4 @@
-"""The behaviors of sockets and files, as on Linux."""
+"""Which behaviors of sockets and files are exact (as on Linux), approximated or rejected."""
 
 from happysim.programs.fidelity.behavior import Table
 

@@ -1,4 +1,4 @@
-"""Removes addresses from the encoding of a state: libraries keep `id(x)`, and texts with it."""
+"""Removes memory addresses from an encoded state, because libraries store `id(x)` and `repr(x)`."""
 
 from __future__ import annotations
 
@@ -16,9 +16,11 @@ _ADDRESS = re.compile(rb"(?<![0-9])[0-9]{14,15}(?![0-9])|(?<![0-9a-f])[0-9a-f]{1
 
 
 def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]) -> bytes:
-    """Replace the address of each of `objects` by its position, and of a `known` one by its name.
+    """Return `encoding` with each object's address replaced by a value that equal runs share.
 
-    A replacement has the length of the address, so the encoding can still be parsed.
+    The address of one of `objects` becomes its index in that list, and an address in `known`
+    becomes a hash of its name there. A replacement has the length of the address, so the encoding
+    can still be parsed.
     """
     digits = encoding.translate(_AS_ZEROS)
     if _RUN not in digits:

@@ -1,4 +1,4 @@
-"""Finds the places that differ from their initial content, with few Python calls.
+"""`Scanner`: finds the mutable locations (`Place`) that a run has changed, in few Python calls.
 
 The native library compares their references by address. Without it, places are compared in blocks,
 by iterators written in C. Only the places that may differ are then read one by one.
@@ -26,6 +26,8 @@ _Viewed = Sequence[tuple[Place, Any]]
 
 
 class _Block:
+    """A snapshot of a few places, which can be compared with their present content all at once."""
+
     def __init__(self, viewed: _Viewed) -> None:
         self.places = places = [place for place, _ in viewed]
         self.views = [view for _, views in viewed for view in (*views, _END)]
@@ -41,6 +43,8 @@ class _Block:
 
 
 class _BlockScan:
+    """Finds the places that may have changed, by comparing them in blocks."""
+
     def __init__(self, viewed: _Viewed) -> None:
         self._blocks = [_Block(viewed[at : at + _BLOCK]) for at in range(0, len(viewed), _BLOCK)]
 
@@ -49,7 +53,7 @@ class _BlockScan:
 
 
 class _NativeScan:
-    """As `_BlockScan`, in the native library."""
+    """Finds the places that may have changed, as `_BlockScan` does, but in the native library."""
 
     def __init__(self, viewed: _Viewed) -> None:
         self._places = [place for place, _ in viewed]
@@ -68,7 +72,7 @@ class _NativeScan:
 
 
 class Scanner:
-    """Compares `places`, which must hold their initial content when it is created."""
+    """Finds which of `places` have changed. Create it while they have their initial content."""
 
     def __init__(self, places: Sequence[Place]) -> None:
         self._order = {place: number for number, place in enumerate(places)}
@@ -82,7 +86,7 @@ class Scanner:
         self._viewed = _BlockScan(fast) if _Watcher is None else _NativeScan(fast)
 
     def changed(self) -> dict[Place, Held]:
-        """Return the content of each place that has changed, in the order of the places."""
+        """Return the present content of each place that has changed, in the order of the places."""
         suspects = [*self._viewed.suspects()]
         found = {
             place: held
@@ -90,7 +94,8 @@ class Scanner:
             if differ(held := place.read(), place.first)
         }
         if suspects and not found and self._renewals < _RENEWALS_MAX:
-            # Something beside their content has changed, and they would be read at every scan.
+            # Something other than their content has changed. Without a new snapshot, they would be
+            # read at every scan.
             self._renewals += 1
             self._watch()
         if len(found) > 1 and self._single:
@@ -99,5 +104,5 @@ class Scanner:
 
 
 def differ(one: Held, other: Held) -> bool:
-    """Return whether two contents of a place differ in the identity of any object."""
+    """Return whether `one` and `other` differ in length, or in the identity of any item."""
     return len(one) != len(other) or not all(map(is_, one, other))

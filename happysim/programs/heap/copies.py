@@ -17,19 +17,19 @@ from typing import Any
 from happysim.sandbox.cpython import ATOMS, dict_of, locals_of
 
 CACHED = type(functools.cache(len))
-# As the `side_effect` of a mock.
+# The iterators that can be copied. A mock holds one for its `side_effect`.
 ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0))))
 _VARIADIC = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 _BOUND = (BuiltinMethodType, MethodWrapperType)
 _ACCESSORS = [vars(property)[each] for each in ("fget", "fset", "fdel")]
 # The commonest types that wrap nothing.
 _LEAVES = ATOMS | {FunctionType, type, dict, list}
-# Beyond this, the `hits` of a copied cache are too low.
+# A copied cache repeats at most this many hits, so its `cache_info()` may report too few.
 _HITS_MAX = 1000
 
 
 def _keyword_mark() -> object:
-    """Return what separates positional from keyword arguments in the key of a cache."""
+    """Return the sentinel between the positional and keyword parts of an `lru_cache` key."""
     probe: Any = functools.cache(dict)
     probe(name=None)
     held = (key for each in gc.get_referents(probe) if type(each) is dict for key in each)
@@ -40,7 +40,7 @@ _MARK = _keyword_mark()
 
 
 def cache_entries(cached: Any) -> list[tuple[Any, Any]]:
-    """Return the keys and results of a `functools.lru_cache`, least recently used first."""
+    """Return the keys and results in the `lru_cache` `cached`, least recently used first."""
     maxsize, size = cached.cache_info()[2:]
     if not size:
         return []
@@ -52,6 +52,7 @@ def cache_entries(cached: Any) -> list[tuple[Any, Any]]:
 
 
 def _call_of(key: Any, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Return the positional and keyword arguments from which `lru_cache` made `key`."""
     if type(key) is not tuple:
         return (key,), {}
     mark = next((at for at, each in enumerate(key) if each is _MARK), None)
@@ -63,6 +64,7 @@ def _call_of(key: Any, is_typed: bool) -> tuple[tuple[Any, ...], dict[str, Any]]
 
 
 def _copy_cache(cached: Any) -> Any:
+    """Return a copy of the `lru_cache` `cached`, which is refilled without calling its function."""
     function, options = cached.__wrapped__, cached.cache_parameters()
     entries = cache_entries(cached)
     results: list[Any] = []
@@ -83,7 +85,7 @@ def _copy_cache(cached: Any) -> Any:
 
 
 def call_behind(generator: Any) -> tuple[Any, ...]:
-    """Return the function and the parameters of a generator that has not started, or else ()."""
+    """Return the function and arguments that made `generator`, or () if it has already started."""
     if inspect.getgeneratorstate(generator) != inspect.GEN_CREATED:
         return ()
     code, values = generator.gi_code, locals_of(generator.gi_frame)
@@ -102,14 +104,15 @@ def _copy_generator(generator: Any) -> Any:
 
 
 def can_copy(value: Any) -> bool:
-    """Return whether `COPIES` can copy `value`."""
+    """Return whether a function in `COPIES` can copy `value`. A started generator cannot be."""
     return type(value) in COPIES and (type(value) is not GeneratorType or bool(call_behind(value)))
 
 
 def with_copies(value: Any, copies: dict[int, Any]) -> Any:
-    """Return the copy of `value`; for a tuple, a method or a descriptor, one that holds `copies`.
+    """Return `value` with each original in it replaced by its entry in `copies`.
 
-    `copies` maps the ids of the originals, and gets an entry for each object that is built here.
+    `copies` maps the id of an original to its copy. If `value` is a tuple, method or descriptor
+    that holds an original, it is rebuilt around the copy, and the result is added to `copies`.
     """
     if id(value) in copies:
         return copies[id(value)]
@@ -119,7 +122,7 @@ def with_copies(value: Any, copies: dict[int, Any]) -> Any:
 
 
 def holds_any(values: Iterable[Any], originals: Container[int]) -> bool:
-    """Return whether `with_copies` would replace any of `values`."""
+    """Return whether one of `values`, or an object that it wraps, has its id in `originals`."""
     return any(
         id(each) in originals
         or (type(each) not in _LEAVES and holds_any(parts_of(each), originals))
@@ -128,7 +131,7 @@ def holds_any(values: Iterable[Any], originals: Container[int]) -> bool:
 
 
 def parts_of(value: Any) -> tuple[Any, ...]:
-    """Return what an immutable wrapper holds, or () for any other object."""
+    """Return the objects in the tuple, method, descriptor or `partial` `value`; otherwise ()."""
     kind = type(value)
     if kind in _BOUND:
         return (value.__self__,)
@@ -144,7 +147,7 @@ def parts_of(value: Any) -> tuple[Any, ...]:
 
 
 def rebuilt(value: Any, parts: list[Any]) -> Any:
-    """Return a wrapper like `value` that holds `parts`."""
+    """Return a new tuple, method, descriptor or `partial` like `value`, made of `parts`."""
     kind = type(value)
     if kind in _BOUND:
         return getattr(parts[0], value.__name__)

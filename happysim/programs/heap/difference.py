@@ -11,7 +11,7 @@ _PATH_MAX, _TEXT_MAX = 6, 60
 
 
 def first_difference(one: bytes, other: bytes) -> str:
-    """Return the path to the first difference of two heap encodings, or "" if they are equal."""
+    """Describe where the encoded states `one` and `other` first differ. Return "" if nowhere."""
     # For each open object: its class or function, and its latest attribute.
     path: list[list[str]] = []
     for mine, theirs in zip_longest(_tokens(one), _tokens(other), fillvalue=(")", "")):
@@ -37,6 +37,7 @@ def first_difference(one: bytes, other: bytes) -> str:
 
 
 def _tokens(data: bytes) -> Iterator[tuple[str, str]]:
+    """Yield the tag and the text of each token in `data`, the output of a `HeapEncoder`."""
     at = 0
     while at < len(data):
         tag = chr(data[at])

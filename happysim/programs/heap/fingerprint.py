@@ -69,7 +69,11 @@ _RULES: dict[str, Callable[[Any], Any]] = {}
 
 
 def register_rules(parts: Mapping[str, Callable[[Any], Any]]) -> None:
-    """Register `parts`: by `module.Class`, a function that returns an instance's parts to hash."""
+    """Add hashing rules for classes whose attributes are not their state.
+
+    `parts` maps `module.Class` to a function that takes an instance, and returns the values that
+    are hashed in its place. A rule applies to subclasses too.
+    """
     _RULES.update(parts)
     _PLANS.clear()
 
@@ -88,9 +92,12 @@ def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[
 
 
 def with_walk(function: Callable[[HeapEncoder], _T], known: dict[int, str]) -> _T:
-    """Call `function` with a new walk, and return its result. It may be called twice."""
+    """Call `function` with a new `HeapEncoder` for the `known` objects, and return its result.
+
+    If the native encoder runs out of stack, `function` is called again with the Python one.
+    """
     if _NativeWalk is not None:
-        # The Python walk decides what is too deep, with either kernel.
+        # The Python encoder decides if a value is too deep, so that both kernels agree.
         with suppress(RecursionError):
             encoder = _NativeWalk(known, id(known), _PLANS)
             encoder.known = known
@@ -132,7 +139,7 @@ def _method_for(kind: type) -> Callable[[HeapEncoder, Any], None]:
 
 
 def _overrides(kind: type, names: Set[str]) -> bool:
-    """Return whether a class outside the standard library defines one of `names` in Python."""
+    """Return whether `kind` has a Python method in `names` from outside the standard library."""
     return any(
         type(vars(base).get(name)) is types.FunctionType
         for base in kind.__mro__
@@ -142,6 +149,7 @@ def _overrides(kind: type, names: Set[str]) -> bool:
 
 
 def _unhashed(kind: type) -> Any:
+    """Return the attribute names that `kind` lists in `happysim_unhashed`, or None."""
     spaces = map(vars, kind.__mro__)  # A metaclass may have a `__getattr__`.
     return next((each["happysim_unhashed"] for each in spaces if "happysim_unhashed" in each), None)
 
@@ -161,6 +169,8 @@ def _hashed_slots(kind: type) -> tuple[Any, ...]:
 
 
 class _Plans(dict[type, Plan]):
+    """A cache of the `Plan` of each class."""
+
     def __missing__(self, kind: type) -> Plan:
         encode = None if kind in ATOMS else _method_for(kind)
         rule = [*_NATIVE_RULES, encode].index(encode)
@@ -171,7 +181,7 @@ class _Plans(dict[type, Plan]):
 _PLANS = _Plans()
 # Creates an encoder in Python. The tests of the Rust kernel import it by this name.
 Walk = functools.partial(HeapEncoder, plans=_PLANS)
-# None is for atoms.
+# The methods that the Rust kernel implements, in the order of its numbers. None is for atoms.
 _NATIVE_RULES = (
     *(None, skip, HeapEncoder.all, HeapEncoder.pairs),
     *(

@@ -1,4 +1,8 @@
-"""Fingerprint rules for classes whose attributes hold too much (an address) or too little."""
+"""Hashing rules for classes of the standard library and of happysim.
+
+A class needs a rule if its attributes hold too much, such as an address, or too little, because its
+state is in C. The rules of third-party classes are in `libraries/`.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ _OF_REAL_THREADS = (
 
 
 def constant(value: Any) -> None:
-    """Hash nothing, because `value` is the same in all states or is hashed elsewhere."""
+    """Hash only the class of `value`, because it never changes or is hashed elsewhere."""
 
 
 def attributes_except(*names: str) -> FingerprintRule:
@@ -42,6 +46,7 @@ def attributes_except(*names: str) -> FingerprintRule:
 
 
 def _of_class(kind: type) -> Any:
+    """Return the name of the class `kind`, and also its attributes if a run has defined it."""
     name = f"{kind.__module__}.{kind.__qualname__}"
     is_made = is_isolated(kind.__module__) and type(kind) is type and not is_in_c(kind)
     home = sys.modules.get(kind.__module__)
@@ -56,7 +61,7 @@ def _of_class(kind: type) -> Any:
 
 
 def cancel_messages(held: list[Any]) -> list[Any]:
-    """Return the cancelled futures among `held`, each with its cancellation message."""
+    """Return each future among `held` that has a cancellation message, with that message."""
     futures = [each for each in held if issubclass(type(each), asyncio.Future)]
     return [
         (each, _ADDRESS.sub("", message) if type(message) is str else message)
@@ -66,7 +71,10 @@ def cancel_messages(held: list[Any]) -> list[Any]:
 
 
 def values_keyed_by(owner: Any) -> list[Any]:
-    """Return what `WeakKeyDictionary` objects hold for `owner`, as anyio's `RunVar` for a loop."""
+    """Return the values that any `WeakKeyDictionary` stores under the key `owner`.
+
+    For example, anyio's `RunVar` keeps its values under the event loop.
+    """
     found = []
     for reference in weakref.getweakrefs(owner):
         callback = reference.__callback__
@@ -78,7 +86,7 @@ def values_keyed_by(owner: Any) -> list[Any]:
 
 
 def _of_mock(mock: Any) -> Any:
-    """Return the parts of `mock`. Its own class holds its magic methods and properties."""
+    """Return the attributes of `mock`, and the magic methods and properties in its own class."""
     own = vars(type(mock)).items()
     special = [(key, each) for key, each in own if type(each).__name__ not in ("MagicProxy", "str")]
     return sorted(dict_of(mock).items()), sorted(special, key=itemgetter(0))
@@ -105,7 +113,10 @@ def _of_redirection(made: Any) -> Any:
 
 
 def _of_main_thread(local: Any) -> Any:
-    """Return a `threading.local`'s values. Those of other threads are hashed with their stacks."""
+    """Return the values that the `threading.local` `local` has in the program's main thread.
+
+    Those of the other threads are hashed with their stacks.
+    """
     threads = getattr(asyncio._get_running_loop(), "threads", None)
     read = partial(local_values, [local])
     main = threads and next((each for each in threads.all if not each.number), None)

@@ -1,6 +1,7 @@
-"""The mocks and fakes that fixtures have put into libraries before a program begins.
+"""Finds the mocks and fakes that fixtures have put into libraries before a program begins.
 
-The program may use them without naming them, so they are found through their patchers.
+The program may use them without naming them, so they are found through the `mock.patch` and
+`MonkeyPatch` objects that installed them.
 """
 
 from __future__ import annotations
@@ -15,7 +16,8 @@ from weakref import WeakKeyDictionary
 from happysim.sandbox.cpython import dict_of
 from happysim.sandbox.intercept import here
 
-# By module: its class of patchers, and the method after which one may be in force.
+# By module: its patcher class, and the method after which a patcher may be active. An entry is
+# removed once that method is wrapped.
 _UNWATCHED = {
     "unittest.mock": ("_patch", "__enter__"),
     "_pytest.monkeypatch": ("MonkeyPatch", "__init__"),
@@ -26,7 +28,7 @@ _PATCHERS: WeakKeyDictionary[Any, None] = WeakKeyDictionary()
 
 
 def patched_values() -> Iterator[Any]:
-    """Yield the value of each attribute that a patcher has replaced."""
+    """Yield the present value of each attribute that `mock.patch` or `monkeypatch` has replaced."""
     for module in [each for each in _UNWATCHED if each in sys.modules]:
         kind, method = _UNWATCHED.pop(module)
         _watch(getattr(sys.modules[module], kind), method)
@@ -47,6 +49,7 @@ def _package_of(owner: Any) -> str:
 
 
 def _watch(kind: type, method: str) -> None:
+    """Track the patchers of class `kind`: those that exist, and those that call `method` later."""
     real = getattr(kind, method)
 
     @wraps(real)

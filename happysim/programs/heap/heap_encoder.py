@@ -30,7 +30,7 @@ _T = TypeVar("_T")
 
 
 class Opaque(Exception):
-    """An object cannot be hashed by value."""
+    """Raised for an object that cannot be hashed by value. The message describes the object."""
 
 
 class Plan(NamedTuple):
@@ -47,12 +47,16 @@ class Plan(NamedTuple):
 
 
 def hashed(encoding: bytes) -> str:
-    """Return the fingerprint for the output of a walk."""
+    """Return the fingerprint of `encoding`, the output of a `HeapEncoder`."""
     return blake2b(encoding, digest_size=16).hexdigest()
 
 
 class HeapEncoder:
-    """Serializes objects to `out`. Numbers have a fixed width, so they sort as their bytes do."""
+    """Serializes objects to the bytes `out`, so that equal graphs of objects give equal bytes.
+
+    An object whose `id` is in `known` is written as its name there. `plans` says how each class is
+    encoded. Numbers have a fixed width, so they sort as their bytes do.
+    """
 
     # How many sets are being sorted around the current object.
     sorting = 0
@@ -73,12 +77,14 @@ class HeapEncoder:
         self.out += tag + len(data).to_bytes(4) + data
 
     def say(self, word: str) -> None:
+        """Write `word`, such as the name of an attribute."""
         self._text(b"w", word)
 
     def has_visited(self, value: Any) -> bool:
         return id(value) in self.seen
 
     def add(self, value: Any) -> None:
+        """Encode `value` and all that it refers to. A visited object is written as a number."""
         kind = type(value)
         if kind in ATOMS:
             self._atom(value, kind)
@@ -113,7 +119,7 @@ class HeapEncoder:
             self.add(each)
 
     def alone(self, value: Any) -> bytes:
-        """Return the encoding of `value` without changing this walk."""
+        """Return the encoding of `value` without changing this encoder."""
         encoder = HeapEncoder(self.known, self.plans)
         encoder.seen, encoder.sorting = dict(self.seen), self.sorting
         encoder.skips_opaque = self.skips_opaque
@@ -121,6 +127,7 @@ class HeapEncoder:
         return bytes(encoder.out)
 
     def suspended(self, value: Any, frame: Any) -> None:
+        """Encode the position, variables and stack of `frame`, of the paused coroutine `value`."""
         # A frame with a caller is running, and is hashed with the stack of its thread.
         if frame is None or frame.f_back is not None:
             self.add(value.__qualname__)
@@ -134,14 +141,18 @@ class HeapEncoder:
     # -- for both kernels ------------------------------------------------------------------------
 
     def finish(self) -> None:
-        """Encode the deferred sets. Elements that other objects hold have been visited by now."""
+        """Encode the sets that were deferred because they have elements with equal encodings.
+
+        By now, the elements that other objects refer to have been visited, which gives them an
+        order.
+        """
         for at, waiting in enumerate(self.orders):
             if type(waiting) is tuple:
                 self.orders[at] = []
                 self.unordered(waiting, may_wait=False)
 
     def encoding(self) -> bytes:
-        """Finish the walk, and return its output without the addresses of the objects in it."""
+        """Encode the deferred sets, and return the output with all memory addresses removed."""
         self.finish()
         return without_addresses(bytes(self.out), self.kept, self.known)
 
@@ -149,12 +160,13 @@ class HeapEncoder:
         return hashed(self.encoding())
 
     def in_order(self, values: list[_T]) -> list[_T]:
-        """Sort `values` by their encodings, and visited ones by the order of their visits."""
+        """Return `values` sorted by their encodings. Visited ones sort in the order of visits."""
         return sorted(values, key=self.alone) if len(values) > 1 else values
 
     # -- rules -----------------------------------------------------------------------------------
 
     def name(self, value: Any) -> None:
+        """Encode a class or module by name; a module outside `sys.modules` by its globals too."""
         if not issubclass(type(value), types.ModuleType):
             found = getattr(value, "__qualname__", None) or getattr(value, "name", None)
             self.say(f"{getattr(value, '__module__', '')}.{found or value}")
@@ -179,7 +191,7 @@ class HeapEncoder:
             self.all((value.__kwdefaults__ or {}).values())
 
     def method_in_c(self, value: Any) -> None:
-        """Add a built-in function, or a built-in method with its object."""
+        """Encode the built-in function `value`, or a built-in method together with its object."""
         owner = value.__self__
         self.add(value.__qualname__)
         self.add(owner.__name__ if isinstance(owner, types.ModuleType) else owner)
@@ -192,7 +204,7 @@ class HeapEncoder:
         self.all(deque.__iter__(value))
 
     def items(self, value: Any) -> None:
-        """Add the items of a list or tuple whose class has an `__iter__` of its own."""
+        """Encode the items of the list or tuple `value` without calling its own `__iter__`."""
         kind: Any = list if issubclass(type(value), list) else tuple
         self.all(kind.__iter__(value))
 
@@ -210,6 +222,10 @@ class HeapEncoder:
             self.attributes(value)
 
     def unordered(self, value: Any, may_wait: bool = True) -> None:
+        """Encode the set `value`, with its elements sorted so that addresses do not matter.
+
+        If some elements cannot be told apart and `may_wait` is true, defer the set until `finish`.
+        """
         kind: Any = type(value)
         if kind not in _UNORDERED:
             kind = next(each for each in _UNORDERED if issubclass(kind, each))
@@ -229,9 +245,10 @@ class HeapEncoder:
         self.all(held)
 
     def _sort_keys(self, held: list[Any]) -> list[bytes]:
-        """Return a key for each element of a set. Only elements that look alike are walked.
+        """Return a sort key for each of the set elements `held`.
 
-        To walk each one would take time exponential in the nesting of sets, as in task groups.
+        Only elements with the same `_outline` are encoded in full. To encode each one would take
+        time exponential in the nesting of sets, as in task groups.
         """
         outlines = [_outline(each) for each in held]
         counts = Counter(outlines)
@@ -261,7 +278,7 @@ class HeapEncoder:
             self.add(held)
 
     def sparse(self, value: Any) -> None:
-        """Add the attributes of `value`, except false ones and those in `happysim_unhashed`."""
+        """Encode the attributes of `value`, except false ones and those in `happysim_unhashed`."""
         held, unhashed = vars(value).items(), value.happysim_unhashed
         self._named({name: each for name, each in held if each and name not in unhashed})
 
@@ -292,7 +309,7 @@ class HeapEncoder:
             self.add(held)
 
     def reduced(self, value: Any) -> None:
-        """Add the parts from which `copy` and `pickle` would rebuild `value`."""
+        """Encode the parts from which `pickle` would rebuild `value`, or raise `Opaque`."""
         try:
             with warnings.catch_warnings(action="ignore"):  # such as of pickling an iterator
                 made = value.__reduce_ex__(4)
@@ -304,7 +321,7 @@ class HeapEncoder:
         self.add(made)
 
     def reduced_by_base(self, value: Any) -> None:
-        """Add an object of a class in C without calling the hooks that a subclass defines."""
+        """Encode `value` as its base class in C would pickle it, skipping the subclass's hooks."""
         base = base_in_c(type(value))
         hooks = (vars(base).get(name) for name in ("__getnewargs__", "__reduce__"))
         if (hook := next(filter(None, hooks), None)) is None:
@@ -333,7 +350,7 @@ class HeapEncoder:
         self.add(held)
 
     def timeout(self, value: Any) -> None:
-        # The deadline is left out, because the timeline has it.
+        # The deadline is left out, because it is hashed with the pending timers.
         self.say(str(value._state))
         self.add(value._task)
 
@@ -354,7 +371,7 @@ _OF_FRAMES = (types.CodeType, types.FrameType)
 
 
 def _outline(value: Any) -> bytes:
-    """Return the class of `value`; of an atom its value, and of a task where it is."""
+    """Return a cheap sort key for `value`: an atom's text, a task's position, or else its class."""
     kind = type(value)
     if kind in ATOMS:
         return ascii(value).encode()
@@ -366,4 +383,4 @@ def _outline(value: Any) -> bytes:
 
 
 def skip(encoder: HeapEncoder, value: Any) -> None:
-    """Add nothing, for an object that is constant or does not affect the future."""
+    """Encode nothing, because `value` is constant or does not affect later steps."""

@@ -1,4 +1,8 @@
-"""Which modules are isolated for each program, and which objects are tracked in the others."""
+"""Decides which modules are isolated: each run of a program has its own copy of their globals.
+
+The standard library, tools and frameworks are shared instead. In those, only a few objects are
+tracked: random generators, mocks, and the containers that the user's code names.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,7 @@ def is_tool(package: str) -> bool:
 
 
 def is_isolated(module: object) -> bool:
-    """Return True if each program has its own copy of the globals of `module`."""
+    """Return whether each run has its own copy of the globals of the module named `module`."""
     return _is_isolated(module if type(module) is str else str(module))
 
 
@@ -37,7 +41,10 @@ def _is_isolated(module: str) -> bool:
 
 
 def shared_generators() -> _Found:
-    """Yield the `random.Random` objects that frameworks keep, as aiohttp does for its masks."""
+    """Yield each `random.Random` in the globals of a framework, with its name.
+
+    For example, aiohttp keeps one for its WebSocket masks.
+    """
     for name in sorted(sys.modules.keys() - _GENERATORS.keys()):
         library = library_of(name.partition(".")[0])
         is_searched = library.is_framework and library.may_hold_generators
@@ -56,7 +63,11 @@ def _generators_in(owner: Any, module: str, depth: int = 0) -> _Found:
 
 
 def in_library(space: dict[str, Any], words: list[str], ownership: Ownership) -> _Found:
-    """Yield the containers, such as `sys.path`, and the fakes that `words` name in `space`."""
+    """Yield the mutable objects that the user's code names in a shared module, with their names.
+
+    `space` is the module's globals, and `words` are the names in that code. The objects are
+    containers such as `sys.path`, classes, mocks, and objects of the user's classes.
+    """
     for word in words:
         held = space.get(word)
         is_mutable = type(held) in (dict, list, set) or issubclass(type(held), type)
@@ -65,7 +76,7 @@ def in_library(space: dict[str, Any], words: list[str], ownership: Ownership) ->
 
 
 def fakes_in(kind: type, ownership: Ownership) -> _Found:
-    """Yield the mocks and the user's objects among the attributes of a library's class."""
+    """Yield the attributes of the library class `kind` that are mocks or the user's objects."""
     if not is_in_c(kind):
         for key, each in vars(kind).items():
             if is_fake(each, ownership):
@@ -73,7 +84,7 @@ def fakes_in(kind: type, ownership: Ownership) -> _Found:
 
 
 def is_fake(value: Any, ownership: Ownership) -> bool:
-    """Return True for a mock or a user's object, such as a fixture patches into a library."""
+    """Return whether `value` is a mock or comes from the user's code, as a test double does."""
     value = value.__self__ if type(value) is types.MethodType else value
     if type(value) is types.FunctionType:
         # A function made by `autospec` holds its mock.
@@ -84,7 +95,7 @@ def is_fake(value: Any, ownership: Ownership) -> bool:
 
 
 def is_mock_class(kind: type) -> bool:
-    """Return whether `kind` is the class of one mock, which holds its magic methods."""
+    """Return whether `kind` is the subclass that `unittest.mock` creates for a single mock."""
     bases = kind.__bases__
     is_copy = bool(bases) and bases[-1].__name__ == kind.__name__
     return is_copy and any(each.__name__ == "NonCallableMock" for each in kind.__mro__)

@@ -19,17 +19,17 @@ from typing import Any, Protocol
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.places import Held, Place
 
-# Each is called with the owner and the name of an attribute that a run may replace.
+# Callbacks that get the owner and the name of each attribute that becomes private to a run.
 WHEN_FOLLOWED: list[Callable[[Any, str], None]] = []
 
 
 def _space(owner: Any) -> Any:
-    """Return the namespace of `owner`. The entries of `sys.modules` count as attributes too."""
+    """Return the attribute dict of `owner`. `sys.modules` counts as its own attribute dict."""
     return owner if owner is sys.modules else getattr(owner, "__dict__", None)
 
 
 class OneAttribute(Place):
-    """An attribute of the object itself, not of its class."""
+    """The attribute `name` in the `__dict__` of `owner`, which can be saved and restored."""
 
     def read(self) -> Held:
         space = _space(self.owner)
@@ -48,10 +48,13 @@ class OneAttribute(Place):
 
 
 class Patches(dict[OneAttribute, Held]):
-    """The patches of one run: the outer values while it runs, and its own while it is paused."""
+    """The attributes that one run has patched, each with the value that is not in effect now.
+
+    While the run is executing, that is the value outside it. While it is paused, that is its own.
+    """
 
     def follow(self, owner: Any, name: str) -> bool:
-        """Track `owner.name`. Return False if it is already tracked, or cannot be."""
+        """Make `owner.name` private to the run. Return False if it already is, or cannot be."""
         is_new = not any(each.owner is owner and each.name == name for each in self)
         if is_new := is_new and _space(owner) is not None:
             place = OneAttribute(name, owner)
@@ -68,7 +71,7 @@ class Patches(dict[OneAttribute, Held]):
                 place.write(other)
 
     def parts(self) -> list[Any]:
-        """Return the patches that are in effect, for the fingerprint."""
+        """Return the owner, name and value of each patch that is in effect, for the fingerprint."""
         found = [(place.owner, place.name, place.read(), other) for place, other in self.items()]
         return [each[:3] for each in found if _differ(*each[2:])]
 
@@ -82,7 +85,7 @@ class _Run(Protocol):
 
 
 def mock_patch(sandbox: _Run, real: Any, patcher: Any) -> Any:
-    """Intercept the lookup by which `mock.patch` finds the value that it replaces."""
+    """Make the attribute that the `mock.patch` `patcher` is about to replace private to the run."""
     sandbox.patches.follow(patcher.getter(), patcher.attribute)
     return real(patcher)
 
@@ -102,12 +105,15 @@ class Environment(dict[Any, Any]):
         self.first = first
 
     def parts(self) -> Any:
-        """Return only the changes, because the rest depends on the machine."""
+        """Return the variables that were set and deleted. The others depend on the machine."""
         return sorted(self.items() - self.first.items()), sorted(self.first.keys() - self.keys())
 
 
 def change_variable(sandbox: _Run, real: Any, environ: Any, name: Any, *value: Any) -> None:
-    """Intercept setting an environment variable or, without a `value`, deleting it."""
+    """Set the environment variable `name` for this run only, or without a `value` delete it.
+
+    This is the shim of `os.environ.__setitem__` and `__delitem__`.
+    """
     if is_aside():  # A variable that a module sets during its import is permanent.
         real(environ, name, *value)
         return
@@ -125,7 +131,10 @@ def change_variable(sandbox: _Run, real: Any, environ: Any, name: Any, *value: A
 def assigned_in(
     code: CodeType, space: dict[str, Any], is_own: Callable[[object], bool]
 ) -> Iterator[tuple[Any, str]]:
-    """Yield the attributes of library modules and classes that `code` assigns through a global."""
+    """Yield the owner and name of each library attribute that `code` assigns, as in `a.b = c`.
+
+    `space` is the globals of `code`. Modules for which `is_own` is true are skipped.
+    """
     for first, *path, name in _assigned_paths(code):
         owner = space.get(first)
         for each in path:

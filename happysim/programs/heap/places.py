@@ -17,7 +17,10 @@ _GONE = object()
 
 
 class Place:
-    """A mutable location. `first` is its initial content; for a namespace, keys and then values."""
+    """A mutable location in the object `owner`, whose content can be read and written as a tuple.
+
+    `first` is its initial content. The tuple of a namespace has all keys and then all values.
+    """
 
     is_namespace = True
     # Whether `gc.get_referents(owner)` shows changes that `views` does not.
@@ -34,20 +37,26 @@ class Place:
         raise NotImplementedError
 
     def container(self) -> Any:
-        """Return the object that `write` changes."""
+        """Return the object that `write` mutates, such as the `__dict__` of the owner."""
         return self.owner
 
     def views(self) -> tuple[Iterable[Any], ...] | None:
-        """Return live iterables that show each change, or None if it has to be read."""
+        """Return iterables that reflect each later change of this place, for a fast comparison.
+
+        Return None if there are none, so that it has to be compared by `read`.
+        """
         return None
 
     @staticmethod
     def pairs(held: Held) -> Iterator[tuple[Any, Any]]:
-        """Return the (key, value) pairs of the namespace content `held`."""
+        """Return the (key, value) pairs in `held`, which has all keys and then all values."""
         return zip(held, held[len(held) // 2 :], strict=False)
 
     def changes(self, held: Held) -> list[tuple[str, Any]]:
-        """Return the names and values in `held` that differ from `first`, except Python's own."""
+        """Return the name and value of each entry of `held` that differs from the initial content.
+
+        A deleted entry has the value `...`. Python's own entries, such as `__doc__`, are left out.
+        """
         first, now = dict(self.pairs(self.first)), dict(self.pairs(held))
         moved = [key for key, value in now.items() if first.get(key, _GONE) is not value]
         keys = sorted([*moved, *first.keys() - now.keys()])
@@ -75,7 +84,7 @@ def _update(space: dict[str, Any], held: Held) -> None:
 
 
 class Entries(Place):
-    """A dict, or the globals of a module."""
+    """The entries of a dict, or with `is_namespace` the globals of a module, as a `Place`."""
 
     def __init__(self, name: str, owner: Any, is_namespace: bool = False) -> None:
         self.is_namespace = is_namespace
@@ -101,7 +110,7 @@ class Entries(Place):
 
 
 class Items(Place):
-    """A list, set, deque or bytearray."""
+    """The items of a list, set, deque or bytearray, as a `Place`."""
 
     def __init__(self, name: str, owner: Any) -> None:
         kinds = (list, set, deque, bytearray)
@@ -125,7 +134,7 @@ class Items(Place):
 
 
 class Cell(Place):
-    """A variable of a closure."""
+    """A variable of a closure, as a `Place`. Its content is empty while it is unbound."""
 
     has_referents = True
 
@@ -167,7 +176,7 @@ class Defaults(Place):
 
 
 class Generator(Place):
-    """The state of a `random.Random`."""
+    """The internal state of a `random.Random`, as a `Place`."""
 
     def read(self) -> Held:
         now = (_random.Random.getstate(self.owner),)
@@ -181,7 +190,7 @@ class Generator(Place):
 
 
 class Attributes(Place):
-    """The `__dict__` of an object."""
+    """The `__dict__` of an object, as a `Place`."""
 
     has_referents = True
 
@@ -211,7 +220,7 @@ class Attributes(Place):
 
 
 class OfThread(Attributes):
-    """The attributes of a `threading.local` in the calling thread."""
+    """The attributes that a `threading.local` has in the calling thread, as a `Place`."""
 
     def space(self) -> Any:
         return threading.local.__getattribute__(self.owner, "__dict__")
@@ -221,7 +230,7 @@ class OfThread(Attributes):
 
 
 class OfClass(Attributes):
-    """The attributes of a class."""
+    """The attributes of a class, as a `Place`."""
 
     has_referents = False
 
@@ -260,7 +269,7 @@ class Bases(Place):
 
 
 class Slots(Place):
-    """The `__slots__` of an object."""
+    """The values in the `__slots__` of an object, as a `Place`."""
 
     has_referents = True
 

@@ -95,9 +95,10 @@ _Found = Iterator[tuple[str, Any]]
 
 
 class Reachable:
-    """The `places` reachable from some roots, and the C objects that may hide further state.
+    """The mutable locations that a program can reach from the named objects `roots`.
 
-    `names` has the name of each object, by `id`. `words` are the names that the user's code uses.
+    `places` are the locations, and `hiding` are the objects in C that may have further state.
+    `names` has a name for each object, by `id`. `words` are the identifiers in the reachable code.
     """
 
     def __init__(self, roots: dict[str, Any], ownership: Ownership) -> None:
@@ -107,11 +108,11 @@ class Reachable:
         # Code that keeps `globals()` leads to the builtins, without which nothing can be restored.
         self.names = {id(sys.modules): "sys.modules", id(vars(builtins)): "builtins"}
         self.words: dict[str, types.CodeType] = {}
-        # Also those of modules that were added after `words` were fixed.
+        # `words`, and also the identifiers of modules that were added after `words` were fixed.
         self.all_words: set[str] = set()
         # The globals of modules whose code may call `id`.
         self.call_id: set[int] = set()
-        # Attributes of libraries that it assigns to.
+        # The attributes of libraries that the user's code assigns to.
         self.assigned: list[tuple[Any, str]] = []
         # The pytest fixtures that capture logs, output or warnings.
         self.captures: list[Any] = []
@@ -128,7 +129,7 @@ class Reachable:
             self._add_generators()
 
     def extend(self, roots: Iterable[tuple[str, Any]]) -> None:
-        """Add `roots`, and what known code can reach now that more modules are loaded."""
+        """Add `roots`, and search the known functions again for modules that have been loaded."""
         again = [each for function in self._functions for each in self._named_by(*function)]
         self._walk([*roots, *again])
         self._add_generators()
@@ -184,7 +185,7 @@ class Reachable:
             waiting += self._inside(self._named(name, value, address), value)
 
     def where(self, name: str) -> str:
-        """Return, in parentheses, the first function that was found to use the object `name`."""
+        """Return " (file, line, in function)" for the first function found to use `name`, or ""."""
         code = self.words.get(re.split(r"\W", name)[0])
         if code is None:
             return ""
@@ -192,7 +193,7 @@ class Reachable:
         return f" ({file}, line {code.co_firstlineno}, in {code.co_name})"
 
     def _named(self, name: str, value: Any, address: int) -> str:
-        """Record `value` under `name`, with primes if that is taken, and return the result."""
+        """Record `value` under `name`, with `'` appended while that is taken. Return the name."""
         first = name
         while name in self._taken:
             self._taken[first] += 1
@@ -203,6 +204,7 @@ class Reachable:
         return name
 
     def _inside(self, name: str, value: Any) -> _Found:
+        """Add the places of `value`, and yield the objects that it refers to, with their names."""
         kind = type(value)
         if issubclass(kind, types.ModuleType):
             yield from self._in_module(vars(value), [n for n in vars(value) if n[:2] != "__"])
@@ -293,7 +295,7 @@ class Reachable:
         yield from self._named_by(function, is_own)
 
     def _named_by(self, function: types.FunctionType, is_own: bool) -> _Found:
-        """Yield the globals that `function` names, in its module and in those that it uses."""
+        """Yield the globals that `function` names, in its own module and in the modules it uses."""
         code = function.__code__
         words = sorted(names_in(code))
         if "id" in words:
@@ -327,7 +329,7 @@ class Reachable:
 
 
 def _rebind(place: Place) -> None:
-    """Replace the early bindings in `place`, so that every run starts with the interceptors."""
+    """Replace real functions in `place`, as from `from time import time`, by their interceptors."""
     held = place.first and tuple(map(intercepted, place.first))
     if held and not all(map(is_, held, place.first)):
         place.write(held)
@@ -335,6 +337,7 @@ def _rebind(place: Place) -> None:
 
 
 def _is_large(value: Any) -> bool:
+    """Return whether `value` is an integer that is large enough to be a timestamp."""
     return type(value) is int and value > 10**9
 
 
@@ -356,7 +359,10 @@ def _may_change(value: Any) -> bool:
 
 
 def _hides(kind: type) -> bool:
-    """Return True if `kind` is a mutable C class. One that is hashed by value is not."""
+    """Return whether instances of `kind` may have mutable state in C that no `Place` covers.
+
+    A class that is hashed by value is taken to be immutable.
+    """
     made_by: Any = next(each for each in kind.__mro__ if is_in_c(each))
     is_plain = made_by in _PLAIN or issubclass(kind, BaseException)
     # An enum of a library in Rust has its members as attributes of their class.
@@ -374,7 +380,7 @@ def _numbered(name: str, values: Any) -> _Found:
 
 
 def _imported(function: types.FunctionType, is_own: bool) -> Iterator[types.ModuleType]:
-    """Yield the modules that `function` imports. Those of the user's code are loaded now."""
+    """Yield the modules that `function` imports in its body. If `is_own`, import them now."""
     space = function.__globals__
     for name, members, level in imports_in(function.__code__):
         # The program gets the error itself, if it runs that line.

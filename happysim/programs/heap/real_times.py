@@ -69,7 +69,10 @@ _LOGGED_FROM, _AGE = _now(), _age()
 
 
 class _Time(NamedTuple):
-    """One way to read a value as a time. It is a multiple of `step`, give or take `error`."""
+    """One interpretation of a value as the time `ns` on `clock`.
+
+    The value was rounded to a multiple of `step`, and may be off by `error`.
+    """
 
     clock: str
     ns: int
@@ -80,6 +83,7 @@ class _Time(NamedTuple):
 
 
 def _times_in(value: Any) -> list[_Time]:
+    """Return the ways in which the number or date `value` could be a reading of a real clock."""
     if type(value) is float and 1 < value <= _S:
         error = 1 + round(2 * math.ulp(value) * _S)
         return (
@@ -108,7 +112,7 @@ def _times_in_date(value: Any) -> list[_Time]:
 
 
 def _with_time(value: Any, ns: int, unit: int) -> Any:
-    """Return a value like `value` for the time `ns`."""
+    """Return the time `ns` in the type of `value`. For a number, `unit` is its unit in ns."""
     if isinstance(value, int | float):
         return ns // unit if type(value) is int else ns / unit
     moment = _EPOCH + timedelta(microseconds=ns // _US)
@@ -119,14 +123,17 @@ def _with_time(value: Any, ns: int, unit: int) -> Any:
 
 
 class RealTimes:
-    """Converts values. `words` are the names that the program's code uses."""
+    """Finds the real clock readings among a program's initial values, and makes them virtual.
+
+    `words` are the identifiers that the program's code uses.
+    """
 
     def __init__(self, words: Container[str], monotonic_start_ns: int) -> None:
         self._words, self._now = words, _now()
         self._starts = {_WALL: WALL_START_NS, _NAIVE: WALL_START_NS, _MONOTONIC: monotonic_start_ns}
         self._zone = time.localtime(self._now[_WALL] // _S).tm_gmtoff * _S
         # The logged readings: by clock and microsecond of the second, and by clock and the id of
-        # what their statement has assigned.
+        # the value that their statement assigned.
         self._by_fraction = defaultdict[tuple[str, int], list[int]](list)
         self._by_result = defaultdict[tuple[str, int], list[int]](list)
         self._readings = clock_log.readings()
@@ -150,7 +157,7 @@ class RealTimes:
             self._add(_NAIVE, ns + self._zone, assigned)
 
     def convert(self, places: Iterable[Place]) -> dict[Place, Held]:
-        """Convert the first content of `places`. Return the real content of those that change."""
+        """Convert the times in `places`. Return the previous content of the places that changed."""
         real = {}
         for place in places:
             held = () if type(place) is Generator else place.first
@@ -168,7 +175,10 @@ class RealTimes:
         return real
 
     def notes(self, classes: Iterable[type]) -> Iterator[Note]:
-        """Yield what a verdict must say after `convert`. The program can reach `classes`."""
+        """Yield the assumptions and approximations of `convert`, for the verdict.
+
+        `classes` are those that the program can reach.
+        """
         if self.names:
             yield assumption(
                 f"the real time in {_listed(self.names)}, read at import or in the scenario, was "
@@ -195,7 +205,7 @@ class RealTimes:
             )
 
     def _derived(self) -> list[str]:
-        """Return the globals that hide a reading of the wall clock, as a token or a year does."""
+        """Return the globals that were computed from the wall clock, such as a token or a year."""
         converted = {name.rpartition(".")[2] for name in self.names}
         return sorted(
             each.variable
@@ -235,7 +245,7 @@ class RealTimes:
         return value
 
     def _offset_from_logged(self, found: _Time, value: Any) -> int | None:
-        """Return what was added to a logged reading to give `found`, or None."""
+        """Return the nanoseconds that were added to a logged reading to give `found`, or None."""
         clock, ns, step, error, _ = found
         named = self._by_result.get((clock, id(value)), [])
         if step >= _S:
@@ -252,7 +262,7 @@ class RealTimes:
         return min((each for each in offsets if abs(each) <= _FARTHEST), key=abs, default=None)
 
     def _estimated_offset(self, found: _Time, value: Any) -> int | None:
-        """Return the roundest duration that leads from an unlogged reading to `found`, or None."""
+        """Guess the round duration that was added to an unlogged reading to give `found`."""
         clock = _MONOTONIC if found.clock == _MONOTONIC else _WALL
         if found.step > _S or (clock == _MONOTONIC and not self._may_be_monotonic(value)):
             return None
@@ -268,7 +278,10 @@ class RealTimes:
         return None
 
     def _may_be_monotonic(self, value: float) -> bool:
-        """In seconds, such a reading is a number with six to nine decimals."""
+        """Return whether `value` looks like a reading of a monotonic clock that the code uses.
+
+        In seconds, such a reading has six to nine decimals.
+        """
         suffix = "_ns" * (type(value) is int)
         if not any(f"{name}{suffix}" in self._words for name in _OF_MONOTONIC):
             return False
@@ -277,13 +290,13 @@ class RealTimes:
 
 
 def _multiples(ns: int, readings: list[int], unit: int, error: int) -> list[int]:
-    """Return the differences between `ns` and `readings` that are multiples of `unit`."""
+    """Return the differences of `ns` from `readings` that are near multiples of `unit`."""
     pairs = ((ns - each, (ns - each + unit // 2) // unit * unit) for each in readings)
     return [rounded for exact, rounded in pairs if abs(exact - rounded) <= error]
 
 
 def _name(place: Place, at: int) -> str:
-    """Return what to call item `at` of `place`."""
+    """Return the name, for a message, of the value at index `at` in the content of `place`."""
     half = len(place.first) // 2
     is_value = place.is_namespace and at >= half > 0 and type(place) is not Items
     return f"{place.name}.{place.first[at - half]}" if is_value else place.name

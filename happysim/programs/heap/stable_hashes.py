@@ -35,6 +35,7 @@ _build_class = builtins.__build_class__
 
 
 def _stable_hash(value: Any) -> int:
+    """Return the hash of `value`. In a run, a new object gets the next number of its class."""
     if (found := _HASHES.get(id(value))) is not None:
         return found[0]
     if not hasattr(here.sandbox, "loop"):
@@ -47,9 +48,10 @@ def _stable_hash(value: Any) -> int:
 
 
 class _InsteadOfIdentity:
-    """The `__hash__` of `owner`: `function`, unless a later base of the subclass defines one.
+    """A descriptor that makes `function` the `__hash__` of the class `owner`.
 
-    A plain function would hide the hash of `str` from `class Name(Mixin, str)`.
+    It defers to a hash that a later base of a subclass defines. A plain function would hide the
+    hash of `str` from `class Name(Mixin, str)`.
     """
 
     def __init__(self, owner: type, function: Callable[[Any], int]) -> None:
@@ -70,13 +72,13 @@ def _hash_after(owner: type, kind: type) -> Any:
 
 
 def replace_identity_hash(kind: type, function: Callable[[Any], int]) -> None:
-    """Hash those objects of `kind` by `function` that Python would hash by their address."""
+    """Make `function` the hash of those instances of `kind` that Python would hash by address."""
     type.__setattr__(kind, "__hash__", _InsteadOfIdentity(kind, function))
     type.__setattr__(Hashable, "__subclasshook__", classmethod(_is_hashable))
 
 
 def _is_hashable(abstract: type, kind: type) -> Any:
-    """The real hook looks into the namespaces of the bases, where it would find our descriptor."""
+    """Replace the subclass hook of `Hashable`, which would take our descriptor for a real hash."""
     return NotImplemented if kind.__hash__ is None else _IS_HASHABLE(abstract, kind)
 
 
@@ -85,7 +87,7 @@ def _hash_of_function(function: FunctionType) -> int:
 
 
 def _hash_of_method(method: MethodType) -> int:
-    """Python hashes a method by the address of its object, whatever `__hash__` that has."""
+    """Hash `method` by the stable hash of its object. Python would use that object's address."""
     owner = method.__self__
     if type(owner).__weakrefoffset__ and not issubclass(type(owner), type):
         number = _stable_hash(owner)
@@ -113,7 +115,10 @@ def is_unstable(kind: Any) -> bool:
 
 
 def unstable_in_sets(objects: Iterable[Any], known: Container[int]) -> list[type]:
-    """Return the classes whose addresses decide the order of a set among `objects`."""
+    """Return the classes whose addresses decide the order of a set among `objects`.
+
+    Elements whose `id` is in `known` existed before the run, and are ignored.
+    """
     sets = (each for each in objects if type(each) in (set, frozenset) and len(each) > 1)
     kinds = {type(each) for held in sets for each in _hashed_parts(held) if _is_new(each, known)}
     mocks = {each for kind in kinds for each in kind.__mro__ if each.__name__ == _MOCK}
@@ -172,7 +177,7 @@ def _affected(objects: list[Any]) -> Iterator[Any]:
 
 
 def pin(objects: list[Any]) -> None:
-    """Fix the hashes of `objects`, which all runs share, so that no run spends a number on them."""
+    """Assign hashes now to `objects`, which all runs share, so that no run numbers them itself."""
     if _name(MethodType) in _NAMES:  # Each may be the object of a method.
         objects = [each for each in objects if type(each).__weakrefoffset__]
     elif _NAMES:
@@ -182,7 +187,10 @@ def pin(objects: list[Any]) -> None:
 
 
 def numbering_of(sandbox: Any, objects: Iterable[Any]) -> Any:
-    """Return what decides the order of the sets that a run will make from `objects` or new ones."""
+    """Return the hash counters of the run in `sandbox`, and the hashes of `objects`.
+
+    They are part of the state, because they decide the order of the sets that the run makes later.
+    """
     counts = dict(_COUNTS.get(sandbox, ()))
     for kind in classes_kept_in_sets() if counts else ():
         if counts.get(kind.__qualname__, _ALIKE) < _ALIKE:

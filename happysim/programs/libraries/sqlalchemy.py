@@ -1,7 +1,8 @@
-"""SQLAlchemy: which of its objects are state, and which only describe tables and statements.
+"""SQLAlchemy: which of its objects are state, how they are hashed, and its shims.
 
-Descriptions fill caches when they are first used. They are neither restored nor hashed by their
-attributes. Sessions, transactions, pools, results and mapped objects are state like any other.
+Schema objects only describe tables, mappings and statements, and fill caches when they are first
+used. They are neither restored nor hashed by their attributes. Sessions, transactions, pools,
+results and mapped objects are state like any other.
 """
 
 from __future__ import annotations
@@ -31,10 +32,13 @@ _ANONYMOUS = re.compile(r"%\(\d+ ")
 
 
 def _text(name: Any) -> str:
+    """Return the identifier `name` without the address that an anonymous label contains."""
     return _ANONYMOUS.sub("%(", str.__str__(name))
 
 
 def _without(*names: str) -> FingerprintRule:
+    """Return a rule that hashes all attributes except `names`, memoized ones and events."""
+
     def parts(value: Any) -> Any:
         held = attributes_of(value)
         skipped = {*names, *held.get("_memoized_keys", ()), "_memoized_keys", "dispatch"}
@@ -49,7 +53,7 @@ def _of_schema_item(item: Any) -> Any:
 
 
 def _of_statement(element: Any) -> Any:
-    """Return its structure and its parameters, which is how SQLAlchemy's own cache sees it."""
+    """Return the structure and parameters of the SQL `element`, from its own cache key."""
     keyed = sys.modules["sqlalchemy.sql.cache_key"].HasCacheKey
     with warnings.catch_warnings(action="ignore"):
         key = keyed._generate_cache_key(element)
@@ -61,7 +65,7 @@ def _of_key(key: Any) -> Any:
 
 
 def _of_record(record: Any) -> Any:
-    """The age of a pooled connection matters only if the pool recycles it."""
+    """Return the state of the pooled connection `record`. Its age counts only if it is recycled."""
     pool = record._ConnectionRecord__pool
     start = record.starttime
     age = start if pool._recycle > -1 else start < pool._invalidate_time
@@ -69,7 +73,7 @@ def _of_record(record: Any) -> Any:
 
 
 def _listeners(dispatch: Any) -> Iterator[Any]:
-    """Yield the event listeners, and the flags of events that fire once."""
+    """Yield the event listeners in `dispatch`, with the flags of events that fire only once."""
     held = [each for _, each in sorted(attributes_of(dispatch).items())]
     yield from (each for each in held if type(each).__name__ == "_ListenerCollection")
     for each in held:
@@ -88,7 +92,7 @@ def _in_mapper(mapper: Any) -> Iterator[Any]:
     yield from (mapper.class_, *mapper.tables, mapper.dispatch, *related)
 
 
-# By class: the parts by which a description is hashed.
+# By class: the rule by which a schema object is hashed.
 _SCHEMA_RULES: dict[str, FingerprintRule] = {
     "sql.schema.SchemaItem": _of_schema_item,
     "sql.type_api.TypeEngine": constant,
@@ -123,7 +127,7 @@ _SCHEMA_RULES: dict[str, FingerprintRule] = {
 }
 # Version 2.1 has made some classes private.
 _SCHEMA_RULES |= {"._".join(name.rsplit(".", 1)): each for name, each in _SCHEMA_RULES.items()}
-# By class: the user's functions and objects that a description leads to.
+# By class: a function that lists the user's functions and objects behind a schema object.
 _SCHEMA_WALKERS: dict[str, Callable[[Any], Iterable[Any]]] = {
     "sql.schema.MetaData": lambda data: data.tables.values(),
     "sql.schema.Table": _in_table,
@@ -154,7 +158,7 @@ _STATE_RULES: dict[str, FingerprintRule] = {
 
 
 def _schema_walker(kind: type) -> Callable[[Any], Iterable[Any]] | None:
-    """Return what lists the objects behind a description of class `kind`, or None for state."""
+    """Return a function that lists the user's objects behind a schema object of `kind`, or None."""
     bases = (f"{each.__module__}.{each.__name__}".partition(".") for each in kind.__mro__)
     names = [name for package, _, name in bases if package == "sqlalchemy"]
     if _SCHEMA_RULES.keys().isdisjoint(names):
@@ -165,13 +169,13 @@ def _schema_walker(kind: type) -> Callable[[Any], Iterable[Any]] | None:
 
 
 def _classes_kept_in_sets() -> list[type]:
-    """Return the classes whose objects a flush takes from sets, which decides its statements."""
+    """Return the classes that a flush keeps in sets, whose order decides that of its statements."""
     state = sys.modules.get("sqlalchemy.orm.state")
     return [] if state is None else [state.InstanceState]
 
 
 def _configure(kind: type) -> None:
-    """Finish the mapping of `kind`, if it has one. That adds attributes to related classes."""
+    """Finish the mapping of the class `kind`, if any, which adds attributes to related classes."""
     mapper = dict_of(vars(kind).get("_sa_class_manager")).get("mapper")
     if mapper is not None and mapper.registry._new_mappers:
         with suppress(Exception):  # SQLAlchemy raises it again when the program uses the class.

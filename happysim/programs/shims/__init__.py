@@ -1,4 +1,6 @@
-"""Shims that replace clocks, randomness, files, SQLite, logging and library internals in a program.
+"""Shims: functions that replace parts of the standard library while a program runs.
 
-`install_shim` installs a shim. Outside a program the real function still runs.
+They cover clocks, randomness, threads, sockets, files, SQLite and logging. `install.py` installs
+one, and `table.py` lists most. Outside a program the real function still runs. Shims for
+third-party code are in `libraries/`.
 """

@@ -29,7 +29,7 @@ _INSTEAD = {
 
 
 def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
-    """Give the run a private `caplog`. Raises `ProgramError` for other capture fixtures."""
+    """Give the run its own copy of the `caplog` `fixture`. Reject other capture fixtures."""
     if rejected := _INSTEAD.get(type(fixture).__name__):
         sandbox.loop.reject(
             f"{rejected[0]}, which would mix the output of all runs", f"write `with {rejected[1]}`"
@@ -40,7 +40,7 @@ def isolate_fixture(sandbox: ProgramSandbox, fixture: Any) -> None:
 
 
 def captured_logs(sandbox: ProgramSandbox) -> list[Any]:
-    """Return the state of the handlers that store the run's log records."""
+    """Return the attributes of the handlers that store the run's log records, to be hashed."""
     return [
         (type(each), {name: held for name, held in vars(each).items() if name not in _UNHASHED})
         for each in sandbox.listeners
@@ -48,6 +48,7 @@ def captured_logs(sandbox: ProgramSandbox) -> list[Any]:
 
 
 def _copy_attributes(sandbox: ProgramSandbox, owner: Any, *names: str) -> None:
+    """Give the run its own shallow copies of the attributes `names` of `owner`."""
     for name in names:
         if sandbox.patches.follow(owner, name):
             setattr(owner, name, copy.copy(getattr(owner, name)))
@@ -62,7 +63,10 @@ def _add_listener(sandbox: ProgramSandbox, handler: logging.Handler) -> None:
 
 
 def _is_called_by_user() -> bool:
-    """Return whether the user or `caplog` is calling. Other logging setup is meant to persist."""
+    """Return whether the user's code or `caplog` has called this shim.
+
+    Logging that other code sets up is meant to outlast the run.
+    """
     # Skip the frames of the shim and its wrapper.
     module = sys._getframe(3).f_globals.get("__name__")
     return (is_isolated(module) or module == "_pytest.logging") and not is_aside()
@@ -84,6 +88,7 @@ def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
 
 
 def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
+    """Let the run's `Output` or `handler` handle `record`. A replay only feeds its listeners."""
     if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
         return True
     if not sandbox.listeners or handler in sandbox.listeners:

@@ -19,6 +19,8 @@ def _digest(before: bytes, name: str, args: tuple[Any, ...], kwargs: dict[str, A
 
 
 class _Stream:
+    """Wraps the zlib stream `real`, and is hashed by `history`, a hash of the calls made on it."""
+
     happysim_unhashed = ("_real",)
 
     def __init__(self, real: Any, history: bytes) -> None:

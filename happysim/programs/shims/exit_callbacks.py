@@ -15,7 +15,7 @@ from happysim.sandbox.finalizers import FINALIZERS, CutOff
 
 
 class _Callback:
-    """The function of a `weakref.finalize` that a run has made. Calling it cuts the network off."""
+    """Wraps the `function` of a run's `weakref.finalize`, so that it cannot reach the network."""
 
     def __init__(self, sandbox: ProgramSandbox, function: Callable[..., Any]) -> None:
         self.run, self.function = weakref.ref(sandbox), function
@@ -49,7 +49,10 @@ def _new_finalizer(
 
 
 def _finalize(sandbox: ProgramSandbox, real: Any, finalizer: Any, *args: Any) -> Any:
-    """Call back as part of the run. Below a frame of `weakref`, nothing would be emulated."""
+    """Call the function of `finalizer` directly if this run registered it, or else call `real`.
+
+    Below a frame of `weakref`, the function's calls would not be emulated.
+    """
     entry = finalizer._registry.get(finalizer)
     if entry is None or type(entry.func) is not _Callback or entry.func.run() is not sandbox:
         return real(finalizer, *args)

@@ -15,7 +15,11 @@ from happysim.sandbox.intercept import REPLACED, here
 
 
 def install_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
-    """Patch `owner.name` so that a program calls `instead(sandbox, real, *args)`."""
+    """Permanently replace the function `owner.name` by one that calls `instead` inside a program.
+
+    The call is `instead(sandbox, real, *args, **kwargs)`, and `real` is the original function.
+    Outside a program, the original is called directly.
+    """
     real = getattr(owner, name)
 
     def call(*args: Any, **kwargs: Any) -> Any:
@@ -60,7 +64,7 @@ def _accepts(function: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bo
 
 
 class _Function(partial[Any]):
-    """As one written in C, it does not bind in a class, and is pickled by its name."""
+    """A function that, like one in C, does not bind in a class and is pickled by name."""
 
     __name__: str
 

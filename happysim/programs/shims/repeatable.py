@@ -15,7 +15,7 @@ from happysim.sandbox.cpython import ATOMS
 
 
 def _as_completed(sandbox: ProgramSandbox, real: Any, awaitables: Any, **kwargs: Any) -> Any:
-    """Start coroutines in the order given: asyncio starts them in the order of their addresses."""
+    """Call `asyncio.as_completed`, but start `awaitables` in the given order, not by address."""
     if asyncio.isfuture(awaitables) or asyncio.iscoroutine(awaitables):
         return real(awaitables, **kwargs)  # It raises.
 
@@ -29,7 +29,10 @@ def _as_completed(sandbox: ProgramSandbox, real: Any, awaitables: Any, **kwargs:
 
 
 def memoized(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
-    """Hash each password once. That is slow on purpose, and every replay would do it again."""
+    """Call the password hash function `real` only once for equal arguments. This is a shim.
+
+    Such functions are slow on purpose, and every replay would call them again.
+    """
     if ATOMS.issuperset(map(type, (*args, *kwargs.values()))):
         return _call_once(real, *args, **kwargs)
     return real(*args, **kwargs)

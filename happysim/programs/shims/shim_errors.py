@@ -1,7 +1,7 @@
-"""Notices a bug of a shim at the moment that it reaches the program, which may swallow it.
+"""Detects a bug in a shim as soon as its exception reaches the program, which may swallow it.
 
 Python 3.11 has no `sys.monitoring`. There only the functions behind `install_shim` and the
-interceptors are watched, and any other accident is noticed if it ends a task, a thread or a
+interceptors are watched, and any other such bug is noticed if it ends a task, a thread or a
 callback.
 """
 
@@ -25,14 +25,14 @@ _TOOL_IDS = (4, 3)
 
 
 def reject_if_accident(loop: Any, error: BaseException) -> None:
-    """Make the step of `loop` end in a `ProgramError` if `error` is a bug of a shim."""
+    """Abort the run on `loop` with a `ProgramError` if a bug in a shim has raised `error`."""
     if loop.aborted_by is None and not loop.is_over and is_internal_error(error):
         loop.aborted_by = rejection(loop.config.name, error)
 
 
 @cache
 def watch_accidents() -> None:
-    """Listen to exceptions that leave a frame, if Python offers that."""
+    """Check each exception that leaves a frame for a bug in a shim, if `sys.monitoring` exists."""
     monitoring: Any = getattr(sys, "monitoring", None)
     free = [each for each in _TOOL_IDS if monitoring and monitoring.get_tool(each) is None]
     if free:

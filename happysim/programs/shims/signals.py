@@ -22,13 +22,13 @@ _NAMES = "SIGALRM SIGVTALRM SIGPROF SIGXCPU SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUS
 _SIGNALS = [int(getattr(signal, each)) for each in _NAMES.split() if hasattr(signal, each)]
 # An exception in these would leave the process half inside a run.
 _SWAPPING = frozenset({"Instance.__enter__", "Instance.__exit__", "Isolation.extend"})
-# The loops of the runs that are entered, and what a handler has raised during one of them.
+# The loops of the runs that are executing, and the exception that a handler has raised during one.
 _ENTERED: list[Any] = []
 _RAISED: list[BaseException] = []
 
 
 class _Handler:
-    """Calls a `real` handler outside of any run."""
+    """Wraps the signal handler `real`, so that it runs outside any program's sandbox."""
 
     def __init__(self, real: Callable[[int, FrameType | None], Any]) -> None:
         self.real = real
@@ -55,7 +55,7 @@ class _Handler:
 
 
 def wrap_handlers() -> None:
-    """Wrap the handlers that the user or a library has installed."""
+    """Wrap the signal handlers of the user or a library, so that they run outside any program."""
     for number in _SIGNALS:
         handler = _signal.getsignal(number)
         if callable(handler) and is_isolated(getattr(handler, "__module__", "")):
@@ -64,14 +64,14 @@ def wrap_handlers() -> None:
 
 
 def enter(loop: Any) -> None:
-    """Record that the run of `loop` is entered."""
+    """Record that the run on `loop` is executing, so that a signal handler's error aborts it."""
     _ENTERED.append(loop)
     if _RAISED:
         loop.aborted_by = _RAISED[0]
 
 
 def leave(loop: Any) -> None:
-    """Undo `enter`, and raise what a handler has raised since."""
+    """Record that the run on `loop` has paused, and re-raise any error of a signal handler."""
     _ENTERED.remove(loop)
     if _RAISED:
         raise _RAISED[0] if _ENTERED else _RAISED.pop()

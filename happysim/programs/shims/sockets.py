@@ -34,7 +34,7 @@ def _socket(sandbox: ProgramSandbox, real: Any, kind: type, *args: Any, **kwargs
 
 @cache
 def _emulated(kind: type) -> type[Socket]:
-    """Return the class for instances of `kind`, which is `socket.socket` or a subclass."""
+    """Return the emulated class that replaces `kind`, which is `socket.socket` or a subclass."""
     if issubclass(Socket, kind):
         return Socket
     return type(kind.__name__, (kind, Socket), {"__module__": kind.__module__})
@@ -49,7 +49,10 @@ def _emulate(
 def _call_on_copy(
     name: str, sandbox: ProgramSandbox, real: Any, sock: Any, *args: Any, **kwargs: Any
 ) -> Any:
-    """Call the method `name` of the copy of `sock`. Without a copy, the sandbox decides."""
+    """Call the method `name` on the run's emulated copy of the real socket `sock`.
+
+    If there is no copy, call the `real` method, which the sandbox may reject.
+    """
     network = sandbox.loop.network
     made = None if isinstance(sock, Socket) or is_aside() else Socket.copy_of(network, sock)
     return real(sock, *args, **kwargs) if made is None else getattr(made, name)(*args, **kwargs)
@@ -58,7 +61,8 @@ def _call_on_copy(
 def _skip_default_certificates(
     sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any
 ) -> None:
-    # What a module makes when it is imported may serve real connections later.
+    """Skip loading the system's root certificates, because emulated TLS does not use them."""
+    # A context that a module creates at import may serve real connections later.
     if is_aside():
         real(*args, **kwargs)
 
@@ -71,7 +75,10 @@ def _load_certificates(
     *args: Any,
     **kwargs: Any,
 ) -> None:
-    """Load real copies of the certificate `files`: OpenSSL does not see the virtual disk."""
+    """Load certificates into `context` from temporary real copies of the program's files.
+
+    OpenSSL does not see the virtual disk. `files` names the parameters of `real` that are paths.
+    """
     if is_aside():
         real(context, *args, **kwargs)
         return
@@ -80,7 +87,7 @@ def _load_certificates(
     }
     try:
         data = {name: Path(os.fsdecode(path)).read_bytes() for name, path in given.items() if path}
-    except OSError:  # The files of a deployment are seldom there where it is checked.
+    except OSError:  # A deployment's certificates are often missing on a test machine.
         vars(context)[LACKS_FILES] = True
         return
     # No emulated server has a certificate of the public authorities, which are slow to load.
@@ -145,7 +152,7 @@ SHIMS: dict[str, Callable[..., Any]] = {
 
 
 def _hash_of_writer(writer: Any) -> int:
-    """Servers loop over sets of writers: in a program these have one order in all runs."""
+    """Hash the `StreamWriter` `writer` so that a set of writers has one order in equal runs."""
     if not isinstance(getattr(writer, "_loop", None), SocketMethods):
         return object.__hash__(writer)
     if "_happysim_hash" not in vars(writer):
@@ -167,12 +174,12 @@ def _new_selector_loop(kind: type, *args: Any, **kwargs: Any) -> Any:
 
 
 def _without_buffer(protocol: Any) -> dict[str, Any]:
-    """Leave out the scratch space of an `SSLProtocol`, which holds stale bytes."""
+    """Return the attributes of the TLS `protocol`, except its buffer, which has stale bytes."""
     return {name: each for name, each in vars(protocol).items() if "_ssl_buffer" not in name}
 
 
 def install() -> None:
-    """Patch what `SHIMS` cannot reach. Call it once, after these are in place."""
+    """Apply the patches that are not plain shims. Call it once, after `SHIMS` are installed."""
     replace_identity_hash(asyncio.StreamWriter, _hash_of_writer)
     loops: Any = selector_events.BaseSelectorEventLoop
     loops.__new__ = staticmethod(_new_selector_loop)

@@ -28,7 +28,10 @@ def reject_own_loop(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
 
 
 def _randbelow(sandbox: ProgramSandbox, real: Any, source: Any, outcomes: int) -> Any:
-    """A pick among a few is a choice. A digit or a letter is part of a token."""
+    """Draw a secret number below `outcomes`: by the scheduler if under 10, or else by `real`.
+
+    Ten or more outcomes are taken to be a digit or letter of a token, whose value does not matter.
+    """
     is_few = outcomes < 10 and not is_aside()
     return sandbox.below(outcomes) if is_few else real(source, outcomes)
 
@@ -71,7 +74,7 @@ def _pending() -> dict[str, Mapping[str, Shim]]:
 
 
 def install_shims() -> None:
-    """Permanently install the shims for the libraries that have been imported."""
+    """Permanently install the shims of all modules and libraries that have been imported by now."""
     for package in [each for each in _pending() if each in sys.modules]:
         if package == "asyncio":
             threads.install()

@@ -29,7 +29,7 @@ _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 def _init_with_hash(
     sandbox: ProgramSandbox, real: Any, made: Any, *args: Any, **kwargs: Any
 ) -> None:
-    """Give a thread or a future a hash that is the same in all equal runs."""
+    """Initialize the thread or future `made`, and give it a hash that all equal runs agree on."""
     if not is_aside():
         vars(made)["_happysim_hash"] = next(sandbox.loop.threads.hashes)
     real(made, *args, **kwargs)
@@ -48,7 +48,7 @@ def _next_name_number(sandbox: ProgramSandbox) -> int:
 
 
 def _start(sandbox: ProgramSandbox, real: Any, face: Any) -> None:
-    if is_aside():  # What a module starts when it is imported outlives the run.
+    if is_aside():  # A thread that a module starts at import outlives the run.
         sandboxed(None, real, face)
         return
     if not face._initialized:
@@ -66,7 +66,10 @@ def _ident(sandbox: ProgramSandbox, real: Any) -> int:
 
 
 def _raw_ident(sandbox: ProgramSandbox, real: Any) -> int:
-    """The locks of `importlib` need the real one, because a module is loaded outside the run."""
+    """Emulate `_thread.get_ident`, but return the real identifier during an import.
+
+    The locks of `importlib` need the real one, because a module is loaded outside the run.
+    """
     if is_aside():
         return int(real())
     note_identity(sandbox.loop, sys._getframe(1).f_back)
@@ -113,16 +116,17 @@ def _enumerate(sandbox: ProgramSandbox, real: Any) -> list[threading.Thread]:
 
 
 def _is_set(sandbox: ProgramSandbox, real: Any, event: Any) -> Any:
-    """`Event.is_set` takes no lock, but a thread may poll it."""
+    """Call `Event.is_set` after a switch point: it takes no lock, but a thread may poll it."""
     sandbox.locks.switch()
     return real(event)
 
 
 def _timeout_clock(real: Callable[[], float]) -> Callable[[], float]:
-    """Return the clock of `threading` and `queue`, which only asks whether a wait has timed out.
+    """Return a replacement for the clock `real` by which `threading` and `queue` time their waits.
 
-    So a wait with a timeout does not make the time part of the state. If a thread has a spurious
-    wakeup, its timeout starts again.
+    It returns the caller's deadline if the wait has timed out, and otherwise 0. So a wait with a
+    timeout does not make the time part of the state. If a thread has a spurious wakeup, its timeout
+    starts again.
     """
 
     def clock() -> float:
@@ -191,7 +195,7 @@ def _shutdown(sandbox: ProgramSandbox, real: Any, pool: Any, *args: Any, **kwarg
 
 
 def _adopt(sandbox: ProgramSandbox, pool: Any) -> None:
-    """Give the run its own workers in a pool that was created before it."""
+    """Give the run its own workers and job queue in `pool`, if that was created before the run."""
     if "_happysim_is_own" in vars(pool):
         return
     fresh = {
@@ -215,11 +219,12 @@ def _set_exception(sandbox: ProgramSandbox, real: Any, future: Any, exception: A
 
 
 def _order_futures(sandbox: ProgramSandbox, real: Any, locker: Any, futures: Any) -> None:
-    """`wait` and `as_completed` lock futures in the order of their addresses."""
+    """Make `wait` and `as_completed` lock `futures` in the order of hashes, not of addresses."""
     locker.futures = sorted(futures, key=hash)
 
 
 def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwargs: Any) -> Any:
+    """Call `result` or `exception` of `future`, and record that its exception was retrieved."""
     try:
         return real(future, *args, **kwargs)
     finally:
@@ -286,7 +291,7 @@ SHIMS: dict[str, Callable[..., Any]] = {
 
 
 def install() -> None:
-    """Make the changes that are not shims. Outside a program they have no effect."""
+    """Give threads and futures stable hashes, and replace the clock of timed waits, in programs."""
     for kind in (threading.Thread, Future):
         replace_identity_hash(kind, _hash)
     for module, name in (threading, "_time"), (queue, "time"):

@@ -41,7 +41,11 @@ _INSTEAD = {
 
 
 class ProgramSandbox(VirtualSystem, Sandbox):
-    """Answers clock readings and draws through the scheduler, and rejects other outside calls."""
+    """The environment of one run: its clocks, randomness, locks, disk and patches.
+
+    It answers clock readings and random draws through the scheduler of `loop`, and rejects other
+    calls that would reach outside the program.
+    """
 
     def __init__(self, loop: ProgramLoop) -> None:
         watch_accidents()
@@ -55,7 +59,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.is_replayed = False
         self.output = Output()
         self.patches = Patches()
-        # The handlers of `logging` that keep its lines where it can read them.
+        # The handlers of `logging` that store the run's records where the program can read them.
         self.listeners: list[Any] = []
         self.uniques = self.wide_draws = self._step_seed = 0
         self.uniques_of: dict[int, int] = {}
@@ -63,12 +67,12 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.identified: list[Any] = []
         # The real ids that were stored before the program began, as the keys of a registry are.
         self.stored_ids: Container[int] = ()
-        # For the history of clients: the lanes of open calls, and what this step has recorded.
+        # For the client history: the clients that have an open call, and the events of this step.
         self.calls: set[str] = set()
         self.records: list[tuple[str, str, Any]] = []
         # The cleanups to run when the run is discarded.
         self.at_end: list[Callable[[], None]] = []
-        # Its connections and cursors that are alive, once it has one.
+        # The run's live SQLite connections and cursors, or None until it has one.
         self.of_sqlite: WeakSet[Any] | None = None
 
     def permit(self, reach: InterceptedCall) -> None:
@@ -98,7 +102,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         return super().answer(reach, real, *args, **kwargs) if found is NotImplemented else found
 
     def reject_outside_thread(self, thread: Any) -> NoReturn:
-        """Reject a program that depends on a real thread, which no scheduler controls."""
+        """Reject the program because it uses the real `thread`, which no scheduler controls."""
         self.loop.reject(
             f"uses the thread {thread.name!r}, which was started before it",
             "start the thread inside the program, or in an async fixture",
@@ -122,7 +126,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         return FIRST_PID + self.loop.config.names.index(self.loop.config.name)
 
     def below(self, outcomes: int) -> int:
-        """See `VirtualSystem`."""
+        """Return a random integer in `range(outcomes)`, which the scheduler chooses or samples."""
         scheduler = self.loop.scheduler
         if outcomes <= OUTCOMES_MAX:
             return scheduler.sample(outcomes) if outcomes > 1 else 0
@@ -146,7 +150,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
             config.notes.gaps.add(sampled(f"program {config.name} {what} ({at})"))
 
     def serial(self) -> int:
-        """See `VirtualSystem`."""
+        """Return how many unique values, such as UUIDs, this run has drawn so far."""
         return self.uniques
 
     def entropy(self, length: int) -> bytes:
@@ -167,7 +171,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
 
 
 def program_id(thing: object) -> int:
-    """Replace `id` in the modules of a program. The result is the same in all equal runs."""
+    """Return an `id` of `thing` that all equal runs agree on. This replaces `id` in a program."""
     sandbox = here.sandbox
     # These two have to agree with what was computed outside of the run.
     code = sys._getframe(1).f_code

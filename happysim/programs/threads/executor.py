@@ -1,4 +1,4 @@
-"""The default executor of a program that cannot distinguish its worker threads."""
+"""The default executor for programs whose code never asks which worker thread runs a job."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WORKER_IDENTITY_WORDS = frozenset({"local", "current_thread", "active_count", "_
 
 
 class TransientWorkers(Executor):
-    """A pool whose workers end when they run out of jobs.
+    """A thread pool whose workers end when they run out of jobs.
 
     Idle workers would separate states by how many jobs once overlapped. A new worker gets the
     smallest free thread identifier, so jobs that run one after another share one, as in Python.

@@ -1,4 +1,4 @@
-"""What threads add to the fingerprint of a state: stacks, thread-local data, locks and queues."""
+"""Adds the threads of a program to its fingerprint: stacks, thread-local data, locks, queues."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from happysim.sandbox.stacks import StackState, Unreadable, stack_state
 
 
 def hash_stacks(encoder: HeapEncoder, threads: ThreadScheduler) -> None:
-    """Add each paused thread to `encoder`. Raises `Opaque` if a stack cannot be read."""
+    """Add each paused one of `threads` to `encoder`. Raises `Opaque` if a stack cannot be read."""
     if values := stack_values(threads):
         encoder.all((*values, threads.preemptions))
 
 
 def stack_values(threads: ThreadScheduler) -> list[Any]:
-    """Return the paused threads, each followed by what its stack holds."""
+    """Return a flat list of the paused `threads`, each followed by the values on its stack."""
     found: list[Any] = []
     for each in sorted(paused(threads), key=lambda each: each.number):
         values, hidden = each.strand.stack = each.strand.stack or _read_stack(each)
         found += each, each.context, each.handled, *values
         if hidden:
-            # What the builtin holds cannot change until this thread runs again.
+            # The builtin's hidden state cannot change until this thread runs again.
             found.append(each.last_step)
             threads.loop.note(
                 assumption(
@@ -51,13 +51,17 @@ def _read_stack(thread: ProgramThread) -> StackState:
 
 
 def paused(threads: ThreadScheduler) -> list[ProgramThread]:
-    """Return the threads that wait. A loop between two turns is the same on any thread."""
+    """Return those of `threads` whose stacks are part of the state.
+
+    In an async program, the event loop's thread is left out between two iterations of the loop, so
+    that the state is the same whichever thread runs the loop.
+    """
     is_plain = threads.loop.config.is_plain
     return [each for each in threads.all if each.is_ready is not None or is_plain]
 
 
 def hash_locks(encoder: HeapEncoder, locks: Locks) -> None:
-    """Add the held locks and the contents of simple queues. Call it after all else was added."""
+    """Add the held `locks` and the items of simple queues to `encoder`, after all other objects."""
     if locks.queues:
         queues = [(box, *held) for box, held in locks.queues.items()]
         encoder.all(
@@ -70,7 +74,7 @@ def hash_locks(encoder: HeapEncoder, locks: Locks) -> None:
 def hash_locals(
     encoder: HeapEncoder, threads: ThreadScheduler, known: list[threading.local]
 ) -> None:
-    """Add what each thread has in the `known` thread-local objects, and in those of `encoder`."""
+    """Add each thread's values of the thread-locals that are `known` or visited to `encoder`."""
     others = [each for each in threads.all if each.number and each.strand.has_started]
     found = [*known, *(each for each in encoder.kept if issubclass(type(each), threading.local))]
     for thread in sorted(others, key=lambda each: each.number) if found else ():

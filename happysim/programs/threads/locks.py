@@ -1,10 +1,10 @@
 """Locks and `SimpleQueue` under the scheduler. Python's other primitives are built on these.
 
-While a program runs, the methods of these C classes are replaced, and keep their state in tables
-of the run. So a lock that was created at import time, in any library, is private to each run.
+While a program runs, the methods of these C classes are replaced, and keep their state in tables of
+the run. So a lock that was created at import time, in any library, is private to each run.
 
-A thread may be preempted before it takes a lock and after it releases one, if the user's code or a
-library's has asked for that. The locks inside frameworks only block.
+A thread may be preempted before it takes a lock and after it releases one, if the user's code or an
+isolated library makes that call. The locks inside frameworks only block.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import ClassPatches
 from happysim.sandbox.intercept import here
 
-# What these lock is shared with the rest of the process, and they never pause while they hold it.
+# These modules keep real locks. The data that they guard is shared with the rest of the process,
+# and they never pause while they hold one.
 _REAL_IN = frozenset(
     {"asyncio.mixins", "logging", "logging.config", "warnings", "_py_warnings"}
     | {"importlib._bootstrap", "_frozen_importlib", "coverage.collector", "coverage.data"}
@@ -62,7 +63,7 @@ class Locks:
         self.on_use: Callable[[Any], None] | None = None
 
     def switch(self, is_release: bool = False) -> None:
-        """Preempt the running thread, unless a framework has made this call for itself."""
+        """Let another thread run here, unless a framework is using the lock or queue internally."""
         if self.threads.all and is_called_by_user(caller := sys._getframe(1)):
             method = _method_of_future(caller)
             if not (method and is_needless_in_future(method, is_release, self.threads.is_prompt)):
@@ -98,7 +99,7 @@ class Locks:
 
     def release(self, lock: Any, *error: object) -> None:
         if self.is_free(lock):
-            # A run that is being unwound may release what it never got.
+            # A run that is being unwound may release a lock that it never got.
             if self.threads.loop.is_over or self.threads.loop.aborted_by:
                 return
             raise RuntimeError("release unlocked lock")
@@ -112,6 +113,7 @@ class Locks:
     # -- RLock -----------------------------------------------------------------------------------
 
     def depth(self, lock: Any) -> int:
+        """Return how many times the running thread has acquired the reentrant `lock`."""
         owner, depth = self.held.get(lock, (_OUTSIDE, 0))
         return depth if owner == self.threads.number else 0
 
@@ -119,12 +121,14 @@ class Locks:
         return self.depth(lock) > 0
 
     def acquire_again(self, lock: Any, blocking: bool = True, timeout: float = -1) -> bool:
+        """Emulate `RLock.acquire`."""
         if not self.is_owned(lock):
             return self.acquire(lock, blocking, timeout)
         self.held[lock] = self.threads.number, self.depth(lock) + 1
         return True
 
     def release_once(self, lock: Any, *error: object) -> None:
+        """Emulate `RLock.release`."""
         if self.depth(lock) > 1:
             self.held[lock] = self.threads.number, self.depth(lock) - 1
         elif self.is_owned(lock):
@@ -133,11 +137,13 @@ class Locks:
             raise RuntimeError("cannot release un-acquired lock")
 
     def release_all(self, lock: Any) -> tuple[int, int]:
+        """Emulate `RLock._release_save`, which `Condition.wait` calls."""
         if not self.is_owned(lock):
             raise RuntimeError("cannot release un-acquired lock")
         return self.held.pop(lock)
 
     def restore(self, lock: Any, state: tuple[int, int]) -> None:
+        """Emulate `RLock._acquire_restore`, which `Condition.wait` calls."""
         self.acquire(lock)
         self.held[lock] = state
 
@@ -196,12 +202,12 @@ def _caller_module() -> str:
 
 
 def _has_item(items: deque[Any], waiting: list[int], number: int) -> bool:
-    """Items go to the threads in the order in which they began to wait, as in a `Queue`."""
+    """Return whether one of `items` is for the thread `number`. `waiting` threads get them FIFO."""
     return number in waiting[: len(items)]
 
 
 def is_called_by_user(frame: FrameType | None) -> bool:
-    """Return whether the user's code, or a library's, has called the primitive in `frame`."""
+    """Return whether the lock or queue call in `frame` is the user's or an isolated library's."""
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
         if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
@@ -213,7 +219,7 @@ def is_called_by_user(frame: FrameType | None) -> bool:
 
 
 def _method_of_future(frame: FrameType | None) -> FrameType | None:
-    """Return the method of a `Future` that enters or leaves its own condition in `frame`."""
+    """Return the frame of the `Future` method whose own lock is being used in `frame`, or None."""
     while frame is not None and frame.f_globals is globals():
         frame = frame.f_back
     if frame is None or frame.f_code.co_qualname not in _WITH_CONDITION:
@@ -226,6 +232,8 @@ _CONDITION_WAIT = threading.Condition.wait.__code__
 
 
 def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a method that calls `instead` inside a program, and `real` anywhere else."""
+
     def method(lock: Any, /, *args: Any, **kwargs: Any) -> Any:
         locks = getattr(here.sandbox, "locks", None)
         if locks is None or sys._getframe(1).f_globals.get("__name__") in _REAL_IN:
@@ -237,13 +245,16 @@ def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _methods(kind: type, table: dict[str, Callable[..., Any]]) -> dict[str, Any]:
-    """Return replacements for the methods of `kind`. A key of `table` lists synonyms."""
+    """Return replacements for methods of `kind`. Each key of `table` lists the names of one."""
     pairs = ((name, instead) for names, instead in table.items() for name in names.split())
     return {name: _method(vars(kind)[name], each) for name, each in pairs if name in vars(kind)}
 
 
 def _rebound(name: str) -> property:
-    """A `Condition` keeps bound methods of its lock, which may be those in C."""
+    """Return a property that looks up the method `name` of a `Condition`'s lock on each use.
+
+    A `Condition` stores bound methods of its lock, which may be the unpatched ones in C.
+    """
     default: Any = vars(threading.Condition).get(name)
 
     def get(condition: Any) -> Any:

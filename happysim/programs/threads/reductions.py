@@ -1,4 +1,4 @@
-"""Switch points and choices of threads that a search can leave out without losing an outcome."""
+"""Partial-order and symmetry reductions for threads, which skip steps but lose no outcome."""
 
 from __future__ import annotations
 
@@ -24,18 +24,18 @@ SKIPPED, ASKED = "the start of a worker was skipped", "a worker asked which thre
 
 
 def is_needless_in_future(frame: FrameType, is_release: bool, wakes_at_once: bool) -> bool:
-    """Return whether no switch is needed at the lock that `frame`, a method of `Future`, uses.
+    """Return whether the `Future` method in `frame` needs no switch point at its own lock.
 
-    Two switch points are as good as one if what runs between them commutes with all other steps.
-    So each call by the user keeps at least one, and only these are left out:
+    Two switch points are as good as one if the code between them commutes with all other steps. So
+    each call by the user keeps at least one, and only these are left out:
 
-    - That after the release, if the future has finished. It never changes again, so the thread has
-      only read constants since its last switch point.
-    - That before a wait without a timeout, if it will block. Others run then anyway, and cannot see
-      that it waits. If a thread `wakes_at_once` in some runs, it goes on as early as if it had come
-      late and found the result.
-    - Both of the `cancel` that `Executor.map` calls right after `result`, which does nothing to a
-      finished future.
+    - The one after the release (`is_release`), if the future has finished. It never changes again,
+      so the thread has only read constants since its last switch point.
+    - The one before a wait without a timeout, if it will block. Other threads run then anyway, and
+      cannot see that it waits. This needs `wakes_at_once`: a notified thread may go on without
+      delay, as early as if it had come late and found the result.
+    - Both of those in the `cancel` that `Executor.map` calls right after `result`, which does
+      nothing to a finished future.
     """
     name, held = frame.f_code.co_qualname, variables_of(frame)
     future: Any = held.get("self")
@@ -52,10 +52,11 @@ def is_needless_in_future(frame: FrameType, is_release: bool, wakes_at_once: boo
 
 
 def jobs_of_map(pool: Any, iterables: Sequence[Any], caller: FrameType) -> int:
-    """Return how many jobs `pool.map` submits if it needs no switch after the last one, or else 0.
+    """Return how many jobs `pool.map` submits for `iterables`, if the last needs no switch.
 
-    That is so if `caller` goes straight on to the first result, which is a switch point, and no job
-    can change the arguments. Then nothing in between reads or writes what another thread can.
+    That is so if the frame `caller` goes straight on to the first result, which is a switch point,
+    and no job can change the arguments. Then nothing in between touches shared data. Otherwise
+    return 0.
     """
     is_fixed = all(type(each) in _IMMUTABLE for each in iterables)
     if type(pool) is ThreadPoolExecutor and is_fixed and is_iterated_next(caller):
@@ -64,10 +65,11 @@ def jobs_of_map(pool: Any, iterables: Sequence[Any], caller: FrameType) -> int:
 
 
 def twins(loop: Any, keys: Sequence[int]) -> Iterator[tuple[int, int]]:
-    """Yield the places in `keys` of each two workers of a pool that have not begun, older first.
+    """Yield the index pairs in `keys` of symmetric workers: those of one pool that have not begun.
 
-    They have no job yet, and differ only in their names and identifiers. Unless the program reads
-    those, a run in which the younger begins first is a run in which the older does, renamed.
+    `keys` are pending events of `loop`, and the older worker comes first in a pair. The two have no
+    job yet, and differ only in their names and identifiers. Unless the program reads those, a run
+    in which the younger begins first is a renaming of a run in which the older does.
     """
     new = [each for each in loop.threads.all if not each.strand.has_started]
     new = [each for each in new if each.wake in keys and is_pooled(each.face)]
@@ -89,7 +91,10 @@ def _may_name_workers(words: Collection[str]) -> bool:
 
 
 def note_identity(loop: Any, caller: FrameType | None) -> None:
-    """Note that `caller` has asked which thread it runs on. Frameworks only use that as a key."""
+    """Record that the code in `caller` has asked which pool worker it runs on.
+
+    Frameworks are exempt, because they only use the answer as a key.
+    """
     me = loop.threads.current
     if caller is not None and caller.f_code.co_qualname == "current_thread":
         caller = caller.f_back
@@ -99,7 +104,10 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
 
 
 def record_worker_fact(config: ProgramConfig, fact: str) -> None:
-    """Rule out `Holds` if workers were merged as `twins` but the program distinguishes them."""
+    """Record `fact`, `SKIPPED` or `ASKED`, about the pool workers of the program with `config`.
+
+    Once both are recorded, workers were wrongly treated as symmetric, which rules out `Holds`.
+    """
     known = config.notes.facts
     known.add((config.name, fact))
     if known >= {(config.name, SKIPPED), (config.name, ASKED)}:

@@ -29,18 +29,21 @@ _UNWINDS_MAX = 64
 
 
 class Gone(BaseException):
-    """Unwinds a thread of a run that is discarded."""
+    """Raised in a thread of a discarded run, to unwind its stack."""
 
 
 class Hangs(Exception):
-    """A strand has not paused for `HANG_SECONDS`. `frames` are its stack, innermost first."""
+    """Raised if a thread has not paused for `HANG_SECONDS`. `frames` are its stack, inner first."""
 
     def __init__(self, frames: list[FrameType]) -> None:
         self.frames = frames
 
 
 class Strand:
-    """Runs `body`, from the first `resume` on."""
+    """A real thread that is used as a coroutine: it runs `body` only while a `resume` waits.
+
+    The body hands control back by calling `pause`.
+    """
 
     def __init__(self, body: Callable[[], None]) -> None:
         self._body: Callable[[], None] | None = body
@@ -52,7 +55,7 @@ class Strand:
         self._request: Callable[[], None] | None = None
         self._error: BaseException | None = None
         self._top: FrameType | None = None
-        # What was read from the paused stack. It is dropped before the body goes on.
+        # A cache of the values on the paused stack. It is dropped before the body goes on.
         self.stack: Any = None
 
     @property
@@ -89,14 +92,14 @@ class Strand:
             raise error
 
     def ask(self, function: Callable[[], _T]) -> _T:
-        """Return what `function` returns on this thread. The body stays paused."""
+        """Call `function` on this paused thread, and return its result. The body stays paused."""
         found: list[_T] = []
         self._request = lambda: found.append(sandboxed(None, function))
         self.resume()
         return found[0]
 
     def close(self) -> None:
-        """Unwind the body."""
+        """End the thread by raising `Gone` in its paused body."""
         is_paused = self._ident and not (self.is_done or self.is_gone)
         self.is_gone, self._body, self.stack = True, None, None
         if is_paused and self._pid == sandboxed(None, os.getpid):  # A fork copies no threads.
@@ -116,7 +119,7 @@ class Strand:
                 waited = 0.0  # Time at a debugger's prompt is not a hang.
 
     def _interrupt(self) -> None:
-        """Stop the body, because its caller will not wait for it any longer."""
+        """Raise `Gone` in the body, because the thread that resumed it has stopped waiting."""
         self.is_gone = True
         if self._is_running and self._ident:
             error = ctypes.py_object(Gone)
@@ -130,7 +133,7 @@ class Strand:
     # -- called by the body ----------------------------------------------------------------------
 
     def pause(self) -> None:
-        """Hand control back. Raises `Gone` if the run is discarded."""
+        """Suspend the body until the next `resume`. Raises `Gone` if the run is discarded."""
         if not self.is_gone:
             self._top = sys._getframe(1)
             self._hand_back()

@@ -1,8 +1,8 @@
-"""Thread scheduling: blocks and preempts threads, and makes each that can run a pending event.
+"""Thread scheduling: blocks and preempts threads, and makes each runnable one a pending event.
 
 So the schedulers order threads as they order timers and packets. A thread that starts or is
 notified takes up to half of the program's `latency` to run, and so does a result that it hands to
-the event loop. All else that threads do takes no time.
+the event loop. Everything else that threads do takes no virtual time.
 
 The event loop runs on the checker's own thread, which is faster. If it has to pause inside a
 callback, `NeedsThread` makes the checker repeat the run with a thread for the loop.
@@ -37,7 +37,7 @@ from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.rejecting_sandbox import is_free
 
-# How a step says whether a thread is preempted before a line.
+# The two options of the choice whether a thread is preempted before a line. Traces save them.
 NEXT_LINE, PREEMPTED = "next line", "preempted"
 # A thread that is preempted this many times in a row may be polling, so time may pass. The same
 # goes for one that runs a line this many times, if lines are traced.
@@ -49,7 +49,7 @@ _ACTIVE: dict[int, threading.Thread] = vars(threading)["_active"]
 
 
 class NeedsThread(StartAgain):
-    """The event loop has to pause inside a callback, but runs on the checker's thread."""
+    """Restarts a run with a thread for its event loop, which has to pause inside a callback."""
 
 
 def _always() -> bool:
@@ -61,7 +61,10 @@ def _never() -> bool:
 
 
 class ThreadScheduler:
-    """The threads of one run. `current` is None while the checker's own thread runs."""
+    """Runs the threads of one run of a program, one at a time.
+
+    `current` is the one that is running, or None while the checker's own thread is.
+    """
 
     def __init__(self, loop: Any) -> None:
         self.loop = loop
@@ -75,7 +78,7 @@ class ThreadScheduler:
         self.failed: list[Any] = []
         # The same for all other exceptions.
         self.unread: list[Any] = []
-        # How many preemptions between lines were used, and how many default names.
+        # How many preemptions between lines were used, and how many default thread names were made.
         self.preemptions = self.named = 0
         self.hashes = count(1)
         # How often the running thread has run each line since it was resumed.
@@ -95,13 +98,13 @@ class ThreadScheduler:
         return ident_of(self.number)
 
     def of(self, face: threading.Thread) -> ProgramThread | None:
-        """Return the living thread that `face` stands for."""
+        """Return the live `ProgramThread` whose `threading.Thread` object is `face`, or None."""
         return next((each for each in self.all if each.face is face), None)
 
     # -- starting and ending ---------------------------------------------------------------------
 
     def start(self, face: threading.Thread) -> ProgramThread:
-        """Add a thread that calls `face.run()` when it is scheduled."""
+        """Add a thread that calls `run` of the `threading.Thread` `face` once it is scheduled."""
         taken = {each.number for each in self.all}
         number = next(each for each in count(1) if each not in taken)
         made = ProgramThread(number, face, partial(self._thread_main, partial(self._run, face)))
@@ -111,7 +114,10 @@ class ThreadScheduler:
         return made
 
     def start_main(self, body: Callable[[], None], known: list[threading.local]) -> None:
-        """Run `body` on the main thread until it pauses, with this thread's `known` locals."""
+        """Start the program's main thread, and run `body` on it until it pauses.
+
+        It gets the calling thread's values of the `known` thread-local objects.
+        """
         values = local_values(known)
         face = threading.main_thread()
         made = ProgramThread(
@@ -121,7 +127,7 @@ class ThreadScheduler:
         self.resume(made)
 
     def copy_locals(self, known: list[threading.local]) -> None:
-        """Copy the main thread's `known` locals to the checker's thread, where they are read."""
+        """Copy the main thread's values of the `known` thread-locals to the checker's thread."""
         if known and not self.all[0].number:
             _set_locals(known, self.all[0].strand.ask(partial(local_values, known)))
 
@@ -152,7 +158,7 @@ class ThreadScheduler:
             vars(face)["_is_stopped"] = True
 
     def _report(self, face: threading.Thread, error: BaseException) -> None:
-        """Handle an exception that has ended a thread."""
+        """Log the uncaught `error` of the thread `face`, and call the user's `excepthook`."""
         hook = threading.excepthook
         if self.loop.is_over:
             return
@@ -161,7 +167,7 @@ class ThreadScheduler:
         self.loop.log_error(error, f"Exception in thread {self.number}", in_thread=True)
 
     def close(self) -> None:
-        """Unwind all threads."""
+        """End all threads, by raising `Gone` in each."""
         while self.all:
             thread = self.all[-1]
             self._hand_over(thread, thread.strand.close)
@@ -172,7 +178,10 @@ class ThreadScheduler:
     # -- called by the scheduler -----------------------------------------------------------------
 
     def interrupts(self, may_yield: bool) -> bool:
-        """After a callback, return whether the turn stops because a thread can run."""
+        """Return whether the event loop should stop after a callback, so that a thread can run.
+
+        It should if `may_yield` is true and a thread is runnable without delay.
+        """
         self.refresh()
         pending = self.loop.pending
         return may_yield and any(each.wake and not pending[each.wake][0].least for each in self.all)
@@ -214,7 +223,7 @@ class ThreadScheduler:
         thread.wake = thread.timer = 0
 
     def refresh(self) -> None:
-        """Let exactly those threads be pending that can go on."""
+        """Update the loop's pending events, so that exactly the runnable threads have one."""
         for each in self.all:
             is_ready = each.is_ready is not None and each.is_ready()
             if is_ready and not each.wake:
@@ -232,9 +241,10 @@ class ThreadScheduler:
     def wait(
         self, is_ready: Callable[[], object], timeout: float | None = None, why: Wait = Wait.SIGNAL
     ) -> bool:
-        """Block until `is_ready()`. Return False if `timeout` seconds pass first.
+        """Block the running thread until `is_ready()`. Return False after `timeout` seconds.
 
-        `is_ready` must not take a lock, and what it refers to is part of the state.
+        `is_ready` must not take a lock, and the objects that it refers to are part of the state.
+        `why` decides whether waking up takes virtual time.
         """
         if is_ready() or (timeout is not None and timeout <= 0):
             return bool(is_ready())
@@ -267,7 +277,7 @@ class ThreadScheduler:
         self.wait(_never, duration, Wait.TURN)
 
     def switch(self, why: Wait = Wait.TURN) -> None:
-        """Let other threads run, and other events happen, if there are any."""
+        """Mark a switch point: pause the running thread if another thread or an event could run."""
         if self.all and self._has_other_work() and not is_aside():
             self._preempt(why)
 
@@ -278,12 +288,15 @@ class ThreadScheduler:
         me.is_fresh = False
 
     def switch_for_packets(self) -> None:
-        """Switch even if no other thread can run, so that a polled socket can receive."""
+        """Pause the running thread even if no other can run, so that packets can arrive."""
         if self.loop.scheduler is not UNSCHEDULED and not self.loop.aborted_by and not is_aside():
             self._preempt(Wait.TURN)
 
     def switch_before_io(self) -> None:
-        """Switch before a statement or a request, unless a worker has only just taken its job."""
+        """Mark a switch point before a file operation, an SQL statement or a request.
+
+        It is skipped if the thread is a library's worker that has done nothing since it woke up.
+        """
         me = self.current
         if me is None or not me.is_fresh or self._is_in_own_code():
             self.switch()
@@ -291,7 +304,11 @@ class ThreadScheduler:
             me.is_fresh = False
 
     def switch_before_callback(self) -> None:
-        """Switch before a thread schedules a callback. For the end of a job, time may pass."""
+        """Mark a switch point before a thread schedules a callback on the event loop.
+
+        The first callback since the thread woke up counts as the result of a job, and may be
+        delayed.
+        """
         me = self.current
         if me is None or me is self.host:
             return
@@ -306,14 +323,15 @@ class ThreadScheduler:
             )
 
     def switch_after_callback(self) -> None:
-        """Switch after a thread has scheduled a callback, unless that was the end of a job."""
+        """Mark a switch point after a thread of the user's code has scheduled a callback."""
         if self.current is not None and self.current is not self.host and self._is_in_own_code():
             self.switch()
 
     def switch_after_submit(self) -> None:
-        """Switch after `run_in_executor`, unless the callback ends by awaiting the result.
+        """Mark a switch point after `run_in_executor`, unless the task only awaits the result next.
 
-        It does more if that `await` delivers a cancellation, or returns to an eager task's creator.
+        The task does more if that `await` delivers a cancellation, or returns to the creator of an
+        eager task.
         """
         loop, caller = self.loop, sys._getframe(2)
         is_eager = eager_task is not None and loop.get_task_factory() is eager_task
@@ -322,7 +340,7 @@ class ThreadScheduler:
             self.switch()
 
     def _has_other_work(self) -> bool:
-        """Return whether anything could happen if the running thread paused."""
+        """Return whether another thread or an event could run if the running thread paused."""
         loop, me = self.loop, self.current
         if loop.scheduler is UNSCHEDULED or loop.aborted_by:
             return False
@@ -338,7 +356,7 @@ class ThreadScheduler:
         return not is_alone and bool(config.names[1:] or config.others or loop.network.ends)
 
     def _pausable(self) -> ProgramThread:
-        """Return the running thread, if it can pause."""
+        """Return the running thread. Reject or restart the run if that thread cannot pause here."""
         loop, me = self.loop, self.current
         if loop.aborted_by and me is not None and not loop.is_over:
             me.strand.pause()  # until the run is closed, when its unwinding has no effects
@@ -393,7 +411,7 @@ class ThreadScheduler:
         return self._trace_line
 
     def _preemption(self, frame: FrameType) -> Wait | None:
-        """Decide whether the running thread is preempted before its next line."""
+        """Return how the running thread waits if it is preempted before this line, or else None."""
         if self.loop.is_over or not self._has_other_work():
             return None
         if any(is_free(each) and not _is_container_method(each) for each in callers()):
@@ -410,6 +428,7 @@ class ThreadScheduler:
         return Wait.TURN
 
     def _note(self) -> None:
+        """Record, as an assumption of the verdict, at which points threads switch."""
         config = self.loop.config
         lines = (
             f"and up to {config.preemptions} times between lines, but in the standard library only "
@@ -431,6 +450,7 @@ class ThreadScheduler:
 
 
 def _set_locals(objects: list[threading.local], values: list[dict[str, Any]]) -> None:
+    """Replace the calling thread's attributes of the thread-local `objects` by `values`."""
     for each, held in zip(objects, values, strict=True):
         if held or local_values([each])[0]:
             space = threading.local.__getattribute__(each, "__dict__")
@@ -439,7 +459,7 @@ def _set_locals(objects: list[threading.local], values: list[dict[str, Any]]) ->
 
 
 def _is_container_method(frame: FrameType) -> bool:
-    """Return whether traced code has called a container of Python's that is written in Python."""
+    """Return whether `frame` is a method of a pure-Python container that traced code called."""
     module, name = frame.f_globals.get("__name__"), frame.f_code.co_qualname
     is_container = module in _CONTAINERS or (module, name) == _CACHED_PROPERTY
     # The callbacks of weak references are nested functions.

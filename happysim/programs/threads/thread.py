@@ -20,7 +20,7 @@ _JOB_NAMES = ("func", "function", "fn", "task")
 
 
 class Wait(enum.Enum):
-    """Why a thread is paused, which decides how long it takes to go on."""
+    """Why a thread is paused, which decides whether waking up takes virtual time."""
 
     # It was preempted, or waits for a mutex or another thread's end: no time.
     TURN = enum.auto()
@@ -30,7 +30,11 @@ class Wait(enum.Enum):
 
 
 class ProgramThread:
-    """The main thread has the `number` 0. `face` is the `threading.Thread` that code sees."""
+    """The scheduler's record of one thread of a program, which runs `body`.
+
+    The main thread has the `number` 0. `face` is the `threading.Thread` object that the program
+    sees.
+    """
 
     # Its stack is hashed by `fingerprint.py`.
     happysim_unhashed = ("strand", "wake", "timer", "traced", "context", "handled", "last_step")
@@ -39,11 +43,11 @@ class ProgramThread:
     is_ready: Callable[[], object] | None = None
     why = Wait.TURN
     text = ""
-    # The keys of its pending events: it goes on, and its timeout expires.
+    # The keys of its pending events, or 0: that of its waking up, and that of its timeout.
     wake = timer = 0
     # True while it has done nothing that another thread could see since it woke up.
     is_fresh = False
-    # True if its next call into the loop stands for the end of a job.
+    # True if its next call into the event loop counts as the result of a job, and may be delayed.
     owes_delay = False
     # How often it was preempted since it last blocked.
     preempted = 0
@@ -51,11 +55,12 @@ class ProgramThread:
     submits_left = 0
     # Whether its last wait has timed out.
     has_timed_out = False
-    # What it has given to `asyncio.set_event_loop`.
+    # The loop that it has passed to `asyncio.set_event_loop`.
     event_loop: Any = None
     # Identifies the last step in which it ran; empty during that step.
     last_step = ""
-    # What it had when it paused.
+    # Saved when it pauses: the frame that was preempted between lines, its context variables, and
+    # the exception that it is handling.
     traced: FrameType | None = None
     context: Context | None = None
     handled: BaseException | None = None
@@ -81,12 +86,12 @@ class ProgramThread:
 
 
 def is_pooled(face: threading.Thread) -> bool:
-    """Return whether `face` is a worker of a `ThreadPoolExecutor`."""
+    """Return whether the thread `face` is a worker of a `ThreadPoolExecutor`."""
     return getattr(vars(face).get("_target"), "__module__", None) == "concurrent.futures.thread"
 
 
 def ident_of(number: int) -> int:
-    """Return `threading.get_ident()` of the thread with `number`."""
+    """Return the value of `threading.get_ident()` in the program's thread with `number`."""
     return _FIRST_IDENT + number if number else threading.main_thread().ident or 0
 
 
@@ -99,7 +104,7 @@ def without_address(text: str) -> str:
 
 
 def job_name(frames: list[FrameType]) -> str:
-    """Return the name of the function that the worker with these `frames` runs, if it is known."""
+    """Return the name of the function that a worker with the stack `frames` runs, or ""."""
     for frame in reversed(frames):
         held = variables_of(frame)
         if _is_job(frame):

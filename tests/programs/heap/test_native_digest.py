@@ -1,4 +1,4 @@
-"""The native walk produces the same bytes as the Python walk."""
+"""The native heap encoder produces the same bytes as the Python one."""
 
 import asyncio
 import csv

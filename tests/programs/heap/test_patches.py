@@ -1,4 +1,4 @@
-"""What a run patches in a library reaches neither other runs nor the tests after it."""
+"""A run's patches of a library reach neither other runs nor the tests after it."""
 
 import asyncio
 import calendar

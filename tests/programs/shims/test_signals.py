@@ -1,4 +1,4 @@
-"""What a signal handler raises, as that of pytest-timeout, ends the check and is not a verdict."""
+"""An exception from a signal handler, as from pytest-timeout, ends a check without a verdict."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""PostgreSQL's drivers in a program whose world has a `postgres_server`.
+"""PostgreSQL's drivers, in a program whose world has a `postgres_server`.
 
-- `link`: the emulated connection, and its transcript, which stands for a driver's state in C.
-- `libpq`: the socket calls of libpq, which are intercepted below every driver that uses it.
-- `psycopg`, `psycopg2`, `asyncpg`: how each driver waits, and how its objects are hashed.
-- `versions`: which versions these were written for.
+- `psycopg`, `psycopg2`, `asyncpg`, `psycopg_pool`: how each waits, and how its objects are hashed.
+- `libpq`: emulates the socket calls of the C library below both versions of psycopg.
+- `link`: the emulated connection. A hash of its traffic replaces a driver's hidden state in C.
+- `versions`: rejects a version of a driver that the shims were not tested with.
 """

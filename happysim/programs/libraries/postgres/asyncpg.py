@@ -1,7 +1,8 @@
-"""asyncpg: its addresses, and the fingerprints of its compiled objects.
+"""asyncpg: redirects its connections to the world's server, and hashes its compiled objects.
 
 The garbage collector shows the Python objects that each of these holds. Its other fields, and the
-line at which a compiled coroutine waits, follow from the link's transcript.
+line at which a compiled coroutine waits, follow from the traffic on its connection, which `Link`
+hashes.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _PROTOCOL = "asyncpg.protocol.protocol"
 
 
 def _arguments(sandbox: ProgramSandbox, real: Any, **given: Any) -> Any:
-    """Redirect the connection to the world's server, without TLS."""
+    """Parse asyncpg's connection arguments, and point them at the world's server, without TLS."""
     check_version(sandbox.loop, "asyncpg")
     addresses, parameters, config = real(**given | {"ssl": False, "direct_tls": False})
     host = addresses[0][0] if isinstance(addresses[0], tuple) else None
@@ -41,14 +42,14 @@ def _connection_made(sandbox: ProgramSandbox, real: Any, protocol: Any, transpor
 
 
 def _finalize(connection: Any, real: Any) -> None:
-    """A discarded run leaves connections open, which is no reason to warn."""
+    """Call the `real` finalizer of `connection`, which warns, unless its run was discarded."""
     loop = getattr(getattr(getattr(connection, "_loop", None), "network", None), "loop", None)
     if loop is None or (loop.is_entered and not loop.is_over):
         real(connection)
 
 
 def _unique_name(sandbox: ProgramSandbox, real: Any, connection: Any, prefix: str) -> str:
-    """asyncpg counts for the whole process, but a name has to be unique only in its session."""
+    """Return a statement name that is numbered for each `connection`, not for the whole process."""
     holder = vars(connection._protocol)
     holder["happysim_names"] = number = holder.get("happysim_names", 0) + 1
     return f"__asyncpg_{prefix}_{number:x}__"
@@ -94,12 +95,15 @@ def _without(name: str, value: Any) -> Any:
 
 
 def _of_pool(pool: Any) -> Any:
-    """Return its parts without the queue's count of all items, because nothing joins the queue."""
+    """Return the state of `pool` without its queue's count of unfinished items, which is unused."""
     return _without("_queue", pool), pool._queue and _without("_unfinished_tasks", pool._queue)
 
 
 def _of_resource(resource: Any) -> Any:
-    """How often a connection went back to its pool matters only to its transactions and cursors."""
+    """Return the state of the transaction or cursor `resource`, with a flag instead of a counter.
+
+    It stores how often its connection went back to the pool only to check that it is still valid.
+    """
     held = attributes_of(resource)
     is_valid = held.pop("_con_release_ctr") == resource._connection._pool_release_ctr
     return sorted(held.items()), is_valid
@@ -110,11 +114,11 @@ def _of_record(record: Any) -> Any:
 
 
 def _nothing(value: Any) -> None:
-    """What it holds is in the transcript."""
+    """Hash only the class of the buffer `value`, because its bytes follow from the traffic."""
 
 
 def _install() -> None:
-    """Install the shims. An unknown version is rejected when it connects to a real server."""
+    """Install the shims and hashing rules. An untested version is rejected when it connects."""
     utilities = sys.modules["asyncpg.connect_utils"]
     if hasattr(utilities, "_parse_connect_arguments"):
         install_postgres_shim(utilities, "_parse_connect_arguments", _arguments)

@@ -1,8 +1,8 @@
-"""The socket calls of libpq in a program, on emulated sockets.
+"""Emulates the socket calls of libpq, PostgreSQL's C client library, in a program.
 
 `compiled_drivers.py` redirects them here. Every address leads to the world's server, so it does not
-matter how libpq was configured. Hosts resolve to Unix sockets, on which libpq uses no encryption.
-A call that blocks pauses its thread inside libpq.
+matter how libpq was configured. Hosts resolve to Unix sockets, on which libpq uses no encryption. A
+call that blocks pauses its thread inside libpq.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ from happysim.sandbox.intercept import here
 CALLS = {"socket": 3, "connect": 3, "send": 4, "recv": 4, "poll": 3, "close": 1, "getaddrinfo": 4}
 CALLS |= {"getsockopt": 5, "setsockopt": 5, "getsockname": 3}
 CALLS |= {"fcntl": 3, "fcntl64": 3}
-# Options that would make libpq insist on what the private server does not do, and their variables.
+# Options that would make libpq insist on a feature that the private server lacks: the environment
+# variable of each, and the value that turns it off.
 OVERRIDES = {
     "channel_binding": ("PGCHANNELBINDING", "disable"),
     "gssencmode": ("PGGSSENCMODE", "disable"),
@@ -63,7 +64,7 @@ RELAYS: list[str] = []
 
 
 class _Caught(threading.local):
-    """An exception that could not propagate through libpq. The driver's shim re-raises it."""
+    """Holds an exception that could not propagate through libpq, until `raise_caught` raises it."""
 
     error: BaseException | None = None
 
@@ -73,7 +74,7 @@ _raise_pending = ctypes.pythonapi["PyErr_Occurred"]
 
 
 def set_error_aside() -> None:
-    """Take the exception that a driver has set before it called libpq: no Python runs with it."""
+    """Save and clear the exception that a C driver has set, because Python cannot run with one."""
     try:
         _raise_pending()
     except BaseException as error:
@@ -81,7 +82,7 @@ def set_error_aside() -> None:
 
 
 def raise_caught() -> None:
-    """Raise what has interrupted a call of libpq on this thread, such as the end of its run."""
+    """Raise the exception, if any, that was held back during a call of libpq on this thread."""
     error, _caught.error = _caught.error, None
     if error is not None:
         raise error
@@ -94,13 +95,13 @@ def check_outside_program(package: str) -> None:
 
 
 def overrides(given: dict[str, Any]) -> dict[str, str]:
-    """Return the options that replace some of those `given`, or of those in the environment."""
+    """Return the connection options that must replace those in `given` or in the environment."""
     items = OVERRIDES.items()
     return {key: value for key, (name, value) in items if key in given or name in os.environ}
 
 
 def link_at(loop: Any, descriptor: int) -> Any:
-    """Return the endpoint for one of libpq's descriptors, or None if it is closed or real."""
+    """Return the emulated socket behind libpq's `descriptor`, or None if it is closed or real."""
     return loop.network.setting("descriptors", {}).get(descriptor)
 
 
@@ -123,7 +124,10 @@ def _resolve(args: tuple[int, ...], number: int) -> int:
 
 
 def redirect(name: str, args: tuple[int, ...], real: Callable[..., int]) -> int | None:
-    """Answer a call outside any program, so that it leads to `RELAYS`. Return None for others."""
+    """Answer libpq's C call `name` outside a program, so that it connects to the last of `RELAYS`.
+
+    `real` is the C function. Return None if the call needs no redirection.
+    """
     if RELAYS and name == "getaddrinfo":
         return _resolve(args, 0)
     if RELAYS and name == "connect":
@@ -133,13 +137,17 @@ def redirect(name: str, args: tuple[int, ...], real: Callable[..., int]) -> int 
 
 
 def is_emulated(name: str, args: tuple[int, ...]) -> bool:
-    """Return False for a call on what libpq has got outside the program."""
+    """Return whether the C call `name` with `args` is emulated: not if its socket is a real one."""
     descriptor = ctypes.c_int.from_address(args[0]) if name == "poll" else ctypes.c_int(args[0])
     return name in ("socket", "getaddrinfo") or descriptor.value >= _FIRST_DESCRIPTOR
 
 
 class Call:
-    """One call. Its arguments are addresses, so no frame that may pause holds them itself."""
+    """One emulated C call of libpq: the function `name` with `args`.
+
+    The arguments are addresses, which differ between runs. They are kept here, where they are not
+    hashed, and not in a frame that may pause.
+    """
 
     happysim_unhashed = ("args", "loop")
 
@@ -147,7 +155,7 @@ class Call:
         self.loop, self.name, self.args = loop, name.removesuffix("64"), args
 
     def run(self) -> int:
-        """Return what the C function would, and set `errno`."""
+        """Emulate the call. Return the result of the C function, and set `errno` if it fails."""
         try:
             return int(getattr(self, f"_{self.name}")() or 0)
         except OSError as error:
@@ -199,7 +207,7 @@ class Call:
         ctypes.c_int.from_address(self.args[3]).value = 0
 
     def _setsockopt(self) -> None:
-        """Keepalives and the like make no difference."""
+        """Ignore the option, because keepalives and the like do not affect an emulated socket."""
 
     def _send(self) -> int:
         link, data = self._endpoint(), ctypes.string_at(self.args[1], self.args[2])

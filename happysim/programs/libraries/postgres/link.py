@@ -30,12 +30,12 @@ def servers_of(loop: Any) -> list[str]:
 
 
 def server_at(loop: Any, host: object) -> str:
-    """Return the PostgreSQL server that `host` stands for."""
+    """Return the name of the world's PostgreSQL server that a connection to `host` reaches."""
     return str(loop.network.one_of(servers_of(loop), host))
 
 
 def install_postgres_shim(owner: Any, name: str, instead: Callable[..., Any]) -> None:
-    """Install a shim, as `install_shim` does, for the programs whose world has PostgreSQL."""
+    """Replace `owner.name` by the shim `instead`, but only in worlds with a PostgreSQL server."""
 
     def call(sandbox: Any, real: Any, /, *args: Any, **kwargs: Any) -> Any:
         if not servers_of(sandbox.loop):
@@ -46,7 +46,11 @@ def install_postgres_shim(owner: Any, name: str, instead: Callable[..., Any]) ->
 
 
 class Link(ServerEndpoint):
-    """A `ServerEndpoint` becomes one once it is connected. Its containers are never changed."""
+    """A driver's emulated socket to PostgreSQL, which follows the wire protocol to hash its state.
+
+    `Link.of` turns a connected `ServerEndpoint` into one. Its containers are replaced and never
+    mutated, so their defaults can be class attributes.
+    """
 
     transcript = status = b""
     # An incomplete message that was read, and one that was written.
@@ -55,10 +59,11 @@ class Link(ServerEndpoint):
     # The prepared statements, and the one whose parameter types the server is about to describe.
     statements: dict[bytes, Parse] = {}  # noqa: RUF012
     described = b""
-    # Those since the last request, and those before it, which a driver may not have parsed yet.
+    # The notifications since the last request, and those before it, which a driver may not have
+    # parsed yet.
     notifications = earlier_notifications = ()  # type: tuple[bytes, ...]
     is_ready = False
-    # How many more requests may belong to SQLAlchemy's introduction.
+    # How many more requests may be SQLAlchemy's setup queries.
     setup_requests_left = 16
     # Whether the next request is the driver's own BEGIN, and that BEGIN until a statement follows.
     begins, deferred = False, b""
@@ -124,7 +129,10 @@ class Link(ServerEndpoint):
         return len(data)
 
     def _follow_setup_queries(self, found: list[wire.Message]) -> None:
-        """Notice the queries by which SQLAlchemy gets to know a server. They read no user table."""
+        """Track whether the request `found` is one of SQLAlchemy's queries on first connecting.
+
+        They read no user table, so they need not be interleaved with other steps.
+        """
         texts = self._statements_in(found) if self.setup_requests_left > 0 else []
         is_known = bool(texts) and all(map(POSTGRES_SETUP_QUERY.fullmatch, texts))
         self.is_prompt = is_known and (self.is_prompt or texts == [POSTGRES_VERSION_QUERY])
@@ -137,16 +145,17 @@ class Link(ServerEndpoint):
         return texts or [self.statements.get(name, Parse(name, b"")).sql for name in bound]
 
     def expect_begin(self) -> None:
-        """Note that a driver may now send BEGIN, and then a statement at once.
+        """Note that the driver may now send its own BEGIN, followed at once by a statement.
 
-        BEGIN takes no snapshot and no lock, so the two are one step, unless time passes between.
+        BEGIN takes no snapshot and no lock, so the two are one step, unless a fault can delay the
+        second.
         """
         config = self.network.loop.config
         is_prompt = not (config.faults.pauses or config.faults.partitions)
         self.begins = is_prompt and self.is_ready and not self.is_readable()
 
     def _with_reminders(self, found: list[wire.Message]) -> list[wire.Message]:
-        """Put its SQL before each execution of a prepared statement, for the counterexample."""
+        """Return `found` with the SQL before each use of a prepared statement, for captions."""
         made: list[wire.Message] = []
         for kind, body in found:
             if kind == wire.PARSE:

@@ -1,7 +1,7 @@
-"""psycopg 3: its wait functions, and the fingerprints of its objects.
+"""psycopg 3: replaces its wait functions, and hashes its objects.
 
 Its own wait functions poll every 0.1 s, and in C. Its compiled generators cannot be hashed, so a
-program uses their twins in Python, which work with every implementation of libpq's wrapper.
+program uses their Python versions, which work with every implementation of libpq's wrapper.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _BAD, _FIRST_ERROR = 1, 5
 def _steps(
     sandbox: ProgramSandbox, steps: Any, descriptor: int | None
 ) -> Generator[Any, None, Any]:
-    """Drive the generator `steps`, and yield each link on which it has to wait for data."""
+    """Drive psycopg's generator `steps`, and yield its `Link` whenever it has to wait for data."""
     ready = None
     try:
         while True:
@@ -55,12 +55,15 @@ def _steps(
 
 
 def _has_more(steps: Any) -> bool:
-    """Return whether libpq may still hold rows of the last reply, as for `stream` and COPY."""
+    """Return whether libpq may still hold rows after the generator `steps`, as with COPY."""
     return not steps.__name__.startswith(("_exec", "_commit", "_rollback", "notifies"))
 
 
 def _seconds(steps: Any, kwargs: dict[str, Any]) -> float | None:
-    """Return the timeout. Before version 3.3, `notifies` has to wake up to look at the clock."""
+    """Return the timeout in seconds for a wait on the generator `steps`, or None.
+
+    Before version 3.3, `notifies` has no timeout of its own, and must wake up to read the clock.
+    """
     has_timeout = hasattr(sys.modules["psycopg.errors"], "_WaitTimeout")
     is_polled = not has_timeout and steps.__name__ == "notifies"
     # It ends only once its deadline has passed, so virtual time has to move.
@@ -111,17 +114,18 @@ async def _wait_async(
 
 
 def _wait_connect(wait: Any, sandbox: ProgramSandbox, real: Any, pgconn: Any, **kwargs: Any) -> Any:
-    """The handshake takes no time, so it needs no timeout."""
+    """Complete the handshake of `pgconn` by `wait`, without a timeout, because it takes no time."""
     generators = sys.modules["psycopg.generators"]
     return wait(sandbox, real, generators._connect_poll(pgconn, kwargs.get("encoding", "utf-8")))
 
 
 def _in_python(name: str, sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
+    """Call the Python version of psycopg's generator `name` instead of the compiled one."""
     return vars(sys.modules["psycopg.generators"])[f"_{name}"](*args, **kwargs)
 
 
 def _flushed(sandbox: ProgramSandbox, real: Any, pgconn: Any, data: Any, flush: bool = True) -> Any:
-    """COPY data that stayed in libpq's buffer would be missing from the state."""
+    """Send COPY `data` at once, because bytes in libpq's buffer would be missing from the state."""
     return real(pgconn, data, flush=True)
 
 
@@ -139,7 +143,7 @@ def _start_query(sandbox: ProgramSandbox, real: Any, connection: Any) -> Any:
 def _attempts(
     sandbox: ProgramSandbox, real: Any, parameters: dict[str, Any]
 ) -> list[dict[str, Any]]:
-    """Make one attempt, with no name lookup."""
+    """Return only the first connection attempt for `parameters`, without resolving its host."""
     (first, *_) = sys.modules["psycopg._conninfo_utils"].split_attempts(parameters)
     return [{**first, **libpq.overrides(first)}]
 
@@ -154,7 +158,7 @@ def _connected(sandbox: ProgramSandbox, real: Any, connection: Any, pgconn: Any)
 
 
 def _finish(reference: Callable[[], Any]) -> None:
-    """A later run uses the same descriptors, so no connection may outlive its own."""
+    """Close a finished run's connection, `reference()`, because later runs reuse its descriptor."""
     if (pgconn := reference()) is not None:
         pgconn.finish()
 
@@ -174,7 +178,7 @@ def _abandon(reference: Callable[[], Any]) -> None:
 
 
 def _of_connection(pgconn: Any) -> Any:
-    """The rest is in its link."""
+    """Return the descriptor and handlers of `pgconn`. The rest of its state is in its `Link`."""
     if pgconn.status == _BAD:
         return None
     if libpq.is_emulated("close", (descriptor := pgconn.socket,)):
@@ -203,7 +207,10 @@ def _key_name(key: Any) -> str:
 
 
 def _of_adapters(adapters: Any) -> Any:
-    """Return how they differ from the global ones. A name is replaced by its class on first use."""
+    """Return the entries in which `adapters` differ from psycopg's global ones.
+
+    Classes are compared by name, because psycopg replaces a name by its class on first use.
+    """
     found, usual = [], sys.modules["psycopg"].adapters
     tables = ([*x._dumpers.values(), *x._dumpers_by_oid, *x._loaders] for x in (adapters, usual))
     for at, (own, common) in enumerate(zip(*tables, strict=True)):
@@ -221,11 +228,11 @@ def _of_types(types: Any) -> Any:
 
 
 def _nothing(value: Any) -> None:
-    """Its class says enough."""
+    """Hash only the class of `value`."""
 
 
 def _install_shims() -> None:
-    """Install the shims. An unknown version gets none, and is rejected when it connects."""
+    """Install the shims and hashing rules. An untested version is rejected when it connects."""
     if not is_tested_version("psycopg"):
         return
     modules = {name: each for name, each in sys.modules.items() if name.startswith("psycopg.")}

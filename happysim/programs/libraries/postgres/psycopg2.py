@@ -1,6 +1,7 @@
-"""psycopg2: it blocks inside libpq, so its methods are wrapped for what cannot pass through C.
+"""psycopg2: wraps its methods, which block inside libpq, and hashes its objects.
 
-While a method is paused, its state in C follows from its arguments and the link's transcript.
+The wrappers emulate the connection's mutex, and raise the exceptions that could not pass through C.
+While a method is paused, its state in C follows from its arguments and the traffic on its `Link`.
 """
 
 from __future__ import annotations
@@ -50,7 +51,10 @@ def _is_free(link: Link) -> bool:
 
 
 def _locking(real: Any) -> Any:
-    """Wrap a method. Its `self` has to be a named parameter, or a paused stack cannot be read."""
+    """Return a wrapper that calls the method `real` while it holds the emulated connection mutex.
+
+    Its `self` has to be a named parameter, or a paused stack cannot be read.
+    """
 
     def method(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
         sandbox: Any = here.sandbox
@@ -64,7 +68,10 @@ def _locking(real: Any) -> Any:
 def _locked(
     sandbox: ProgramSandbox, real: Any, owner: Any, args: Any, kwargs: dict[str, Any]
 ) -> Any:
-    """Hold the link during a method: a thread must not block on the real mutex of a paused one."""
+    """Call the method `real` of `owner`, a connection or cursor, while this thread owns its link.
+
+    Otherwise a thread could block on the real mutex while its holder is paused.
+    """
     connection = owner.connection if isinstance(owner, _base("cursor")) else owner
     threads = sandbox.loop.threads
     link = connection and libpq.link_at(sandbox.loop, _descriptor(connection))
@@ -84,7 +91,11 @@ def _locked(
 
 @cache
 def _closing_itself(kind: type) -> type:
-    """psycopg2 closes a lost connection even while an exception is set. A finalizer saves that."""
+    """Return a subclass of the connection class `kind` that closes itself in `__del__`.
+
+    psycopg2 would close a dropped connection even while an exception is set. Python saves that
+    exception around a finalizer.
+    """
 
     def finalize(connection: Any) -> None:
         getattr(super(made, connection), "__del__", int)()
@@ -110,7 +121,7 @@ def _connect(
 
 
 def _close(reference: Callable[[], Any]) -> None:
-    """A later run uses the same descriptors, so no connection may outlive its own."""
+    """Close a finished run's connection, `reference()`, because later runs reuse its descriptor."""
     if (connection := reference()) is not None:
         _base("connection").close(connection)
 
@@ -119,7 +130,10 @@ def _close(reference: Callable[[], Any]) -> None:
 
 
 def _fields(name: str, names: str, value: Any) -> list[Any]:
-    """Read through the base class, because a subclass may define properties."""
+    """Return the attributes of `value`, and its fields `names` of psycopg2's C class `name`.
+
+    They are read through that class, because a subclass may override them with properties.
+    """
     kind = _base(name)
     return [attributes_of(value), *(getattr(kind, each).__get__(value) for each in names.split())]
 
@@ -158,7 +172,7 @@ def _of_error(error: Any) -> Any:
 
 
 def _install() -> None:
-    """Install the shims. An unknown version gets none, and is rejected when it connects."""
+    """Install the shims and hashing rules. An untested version is rejected when it connects."""
     if not is_tested_version("psycopg2"):
         return
     install_postgres_shim(sys.modules["psycopg2"], "_connect", _connect)

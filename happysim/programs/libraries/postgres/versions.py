@@ -1,4 +1,4 @@
-"""The versions of the drivers whose internals the shims know. Others are rejected."""
+"""Rejects a PostgreSQL driver whose version is outside the range in its `Library` record."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ def has_tested_versions(package: str) -> bool:
 
 
 def is_tested_version(package: str) -> bool:
-    """Return whether the shims know the imported version of `package`."""
+    """Return whether the shims were tested with the imported version of the driver `package`."""
     oldest, newest = _tested_series(package)
     return oldest <= tuple(map(int, re.findall(r"\d+", _version(package))[:2])) <= newest
 
 
 def check_version(loop: Any, package: str) -> None:
-    """Reject the program of `loop`, which is about to connect, unless `package` is known."""
+    """Reject the program on `loop` unless its version of the driver `package` is a tested one."""
     if not is_tested_version(package):
         series = " to ".join(
             dict.fromkeys("{}.{}".format(*each) for each in _tested_series(package))

@@ -22,7 +22,7 @@ _PIPE_BYTES = 16 << 10
 
 
 def _plain(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
-    """Make a call that other threads cannot notice."""
+    """Call `os.<name>` on the real descriptor behind `fd`, without a switch point."""
     return getattr(system, name)(disk.file(fd).real, *args)
 
 
@@ -35,7 +35,10 @@ def _read(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
 
 
 def _may_race(disk: VirtualDisk, file: OpenFile) -> bool:
-    """Return False for the read by which `readall` finds the end, and for a library's files."""
+    """Return whether another thread could affect a read of `file`, which then needs a switch point.
+
+    That is not so for a library's files, or for the last read by which `readall` finds the end.
+    """
     if file.node is None and not disk.is_data(file.path):
         return False
     return not 0 < system.lseek(file.real, 0, os.SEEK_CUR) == system.fstat(file.real).st_size
@@ -88,6 +91,7 @@ def _write_pipe(disk: VirtualDisk, fd: Any, data: bytes) -> Any:
 
 
 def _written(disk: VirtualDisk, fd: Any, write: Callable[[int], Any]) -> Any:
+    """Call `write` with the real descriptor behind `fd`, and record the change on `disk`."""
     if disk.file(fd).node is not None:
         disk.switch()
     file = disk.file(fd)
@@ -107,7 +111,7 @@ def _real(disk: VirtualDisk, fd: int) -> int:
 
 
 def _between(disk: VirtualDisk, source: int, target: int, copy: Callable[[int, int], Any]) -> Any:
-    """Call `copy` with the real descriptors of `source` and `target`."""
+    """Call `copy` with the real descriptors of `source` and `target`, and record the write."""
     if source in DESCRIPTORS and target < DESCRIPTORS.start:
         raise NotEmulated("copies a file to a real descriptor", "open the target in the program")
     if any(disk.open[each].pipe is not None for each in (source, target) if each in disk.open):
@@ -175,7 +179,7 @@ def _isatty(disk: VirtualDisk, fd: int) -> bool:
 
 
 def _flock(disk: VirtualDisk, fd: Any, operation: int) -> None:
-    """As on Linux, a description gives up its lock before it tries to get another kind."""
+    """Emulate `fcntl.flock`. As on Linux, a held lock is released before another kind is taken."""
     disk.file(fd)
     wanted = operation & ~_LOCK_NB
     if wanted not in (_LOCK_SH, _LOCK_EX, _LOCK_UN):
@@ -201,7 +205,7 @@ def _is_free(disk: VirtualDisk, file: OpenFile, wanted: int) -> bool:
 
 
 def _lockf(disk: VirtualDisk, fd: Any, cmd: int, *region: Any) -> None:
-    """POSIX locks belong to a process, so the threads of one program never wait for them."""
+    """Emulate `fcntl.lockf`. It never waits, because POSIX locks belong to the whole process."""
     access = disk.file(fd).flags & (os.O_WRONLY | os.O_RDWR)
     if cmd == _LOCK_UN:
         return

@@ -1,4 +1,4 @@
-"""The files of a program's declared folder as a value, and what a crash may leave of them.
+"""Snapshots of the folder that `program(folder=...)` declares, and their states after a crash.
 
 A crash may revert a file to any of its contents since its last `fsync`. Directory entries are
 durable at once.
@@ -18,9 +18,10 @@ _COPIED_BYTES_MAX, _COPIED_FILES_MAX = 4 << 20, 200
 
 
 class File(NamedTuple):
-    """`contents` are those since the last sync, the latest last; a folder or a `link` has none.
+    """One entry of a disk snapshot: a file, a folder, or a symbolic `link`.
 
-    `older` is what was synced before that, if a fault may bring it back.
+    `contents` are a file's versions from its last sync on, the latest last. A folder or a link has
+    none. `older` is the version that was synced before those, if a fault may bring it back.
     """
 
     name: str
@@ -33,7 +34,10 @@ Disk = tuple[File, ...]
 
 
 def first_disk(folder: str) -> Disk:
-    """Return what is really there. A missing path with a suffix stands for one file."""
+    """Return a snapshot of the real `folder`, with which each run begins.
+
+    `folder` may also be a file. A missing path with a suffix is taken to be a file.
+    """
     path = Path(folder)
     if path.is_file():
         paths: Any = [path]
@@ -62,7 +66,10 @@ def first_disk(folder: str) -> Disk:
 
 
 def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
-    """Yield each possible state of `file` after a crash: text, fault budget and content."""
+    """Yield each content that `file` may have after a crash, as (caption, fault, content).
+
+    `fault` names the fault budget that this outcome uses up, or is empty.
+    """
     name, contents, older, _ = file
     yield f"{name} is whole", "", contents[-1]
     for lost in range(1, len(contents)):

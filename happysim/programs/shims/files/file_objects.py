@@ -1,7 +1,7 @@
 """Shims for `open` and `tempfile`.
 
-File objects come from `_pyio`, the standard library's `io` in Python. They call `os`, and what they
-buffer can be fingerprinted.
+File objects come from `_pyio`, the standard library's `io` in Python, because those call `os`, and
+their buffers can be hashed.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _pyio: Any = importlib.import_module("_pyio")
 
 
 class _BufferLock:
-    """Guards a buffer while a thread is paused in it. Taking it is not a switch point."""
+    """The lock of a file object's buffer. Threads do not switch when they take it."""
 
     is_held = False
 
@@ -42,7 +42,10 @@ class _BufferLock:
 
 
 def _finalize(file: Any) -> None:
-    """Close a file that its run has dropped. The collector runs at arbitrary moments outside."""
+    """Close the unreferenced `file`, but only while its own run is executing.
+
+    At other times the garbage collector runs at arbitrary moments, and must not change the run.
+    """
     disk = getattr(here.sandbox, "disk", None)
     if disk is not None and file in disk.files:
         was_finalizing, disk.is_finalizing = disk.is_finalizing, True
@@ -54,7 +57,7 @@ def _finalize(file: Any) -> None:
 
 
 def _like_real(name: str) -> type:
-    """Return a class of `_pyio` whose objects `isinstance` takes for those of `io`."""
+    """Return a subclass of `_pyio.<name>` whose instances pass `isinstance` for `io.<name>`."""
     real, base = getattr(io, name), getattr(_pyio, name)
     space = {"__class__": property(lambda self: real), "__del__": _finalize, "__slots__": ()}
     return type(base)(name, (base,), {**space, "__module__": __name__})  # type: ignore[no-any-return]
@@ -78,7 +81,7 @@ def _is_virtual(disk: VirtualDisk, file: Any) -> bool:
 
 
 def open_file(sandbox: ProgramSandbox, real: Any, file: Any, *args: Any, **kwargs: Any) -> Any:
-    """Emulate `open`."""
+    """Emulate `open`: open `file` on the run's virtual disk, or by `real` if it is not there."""
     disk = sandboxed(None, disk_of, sandbox)
     if not sandboxed(None, _is_virtual, disk, file):
         return real(file, *args, **kwargs)
@@ -93,7 +96,7 @@ def open_file(sandbox: ProgramSandbox, real: Any, file: Any, *args: Any, **kwarg
 
 
 def temporary_names(sandbox: ProgramSandbox, real: Any) -> Iterator[str]:
-    """Emulate `tempfile._get_candidate_names`."""
+    """Return an iterator of names for `tempfile` that are the same in all equal runs."""
     return real() if is_aside() else _Names()
 
 
@@ -104,14 +107,15 @@ class _Names(Iterator[str]):
 
 
 def temporary_folder(sandbox: ProgramSandbox, real: Any, *args: Any) -> Any:
-    """Look for the temporary folder outside the run, because Python caches the result."""
+    """Call `tempfile._gettempdir` outside the run, because Python caches the result."""
     return sandboxed(None, real, *args)
 
 
 def forgetting(forget: Callable[[Any], object]) -> Callable[..., None]:
-    """Return a shim for an `__init__`, so that `forget` disarms the object when its run ends.
+    """Return a shim for the `__init__` of a temporary file or folder that cancels its cleanup.
 
-    Otherwise its finalizer would look for a virtual file on the real disk.
+    `forget` is called with the object when its run ends. Otherwise its finalizer would try to
+    delete a virtual file from the real disk.
     """
 
     def init(sandbox: ProgramSandbox, real: Any, made: Any, *args: Any, **kwargs: Any) -> None:

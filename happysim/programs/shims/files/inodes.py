@@ -12,11 +12,12 @@ _BLOCK_BYTES, _NS_PER_S = 4096, 10**9
 
 @dataclass(eq=False)
 class Node:
-    """An inode of the overlay. `times` are those of access, modification and change, in ns."""
+    """The virtual inode of a file. `times` are those of access, modification and change, in ns."""
 
     number: int
     times: tuple[int, int, int]
-    # Of a merged folder: the mode that the program sees, and the times and mode of the real one.
+    # Only for a folder that also exists outside the overlay: the mode that the program sees, and
+    # the times and mode of the real one.
     mode: int | None = None
     first: Any = None
     is_database: bool = False
@@ -29,7 +30,10 @@ class Node:
 
 @dataclass(eq=False)
 class OpenFile:
-    """An open file description. Without a `node` it reads the real file at `path`."""
+    """An open file description, which `dup` shares among descriptors.
+
+    `real` is its real descriptor. Without a `node`, it reads the unchanged real file at `path`.
+    """
 
     real: int
     flags: int
@@ -42,7 +46,7 @@ class OpenFile:
 
 
 def virtual_status(status: os.stat_result, node: Node) -> os.stat_result:
-    """Return the real `status` of `node` without what differs between runs and file systems."""
+    """Return the real `status`, with the fields that vary between runs taken from `node`."""
     mode = node.mode or status.st_mode
     links, size = (2, _BLOCK_BYTES) if stat.S_ISDIR(mode) else (status.st_nlink, status.st_size)
     more: dict[str, Any] = {"st_blksize": _BLOCK_BYTES, "st_blocks": -(-size // 512)}

@@ -39,7 +39,10 @@ _OPEN_ALIASES = {"bz2": "_builtin_open", "tarfile": "bltn_open"}
 
 
 def install_file_shims() -> None:
-    """Install the shims permanently. A function that is mocked now waits for the next call."""
+    """Permanently install the shims for files and SQLite.
+
+    A function that is mocked at the moment is skipped, and gets its shim in a later call.
+    """
     pending = _pending()
     if not pending:
         return
@@ -119,7 +122,7 @@ def _pending() -> list[_Shim]:
 
 
 def _with_fidelity_note(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
-    """Return `emulate`, which adds a note unless the call `name` is known to be exact."""
+    """Wrap `emulate` to note an approximation, unless the call `name` is listed as exact."""
 
     def noting(disk: VirtualDisk, *args: Any, **kwargs: Any) -> Any:
         found = emulate(disk, *args, **kwargs)
@@ -138,7 +141,10 @@ def _call(
     *args: Any,
     **kwargs: Any,
 ) -> Any:
-    """Call `emulate` on the disk of the run. `paths` are the parameters that an error names."""
+    """Call `emulate` on the run's virtual disk, or `real` if the call is about a real file.
+
+    `paths` are the names of the parameters whose values an `OSError` includes.
+    """
     try:
         return sandboxed(None, lambda: emulate(disk_of(sandbox), *args, **kwargs))
     except IsReal:
@@ -171,7 +177,7 @@ def _inside(folder: str, path: Any) -> Any:
 
 
 def _check_open(sandbox: Sandbox, args: tuple[Any, ...]) -> None:
-    """Reject a read that bypasses the shims, if it would not find what the program wrote."""
+    """Reject an `open` that bypasses the shims, if the real file differs from the virtual one."""
     if not isinstance(sandbox, ProgramSandbox) or sandbox.disk is None or is_aside():
         return
     if sandboxed(None, _differs, sandbox.disk, args[0]):

@@ -31,7 +31,7 @@ _ROOT_NAME, _ABANDONED_S = re.compile(r"happysim-(\d+)-[0-9a-f]{16}"), 24 * 3600
 
 
 class NotEmulated(Exception):
-    """Its arguments say what the program does, and what it could do instead."""
+    """Raised for an unsupported file operation. Its arguments are the operation and a remedy."""
 
 
 def failure(code: int) -> OSError:
@@ -50,7 +50,7 @@ def parent_of(path: str) -> str:
 
 
 def status_of(real: str) -> os.stat_result | None:
-    """Return `lstat` of a real path, or None if nothing is there."""
+    """Return `os.lstat` of the real path `real`, or None if it does not exist."""
     try:
         found: os.stat_result = system.lstat(real)
     except (FileNotFoundError, NotADirectoryError):
@@ -59,7 +59,7 @@ def status_of(real: str) -> os.stat_result | None:
 
 
 def read_file(real: str) -> bytes:
-    """Return the content of a file, also if the program has taken away its permissions."""
+    """Return the content of the real path `real`, even if the program has made it unreadable."""
     descriptor = _as_owner(real, lambda: system.open(real, os.O_RDONLY))
     try:
         return b"".join(iter(lambda: system.read(descriptor, 1 << 16), b""))
@@ -68,7 +68,7 @@ def read_file(real: str) -> bytes:
 
 
 def write_file(real: str, data: bytes, mode: int) -> None:
-    """Create a file."""
+    """Create a new file at the real path `real`, with the content `data` and permissions `mode`."""
     descriptor = system.open(real, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     try:
         system.fchmod(descriptor, mode)
@@ -79,6 +79,7 @@ def write_file(real: str, data: bytes, mode: int) -> None:
 
 
 def _as_owner(real: str, read: Callable[[], Any]) -> Any:
+    """Call `read`. If permission for the overlay's file `real` is denied, grant it and retry."""
     try:
         return read()
     except PermissionError:
@@ -94,7 +95,7 @@ def _as_owner(real: str, read: Callable[[], Any]) -> Any:
 
 @cache
 def _scratch_folder() -> str:
-    """Return a folder in memory if there is a large one, because `fsync` is free there."""
+    """Return the folder for overlays: `/dev/shm` if it has room, because `fsync` is free there."""
     with suppress(OSError):
         if system.access(_MEMORY, os.W_OK) and shutil.disk_usage(_MEMORY).free > _MEMORY_FREE_MIN:
             remove_abandoned(_MEMORY)
@@ -137,13 +138,14 @@ class Overlay:
     """
 
     def __init__(self, on_copy: Callable[[str, os.stat_result], None]) -> None:
-        """`on_copy` is called with each path that was copied, and the status of the real one."""
+        """Create an empty overlay. `on_copy` gets each copied path and the real file's status."""
         self.root, self._on_copy = "", on_copy
         self.owned: set[str] = set()
         self.merged: set[str] = set()
         self.close: Callable[[], object] = lambda: None
 
     def owns(self, path: str) -> bool:
+        """Return whether `path` or a folder above it is owned, so that only its copy counts."""
         while path and self.owned:
             if path in self.owned:
                 return True
@@ -154,14 +156,14 @@ class Overlay:
         return path in self.merged or self.owns(path)
 
     def locate(self, path: str) -> str:
-        """Return the real path from which `path` is read."""
+        """Return the real path to read for `path`: its copy if it has one, or else the original."""
         return self.root + path if self.has_copy(path) else path
 
     def status(self, path: str) -> os.stat_result | None:
         return status_of(self.locate(path))
 
     def resolve(self, path: str, follows: bool) -> str:
-        """Return the absolute `path` without links and dots. Its last part need not exist.
+        """Resolve the links, `.` and `..` in the absolute `path`. Its last part need not exist.
 
         A link in the last part is kept, unless `follows`. Raises `OSError` as the system would.
         """
@@ -194,7 +196,7 @@ class Overlay:
         return sorted(found)
 
     def claim(self, path: str) -> str:
-        """Own `path` without copying what is there. Return the place of its copy."""
+        """Hide the real file at `path` without copying it. Return where its replacement goes."""
         parent = parent_of(path)
         if not self.owns(parent):
             if status_of(parent) is None:
@@ -205,7 +207,10 @@ class Overlay:
         return self.root + path
 
     def own(self, path: str) -> str:
-        """Return the real path at which `path` may be changed. A folder is only merged."""
+        """Copy `path` into the overlay if necessary, and return the real path of the copy.
+
+        A folder is only merged: its entries are not copied.
+        """
         if self.has_copy(path):
             return self.root + path
         status = status_of(path)
@@ -229,7 +234,7 @@ class Overlay:
         return self.root + path
 
     def own_tree(self, path: str) -> str:
-        """Own `path` and all below it, so that it can be moved or removed."""
+        """Copy `path` and all below it, for a move or removal. Return the path of the copy."""
         paths = [] if self.owns(path) else [path]
         for each in paths:
             self.own(each)
@@ -261,7 +266,7 @@ class Overlay:
         self._on_copy(path, status)
 
     def walk(self, folder: str = "") -> Iterator[tuple[str, os.stat_result]]:
-        """Yield each path that has a copy, with the status of the copy."""
+        """Yield each path below `folder` that has a copy in the overlay, with the copy's status."""
         real = self.root + folder
         for name in _as_owner(real, lambda: system.listdir(real)) if self.root else ():
             path = f"{folder}/{name}"

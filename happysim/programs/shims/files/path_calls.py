@@ -25,7 +25,7 @@ _Fd = int | None
 
 
 def _trailing_slash(path: Any) -> str:
-    """Return the end of `path` if that asks for a folder."""
+    """Return the "/" or "/." at the end of `path`, which requires a folder there, or else ""."""
     text = os.fsdecode(path)
     return "/." if text.endswith("/.") else "/" * text.endswith("/")
 
@@ -36,6 +36,7 @@ def _entry(path: Any) -> Any:
 
 
 def _same_type_as(like: Any, text: str) -> Any:
+    """Return `text` as bytes if the path `like` is bytes, and otherwise unchanged."""
     return (
         os.fsencode(text) if not isinstance(like, int) and type(os.fspath(like)) is bytes else text
     )
@@ -44,7 +45,7 @@ def _same_type_as(like: Any, text: str) -> Any:
 def _existing(
     disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool, changes: bool = False
 ) -> str:
-    """Resolve a path or a descriptor. Raises `OSError` if nothing is there."""
+    """Return the absolute path of the path or descriptor `path`. Raises `OSError` if missing."""
     if isinstance(path, int):
         if (found := disk.path_of(disk.file(path))) is None:
             raise failure(errno.ENOENT)
@@ -55,14 +56,14 @@ def _existing(
 
 
 def _vacant(disk: VirtualDisk, found: str) -> str:
-    """Return the real path at which to create `found`."""
+    """Return the real path at which to create the path `found`. Raises `OSError` if it exists."""
     if disk.overlay.status(found) is not None:
         raise failure(errno.EEXIST)
     return disk.writable(found, is_entry=True)
 
 
 def _changed(disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool) -> tuple[Any, Node]:
-    """Return the real path or descriptor by which to change an inode, and its node."""
+    """Prepare a change to the metadata of `path`. Return its real path or descriptor, and inode."""
     disk.changed()
     if isinstance(path, int) and (file := disk.file(path)).node is not None:
         return file.real, file.node
@@ -173,7 +174,7 @@ def _unlink(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> None:
 def _resolve_pair(
     disk: VirtualDisk, src: Any, dst: Any, kwargs: dict[str, Any], follows: bool
 ) -> tuple[str, str]:
-    """Resolve the two paths of `rename` or `link`."""
+    """Return the absolute paths for `src` and `dst`, the arguments of `rename` or `link`."""
     found: list[str] = []
     for resolve in (
         partial(disk.reach, src, kwargs.get("src_dir_fd"), follows, True),

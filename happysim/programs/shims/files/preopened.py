@@ -22,9 +22,10 @@ _OF_SQLITE = (sqlite3.Connection, sqlite3.Cursor)
 
 
 class Preopened:
-    """The real files and databases among `objects`. Raises `ProgramError`.
+    """The open files and SQLite connections among `objects`, of which each run gets copies.
 
-    `ids` are theirs, and those of their bound methods. `name` is the program's.
+    `ids` has their ids, and those of their bound methods. `name` is the program's. Raises
+    `ProgramError` if one of them cannot be copied.
     """
 
     def __init__(self, objects: Iterable[Any], name: str) -> None:
@@ -42,7 +43,7 @@ class Preopened:
         self.ids.update(map(id, self._methods))
 
     def copies(self) -> dict[int, Any]:
-        """Return new copies, by the `id` of their originals."""
+        """Return new copies of the files and connections, by the `id` of their originals."""
         made = self._databases.copies() | {key: each.copy() for key, each in self._files.items()}
         for method in self._methods:
             owner = made[id(method.__self__)]
@@ -51,7 +52,7 @@ class Preopened:
 
 
 class _File:
-    """A regular file that is open. Without a `path` it was deleted, or never had a name."""
+    """The file object `real`, which was open before the run. `path` is empty if it has no name."""
 
     def __init__(self, real: Any, raw: io.FileIO) -> None:
         if real.writable():
@@ -66,7 +67,10 @@ class _File:
 
     @classmethod
     def of(cls, real: Any) -> _File | None:
-        """Return None for a terminal, a pipe, a closed file, or one in the middle of a loop."""
+        """Return a `_File` for the file object `real`, or None if it cannot be copied.
+
+        A terminal, a pipe, a closed file, and a text file that is being iterated cannot be.
+        """
         with suppress(OSError, ValueError):
             buffer = getattr(real, "buffer", real)
             raw = getattr(buffer, "raw", buffer)
@@ -96,7 +100,7 @@ class _File:
         return descriptor
 
     def open(self, made: Any) -> None:
-        """Turn the copy `made` into an open file, inside its run."""
+        """Open the run's own file, and turn the placeholder `made` into its file object."""
         real, sandbox = self.real, vars(here)["sandbox"]
         buffering = -1 if type(getattr(real, "buffer", real)) is not io.FileIO else 0
         file: Any = open(self._descriptor(), self.raw.mode, buffering)  # noqa: PTH123, SIM115

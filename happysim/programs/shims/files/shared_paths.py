@@ -7,12 +7,12 @@ from happysim.programs.fidelity.system import SHARED
 from happysim.programs.loop import Loop
 from happysim.programs.shims.files.overlay import is_below, parent_of
 
-# What a program has done with a path. It is the first character of a fact.
+# The kinds of access to a path. An access is recorded as one of these characters and the path.
 CHANGES, USES, LISTS = "!", "?", "*"
 
 
 def note_own_disk(loop: Loop) -> None:
-    """Note that the files of the program of `loop` are its own, if there are other programs."""
+    """Note in the verdict that other programs, if any, cannot see the files of `loop`'s program."""
     if _has_others(loop):
         text = f"other programs did not see the files that {loop.config.name} wrote"
         loop.note(assumption(text, "private files"))
@@ -23,7 +23,10 @@ def _has_others(loop: Loop) -> bool:
 
 
 def record(loop: Loop, how: str, path: str) -> None:
-    """Note what the program of `loop` has done with `path`, in any run."""
+    """Record that the program on `loop` changes, uses or lists `path`, as `how` says.
+
+    If another program would have noticed that on a shared disk, note the approximation.
+    """
     config = loop.config
     if not _has_others(loop) or (config.name, how + path) in config.notes.facts:
         return
@@ -34,7 +37,7 @@ def record(loop: Loop, how: str, path: str) -> None:
 
 
 def _is_seen(change: str, use: str) -> bool:
-    """Return whether the fact `change` would show in the fact `use` on a shared disk."""
+    """Return whether the recorded access `change` would affect `use` on a shared disk."""
     if change[0] != CHANGES:
         return False
     if use[0] == LISTS:

@@ -44,9 +44,9 @@ from happysim.sandbox.virtual_system import WALL_START_NS
 
 __all__ = ["Disk", "File", "IsReal", "Node", "OpenFile", "VirtualDisk", "after_crash", "first_disk"]
 
-# Those of sockets follow.
+# The virtual descriptors of files. Those of sockets are above this range.
 DESCRIPTORS = range(1 << 29, 1 << 30)
-# How a step says in which order the folders of a run are listed.
+# The two options of the choice in which order a run's folders are listed. Traces save them.
 ASCENDING, DESCENDING = "listings ascend", "listings descend"
 # Only for code with one of these names do writes read the clock, which adds the time to the state.
 _TIME_WORDS = frozenset(
@@ -63,11 +63,11 @@ _DURABLE_NAMES = assumption(
 
 
 class IsReal(Exception):
-    """The call is not about the virtual disk. It goes to the system, if the sandbox permits."""
+    """Raised if a call is not about the virtual disk, so that its shim calls the real function."""
 
 
 def disk_of(sandbox: Any) -> VirtualDisk:
-    """Return the disk of the run with the sandbox `sandbox`. It is created on first use."""
+    """Return the virtual disk of the run in `sandbox`, and create it on first use."""
     if sandbox.disk is None:
         sandbox.disk = VirtualDisk(sandbox.loop, ())
     disk: VirtualDisk = sandbox.disk
@@ -75,15 +75,19 @@ def disk_of(sandbox: Any) -> VirtualDisk:
 
 
 class VirtualDisk:
-    """The files of one run. Its methods are called outside the program's sandbox."""
+    """The files of one run: a copy-on-write overlay of the real file system, and the open files.
+
+    `disk` is the initial content of the folder that `program(folder=...)` declares. Call its
+    methods outside the program's sandbox.
+    """
 
     def __init__(self, loop: Loop, disk: Disk) -> None:
         self.loop, self.overlay = loop, Overlay(self._copied)
         self.declared = loop.config.folder and os.path.realpath(loop.config.folder)
         self.open: dict[int, OpenFile] = {}
         self.inheritable: set[int] = set()
-        # The file objects that it has opened, and its SQLite connections in order, each with the
-        # number of real descriptors that it may use.
+        # The file objects that the run has opened, and its SQLite connections in order, each with
+        # the number of real descriptors that it may use.
         self.files = weakref.WeakSet[Any]()
         self.connections = weakref.WeakKeyDictionary[Any, int]()
         # Empty until the program changes its working directory, or lists a folder.
@@ -97,14 +101,14 @@ class VirtualDisk:
         self._nodes: dict[int, Node] = {}
         # The declared folder, until the first file operation copies it.
         self._unmounted = disk if self.declared else None
-        # The declared folder and all the rest, until something changes; the rest at first.
+        # The cached result of `_scan`, until something changes, and its second part at the start.
         self._scanned: tuple[Disk, list[Any]] | None = None
         self._first_rest: list[Any] = []
 
     # -- paths -----------------------------------------------------------------------------------
 
     def _mount(self, disk: Disk) -> None:
-        """Copy the declared folder into the overlay."""
+        """Write the snapshot `disk` of the declared folder into the overlay."""
         self._unmounted = None
         shared_paths.note_own_disk(self.loop)
         for suffix in ("", *BESIDE):
@@ -126,7 +130,10 @@ class VirtualDisk:
         self._first_rest = self._scan()[1]
 
     def resolve(self, path: Any, dir_fd: int | None = None, follows: bool = True) -> str:
-        """Return the absolute path that the program means. Raises `IsReal` or `OSError`."""
+        """Return `path` as an absolute path without links, relative to `dir_fd` if that is given.
+
+        Raises `IsReal` if the path is not on the virtual disk, and `OSError` as the system would.
+        """
         if self._unmounted is not None:
             self._mount(self._unmounted)
         text = os.fsdecode(path)
@@ -148,9 +155,9 @@ class VirtualDisk:
         return found
 
     def is_data(self, path: str) -> bool:
-        """Return whether the program may change `path`, unlike code or a file of the system.
+        """Return whether `path` is a data file of the program, and not code or a system file.
 
-        Libraries read those once and cache them, which must leave no trace in a run.
+        Libraries read the latter once and cache them, so those reads must not affect a run.
         """
         if self.overlay.owns(path):
             return True
@@ -159,12 +166,12 @@ class VirtualDisk:
         return is_below(path, system.getcwd()) or is_below(path, _temporary_folder())
 
     def switch(self) -> None:
-        """Let other threads go first."""
+        """Mark a switch point before a file operation, unless a finalizer is running."""
         if self.loop.threads.all and not self.is_finalizing:
             self.loop.threads.switch_before_io()
 
     def reach(self, path: Any, dir_fd: int | None, follows: bool, changes: bool = False) -> str:
-        """Resolve `path` after a switch point."""
+        """Resolve `path`, after a switch point if it is a data file or the call `changes` it."""
         if self.loop.threads.all:
             try:
                 found = self.resolve(path, dir_fd, follows)
@@ -175,7 +182,10 @@ class VirtualDisk:
         return self.resolve(path, dir_fd, follows)
 
     def writable(self, path: str, is_entry: bool = False) -> str:
-        """Return the real path at which to change `path`, or with `is_entry` to add or move it."""
+        """Prepare a change to `path`, and return the real path of its copy in the overlay.
+
+        `is_entry` says that the path itself is created, moved or removed, which changes its folder.
+        """
         overlay, config = self.overlay, self.loop.config
         if not overlay.owns(path):
             guard = parent_of(path) if is_entry else path
@@ -202,7 +212,7 @@ class VirtualDisk:
         return overlay.own(path)
 
     def names(self, path: str) -> list[str]:
-        """Return the entries of a folder, in an order that is a choice."""
+        """List the folder `path`. The scheduler chooses between ascending and descending order."""
         found = self.overlay.names(path)
         if not self.overlay.owns(path):
             shared_paths.record(self.loop, shared_paths.LISTS, path)
@@ -226,12 +236,15 @@ class VirtualDisk:
                 system.close(old)
 
     def _times_of(self, real: os.stat_result) -> tuple[int, int, int]:
-        """Other processes change the times of folders, and of access."""
+        """Return the virtual times for a real file with the status `real`.
+
+        Only a regular file's modification time is used, because other processes change the rest.
+        """
         time_ns = real.st_mtime_ns if stat.S_ISREG(real.st_mode) else self._start_ns
         return time_ns, time_ns, time_ns
 
     def _new_node(self, path: str, status: os.stat_result) -> Node:
-        """Number it by its path, so that the order in which files are made does not matter."""
+        """Create the inode of `path`. Its number depends on the path, not on creation order."""
         self._nodes.pop(status.st_ino, None)
         wanted = 1 << 40 | crc32(os.fsencode(path.removeprefix(self.declared))) << 8
         taken = {each.number for each in self._nodes.values()}
@@ -244,7 +257,7 @@ class VirtualDisk:
         return node
 
     def created(self, path: str, descriptor: int | None = None) -> Node:
-        """Return the node of what was just made at `path`, or has no name but `descriptor`."""
+        """Return a new inode for the file just created at `path`, or opened as `descriptor`."""
         real = self.overlay.root + path
         status = system.lstat(real) if descriptor is None else system.fstat(descriptor)
         node = self._new_node(path, status)
@@ -254,7 +267,7 @@ class VirtualDisk:
         return node
 
     def node_at(self, path: str) -> Node:
-        """Return the node of a path that has a copy."""
+        """Return the virtual inode of `path`, which must have a copy in the overlay."""
         return self._node(path, system.lstat(self.overlay.root + path))
 
     def _node(self, path: str, status: os.stat_result) -> Node:
@@ -262,12 +275,12 @@ class VirtualDisk:
         return self._nodes.get(status.st_ino) or self._new_node(path, status)
 
     def now_ns(self) -> int:
-        """Return the time for a file."""
+        """Return the timestamp for a file. It is constant if the program never reads file times."""
         elapsed_us = self.loop.clock.read_us(sys._getframe()) if self._keeps_times else 0
         return self._start_ns + elapsed_us * 1000
 
     def touch(self, node: Node) -> None:
-        """Record that the content of `node` changes."""
+        """Record that the content of `node` changes: drop the caches, and update its times."""
         self._scanned = node.cached = None
         if self._keeps_times:
             self.loop.note(rows.TIMES.note())
@@ -275,11 +288,11 @@ class VirtualDisk:
             node.times = node.times[0], now_ns, now_ns
 
     def changed(self) -> None:
-        """Record that a mode, an owner or a time changes."""
+        """Drop the cached snapshot of the disk, because a file's metadata or a database changes."""
         self._scanned = None
 
     def virtual_stat(self, status: os.stat_result, node: Node | None) -> os.stat_result:
-        """Return the real `status` of `node`, or of a real file, as the program sees it."""
+        """Return the real `status` as the program sees it. `node` is None for an unchanged file."""
         for field in rows.LAYOUT.names:
             if field in self.loop.words and (field != "st_nlink" or stat.S_ISDIR(status.st_mode)):
                 self.loop.note(rows.LAYOUT.note(field))
@@ -293,14 +306,17 @@ class VirtualDisk:
         )
 
     def content(self, path: str, node: Node) -> tuple[bytes, str]:
-        """Return the content of a copied file and its hash. A database shows its last commit."""
+        """Return the content of the copy of `path` and its hash; of a database, as committed."""
         if node.cached is None:
             data = (committed if node.is_database else read_file)(self.overlay.root + path)
             node.cached = data, blake2b(data, digest_size=16).hexdigest()
         return node.cached
 
     def before_write(self, node: Node, path: str | None) -> None:
-        """Keep the content of the file at `path`, if a fault may bring that back."""
+        """Prepare a write to the file `node` at `path`: save its content if a crash may restore it.
+
+        Raises `OSError` if the scheduler injects a full disk.
+        """
         faults = self.loop.config.faults
         if faults.fills and self.loop.scheduler.is_disk_full():
             raise failure(errno.ENOSPC)
@@ -309,7 +325,7 @@ class VirtualDisk:
         self.touch(node)
 
     def sync(self, node: Node | None) -> None:
-        """Emulate `os.fsync`."""
+        """Emulate `os.fsync`: a crash can no longer revert `node` to its unsynced contents."""
         if node is not None and node.unsynced:
             if self.loop.config.faults.images_kept:
                 node.older = node.unsynced[0]
@@ -326,7 +342,7 @@ class VirtualDisk:
         return descriptor
 
     def file(self, descriptor: Any) -> OpenFile:
-        """Return what a descriptor, or an object with one, has open. Raises `IsReal`."""
+        """Return the open file for `descriptor`, a number or file. Raises `IsReal` if real."""
         number = descriptor.fileno() if hasattr(descriptor, "fileno") else descriptor
         if not isinstance(number, int) or number < DESCRIPTORS.start:
             raise IsReal
@@ -356,7 +372,7 @@ class VirtualDisk:
         )
 
     def runs_max(self) -> int | None:
-        """Return how many runs like this one may be alive, given their real descriptors."""
+        """Return how many such runs fit the limit on real descriptors; None if it uses none."""
         used = len(self.open) + sum(self.connections.values())
         return max(1, system.sysconf("SC_OPEN_MAX") // 8 // used) if used else None
 
@@ -407,11 +423,14 @@ class VirtualDisk:
         return self._scanned
 
     def image(self) -> Disk:
-        """Return the files of the declared folder."""
+        """Return a snapshot of the files in the folder that `program(folder=...)` declares."""
         return self._scan()[0]
 
     def descriptors(self) -> Any:
-        """Return the rest of its state, such as what is open; None if it is as at first."""
+        """Return the state that `image` lacks: open files, metadata and changes in other folders.
+
+        Return None if all of that is as it was at the start of the run.
+        """
         rest = self._scan()[1]
         found: list[Any] = [] if rest == self._first_rest else [_hashed(rest, self.declared)]
         files = sorted(self.open.items())
@@ -433,7 +452,7 @@ class VirtualDisk:
         return offset, node.number, node.times, status.st_mode, data
 
     def close(self) -> None:
-        """Discard it all. What file objects have buffered is lost, as in a crash."""
+        """Close all files and delete the overlay. Buffered data is lost, as in a crash."""
         for connection in list(self.connections):
             connection.discard()
         for descriptor in list(self.open):
@@ -445,13 +464,13 @@ class VirtualDisk:
 
 
 def _hashed(entries: list[Any], declared: str) -> str:
-    """Leave out the name of the declared folder, which pytest makes up for each session."""
+    """Hash `entries` without the path `declared`, which pytest may change each time it runs."""
     text = ascii(entries).replace(ascii(declared)[1:-1], "")
     return blake2b(text.encode(), digest_size=16).hexdigest()
 
 
 def _may_notice_order() -> bool:
-    """Return False if `shutil` lists a folder to copy or remove all of it."""
+    """Return whether the caller could notice the order of a folder listing. `shutil` cannot."""
     return next((p for p in map(package_of, callers()) if p != "happysim"), "") != "shutil"
 
 

@@ -44,8 +44,8 @@ _CALLBACKS = {
 
 
 def connect(sandbox: Any, real: Any, database: Any, *args: Any, **kwargs: Any) -> Any:
-    """Emulate `sqlite3.connect`."""
-    if database == ":memory:" and is_aside():  # What a module makes outlives the run.
+    """Emulate `sqlite3.connect`: open `database` in memory or on the run's virtual disk."""
+    if database == ":memory:" and is_aside():  # One made at import outlives the run.
         return real(database, *args, **kwargs)
     factory = (dict(zip(_OPTIONS, args, strict=False)) | kwargs).get("factory", _REAL)
     try:
@@ -62,7 +62,11 @@ def connect(sandbox: Any, real: Any, database: Any, *args: Any, **kwargs: Any) -
 
 @lru_cache(maxsize=256)
 def shimmed(factory: Any, shim: type) -> Any:
-    """Return a class like `factory` whose calls of `super()` reach `shim`."""
+    """Return a subclass of `factory` that has `shim` between it and the real `sqlite3` class.
+
+    `factory` is a connection or cursor class, possibly the user's. Anything else is returned
+    unchanged.
+    """
     real = shim.__bases__[0]
     if factory is real:
         return shim
@@ -81,9 +85,9 @@ def _located(name: str, is_uri: bool) -> tuple[Database, str]:
 
 
 class Connection(sqlite3.Connection):
-    """A connection of a program. `Session` has its state, and waits for locks."""
+    """A SQLite connection in a program. Its `Session` tracks its state, and waits for locks."""
 
-    # For a copy of a connection from before the run: what opens it when it is first used.
+    # For a copy of a connection from before the run: the object that opens it on first use.
     _opener: Any = None
 
     def __init__(self, database: Any, *args: Any, **kwargs: Any) -> None:
@@ -110,11 +114,12 @@ class Connection(sqlite3.Connection):
         install_sql_functions(super())  # type: ignore[arg-type]
 
     def _join(self, name: str) -> None:
-        """Open the database that the running program calls `name`."""
+        """Connect to the database `name`, in memory or on the running program's virtual disk."""
         self._connect(*_located(name, self._session.options.get("uri", False)))
         disk_of(here.sandbox).connections[track(self)] = self.happysim_database.descriptors
 
     def _open(self) -> None:
+        """Connect now, if this is a copy of an older connection and has not been used yet."""
         if self._opener is not None and not self._session.is_closed:
             opener, self._opener = self._opener, None
             opener.open(self)
@@ -128,14 +133,17 @@ class Connection(sqlite3.Connection):
         return self._session.may_lock(self)
 
     def is_open_at(self, places: set[str]) -> bool:
-        """Return whether it has one of the shared databases at `places` open."""
+        """Return whether this connection is open on a shared database whose path is in `places`."""
         session = self._session
         return not session.is_closed and any(
             each.place and each.place in places for each in session.databases
         )
 
     def _redirected(self, word: str, sql: str, parameters: Any, run: Callable[..., Any]) -> None:
-        """Run a statement that would reach a real file or a real clock, or show a real path."""
+        """Run a PRAGMA, ATTACH or VACUUM statement by `run`, rewritten to stay inside the sandbox.
+
+        As given, `sql` could reach a real file or a real clock, or show a real path.
+        """
         session = self._session
         if word != "pragma":
             self._with_file(word, sql, parameters, run)
@@ -177,6 +185,7 @@ class Connection(sqlite3.Connection):
         self._session.keeps_history |= word == "attach"
 
     def _end(self, word: str, end: Callable[[], None]) -> None:
+        """End the open transaction, if any, by calling `end`. `word` is "commit" or "rollback"."""
         session = self._session
         session.check_thread()
         if not self.in_transaction:
@@ -259,7 +268,7 @@ class Connection(sqlite3.Connection):
             self.discard()
 
     def discard(self) -> None:
-        """Close it, on whichever thread."""
+        """Close the connection without checking the calling thread or waiting for its mutex."""
         self._session.is_closed = True
         _REAL.close(self)
         for each in self._session.databases:
@@ -269,7 +278,7 @@ class Connection(sqlite3.Connection):
         """Do not warn about a connection that a discarded run has left open."""
 
     def parts(self) -> Any:
-        """Return its state."""
+        """Return the values by which this connection is hashed. May raise `Opaque`."""
         session = self._session
         if session.is_closed:
             return None
@@ -298,6 +307,8 @@ def _progress(given: Any) -> Callable[[int, int, int], None]:
 
 
 def _registering(name: str, naming: int) -> Callable[..., Any]:
+    """Wrap the method `name` to record its callback, keyed by its first `naming` arguments."""
+
     def register(self: Connection, *args: Any, **kwargs: Any) -> Any:
         self._session.check_thread()
         found = getattr(_REAL, name)(self, *args, **kwargs)

@@ -30,7 +30,11 @@ def _statements(script: str) -> Iterator[str]:
 
 
 class Cursor(sqlite3.Cursor):
-    """The rows that are left follow from the inputs of its statement and how many were read."""
+    """A SQLite cursor in a program.
+
+    Its unread rows are not hashed, because they follow from the inputs of its statement and the
+    number of rows that were read.
+    """
 
     _inputs, _fetched = "", 0
     # Whether its statement commits when its last row is read, as one with RETURNING may.
@@ -122,6 +126,7 @@ class Cursor(sqlite3.Cursor):
                 self._settle()
 
     def _settle(self) -> None:
+        """Record the commit that a writing statement makes once its last row has been read."""
         if self._commits:
             self._commits = False
             self._session.may_have_committed(self._inputs)
@@ -156,7 +161,7 @@ class Cursor(sqlite3.Cursor):
         self._settle()
 
     def parts(self) -> Any:
-        """Return its state."""
+        """Return the values by which this cursor is hashed."""
         own = {name: each for name, each in vars(self).items() if name not in vars(Cursor)}
         left = (self._inputs, self._fetched) if has_rows_left(self) else None
         results = self.description, self.rowcount, self.lastrowid, self.arraysize

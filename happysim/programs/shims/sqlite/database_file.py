@@ -16,7 +16,7 @@ _LOG_HEADER_BYTES, _FRAME_HEADER_BYTES = 32, 24
 
 
 def committed(real: str) -> bytes:
-    """Return the database at `real` as one file, without the transactions that are open."""
+    """Return the committed content of the database file `real`, including its write-ahead log."""
     data = bytearray(read_file(real))
     if data.startswith(_MAGIC) and status_of(f"{real}-wal") is not None:
         _apply_log(data, read_file(f"{real}-wal"))
@@ -24,7 +24,7 @@ def committed(real: str) -> bytes:
 
 
 def without_counters(data: bytearray) -> bytes:
-    """Clear the count of commits in the header, which would make equal databases differ."""
+    """Return the database `data` with its commit counters zeroed, so that equal ones are equal."""
     if data.startswith(_MAGIC):
         data[24:28] = data[92:96] = bytes(4)
     return bytes(data)

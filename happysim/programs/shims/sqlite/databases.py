@@ -20,19 +20,22 @@ _NOWHERE = f"{os.devnull}/database"
 
 
 def image(connection: sqlite3.Connection) -> bytes:
-    """Return the main database of `connection` as one file."""
+    """Return the bytes of the main database of `connection`, as they would be in a file."""
     (pages,) = sqlite3.Cursor(connection).execute("pragma page_count").fetchone()
     return sqlite3.Connection.serialize(connection) if pages else b""
 
 
 class Database:
-    """A private database in memory. Those that connections share have a `place`."""
+    """A SQLite database whose content can be hashed. This base class is a private one in memory.
+
+    One that connections can share has a `place`: its path, or its name in memory.
+    """
 
     descriptors = 0
 
     def __init__(self, place: str = "") -> None:
         self.place, self._version, self.is_stale = place, "", True
-        # Its place in the state.
+        # Its name in a fingerprint.
         self.name = place
 
     def opened(self) -> None:
@@ -43,7 +46,7 @@ class Database:
         self.is_stale = True
 
     def version(self, read: Callable[[], bytes]) -> str:
-        """Return a hash of its content. `read` gives that of a database in memory."""
+        """Return a hash of the bytes that `read` returns, cached until the database changes."""
         if self.is_stale:
             try:
                 data = without_counters(bytearray(read()))
@@ -62,7 +65,7 @@ class SharedDatabase(Database):
         self._real = real
 
     def version(self, read: Callable[[], bytes]) -> str:
-        """Read by another connection, because an open transaction would keep the lock."""
+        """Hash the content by a new connection, because an open transaction would keep a lock."""
         return super().version(partial(sandboxed, None, self._read))
 
     def _read(self) -> bytes:
@@ -99,9 +102,9 @@ class FileDatabase(Database):
 
 
 def locate(disk: VirtualDisk, name: str, is_uri: bool) -> tuple[Database, str]:
-    """Return the database that a program calls `name`, and the name to give to SQLite.
+    """Return the `Database` that a program calls `name`, and the name to give to SQLite for it.
 
-    Raises `IsReal` if the program may use the real file.
+    `is_uri` is the `uri` option of `connect`. Raises `IsReal` if the program may use the real file.
     """
     if not (name.startswith("file:") and (is_uri or _takes_uris())):
         return (Database(), name) if name in ("", ":memory:") else _on_disk(disk, name, False)

@@ -38,7 +38,10 @@ _READS = (
 
 
 class Preopened:
-    """The connections and cursors that the program `name` can reach. Raises `ProgramError`."""
+    """The SQLite connections and cursors in `found`, which are copied for each run of `name`.
+
+    Raises `ProgramError` if one of them cannot be copied.
+    """
 
     def __init__(self, found: Iterable[Any], name: str) -> None:
         found = list(found)
@@ -53,7 +56,7 @@ class Preopened:
             )
 
     def copies(self) -> dict[int, Any]:
-        """Return new copies, by the `id` of their originals."""
+        """Return new copies of the connections and cursors, by the `id` of their originals."""
         made = {id(each.real): sandboxed(None, each.copy) for each in self._originals}
         for real in self._cursors:
             connection = made[id(real.connection)]
@@ -100,7 +103,7 @@ def _converting(name: str) -> Iterator[None]:
 
 
 def _detect_types(connection: sqlite3.Connection) -> int:
-    """Find which kinds of column call a converter for INT, which turns them into None."""
+    """Return the `detect_types` option of `connection`, by probing which columns get converted."""
     with _converting("INT"):
         by_name = _rows(connection, 'select 1 as "n [int]"') == [(None,)]
         if not (by_type := _rows(connection, "select rootpage from sqlite_master limit 1")):
@@ -111,7 +114,7 @@ def _detect_types(connection: sqlite3.Connection) -> int:
 
 
 def _only_reads(file: str, action: int, *details: Any) -> int:
-    """Keep a program from writing the real file by a reference that was not replaced by a copy."""
+    """Authorize only reads of the real `file`, in case a program still holds the original."""
     if action not in _READS and (threads := threads_here()) is not None:
         threads.loop.reject(
             f"would change the real {file}, through a connection that cannot be replaced by a copy",
@@ -121,7 +124,7 @@ def _only_reads(file: str, action: int, *details: Any) -> int:
 
 
 class _Original:
-    """What is known of a connection from before the run."""
+    """The options, functions and data of the connection `real`, which was opened before the run."""
 
     def __init__(self, real: sqlite3.Connection, name: str) -> None:
         self.real, self.is_closed = real, True
@@ -174,7 +177,7 @@ class _Original:
         return made
 
     def open(self, made: Connection) -> None:
-        """Connect the copy `made`, inside its run."""
+        """Connect the copy `made` to the run's own database, with the original's settings."""
         kept = {name: getattr(made, name) for name in _ATTRIBUTES}
         session = made._session
         try:
@@ -216,7 +219,7 @@ class _Original:
         return self.value_of(f'select "{name}"({_places(arguments)})', *arguments)
 
     def value_of(self, sql: str, *parameters: Any) -> Any:
-        """Return the one value of a query, which the original runs."""
+        """Run the query `sql` on the original connection, and return its single value."""
         if not _is_usable(self.real):
             threads_here().loop.reject(
                 "calls a SQL function that was registered before it started, on another real "
@@ -227,7 +230,7 @@ class _Original:
 
 
 class _Aggregate:
-    """Collects rows, and lets the original connection aggregate them."""
+    """An SQL aggregate that collects its rows, and has the original connection aggregate them."""
 
     def __init__(self, original: _Original, name: str) -> None:
         self.original, self.name, self.rows = original, name, list[tuple[Any, ...]]()

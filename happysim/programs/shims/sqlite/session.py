@@ -1,4 +1,4 @@
-"""What a SQLite connection adds to the state, and how it waits for the locks of others.
+"""`Session`: the hashable state of a SQLite connection, and how it waits for database locks.
 
 SQLite's own busy handler would sleep for real. So it is off, and a statement that is locked out
 waits under the scheduler and is tried again, in the cases in which SQLite calls the handler.
@@ -62,12 +62,15 @@ def has_rows_left(cursor: sqlite3.Cursor) -> bool:
 
 
 def threads_here() -> Any:
-    """Return the threads of the running program, or None outside of one."""
+    """Return the `ThreadScheduler` of the running program, or None outside of a program."""
     return getattr(getattr(here.sandbox, "loop", None), "threads", None)
 
 
 def track(made: Any) -> Any:
-    """Register a connection or cursor with the running program: garbage may hold a lock."""
+    """Register the connection or cursor `made` with the running program, and return it.
+
+    The run has to know them, because one that is garbage may still hold a lock.
+    """
     sandbox: Any = here.sandbox
     if hasattr(sandbox, "of_sqlite"):
         sandbox.of_sqlite = sandbox.of_sqlite or weakref.WeakSet()
@@ -76,7 +79,7 @@ def track(made: Any) -> Any:
 
 
 def reject(what: str, instead: str) -> None:
-    """Reject the running program."""
+    """Stop the running program with a `ProgramError` that says `what` it does, and the remedy."""
     threads_here().loop.reject(what, instead)
 
 
@@ -85,7 +88,7 @@ def _hashed(*parts: Any) -> str:
 
 
 def _text_of(parameters: Any) -> Any:
-    """Their `repr` may have an address, as that of `sqlite3.Binary` does."""
+    """Return a stable form of SQL `parameters`, whose `repr` may contain an address."""
     if type(parameters) is tuple and {int, str, float, type(None)}.issuperset(
         map(type, parameters)
     ):
@@ -97,9 +100,11 @@ def _text_of(parameters: Any) -> Any:
 
 
 class Session:
-    """The state of one connection. A transaction is known by its statements and what they found.
+    """The state of one SQLite connection, for hashing and for emulating its lock waits.
 
-    It does not refer to the connection, which must close as soon as the program drops it.
+    An open transaction is identified by `history`, a hash of its statements and the data that they
+    saw. A session does not refer to its connection, which must close as soon as the program drops
+    it.
     """
 
     def __init__(self, database: Database, timeout: float, options: dict[str, Any]) -> None:
@@ -119,7 +124,7 @@ class Session:
         self.is_closed = False
 
     def check_thread(self) -> None:
-        """Raise as `check_same_thread` does."""
+        """Raise `ProgrammingError`, as `check_same_thread` does, if another thread is the owner."""
         threads = threads_here()
         if threads is not None and self.owner not in (None, threads.number):
             raise sqlite3.ProgrammingError(
@@ -144,7 +149,7 @@ class Session:
             self.user = outer
 
     def _without_hooks(self, connection: Any, function: Callable[[], Any]) -> Any:
-        """Call `function`, which runs statements of our own, without the program's hooks."""
+        """Call `function` with the program's trace, authorizer and progress hooks switched off."""
         hooks = [name for name in _HOOKS if (name,) in self.callbacks]
         for name in hooks:
             getattr(_REAL, name)(connection, *_HOOKS[name])
@@ -156,7 +161,7 @@ class Session:
                 getattr(_REAL, name)(connection, *args, **kwargs)
 
     def ask(self, connection: Any, sql: str) -> Any:
-        """Return the rows of a statement of our own."""
+        """Run happysim's own query `sql` on `connection`, without hooks, and return its rows."""
         sql += " -- happysim"  # The program must not find it in the cache of statements.
         return self._without_hooks(
             connection, lambda: sqlite3.Cursor(connection).execute(sql).fetchall()
@@ -173,7 +178,7 @@ class Session:
         return any(map(has_rows_left, self.cursors))
 
     def view(self, connection: Any) -> Any:
-        """Return what determines the result of a statement on `connection`."""
+        """Return the values that determine the result of the next statement on `connection`."""
         if connection.total_changes != self.counters[2]:  # by a cursor that bypasses the shim
             self.count_changes(connection)
             self.may_have_committed(self.history)
@@ -201,6 +206,7 @@ class Session:
     def _run_recorded(
         self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
     ) -> str:
+        """Call `attempt`, which runs `sql`, and update the history. Return a hash of its inputs."""
         inputs = _hashed(self.view(connection), sql, _text_of(parameters))
         is_locked_out = False
         self.keeps_history |= word == "create" and bool(_TEMPORARY.search(sql))
@@ -238,7 +244,7 @@ class Session:
     def _run_contended(
         self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
     ) -> str:
-        """Run a statement that was locked out. SQLite does not wait if that could deadlock."""
+        """Retry a statement that was locked out: after waiting, unless that could deadlock."""
         again = partial(self._run_recorded, connection, word, sql, parameters, attempt)
         is_exclusive = is_write(word, sql) or (word == "begin" and "exclusive" in sql.lower())
         if is_exclusive and not connection.in_transaction:
@@ -248,9 +254,10 @@ class Session:
         return self._retry_while_busy(connection, again)
 
     def _run_exclusively(self, connection: Any, statement: Callable[[], str]) -> str:
-        """Run a statement that waits first for writers and then, keeping its lock, for readers.
+        """Run `statement`, which waits first for writers and then, keeping its lock, for readers.
 
-        SQLite gives that lock up with the error, so a write that changes nothing waits for it.
+        SQLite releases that lock when it reports "busy". So an empty write transaction does the
+        waiting.
         """
 
         def control(sql: str) -> str:
@@ -272,7 +279,7 @@ class Session:
         return statement() if has_timed_out else self._retry_while_busy(connection, statement)
 
     def _holds_lock(self, connection: Any) -> bool:
-        """Ask SQLite, which rejects a checkpoint exactly if the connection has read or written."""
+        """Return whether `connection` holds a lock, in which case SQLite rejects a checkpoint."""
         try:
             self.ask(connection, "pragma wal_checkpoint")
         except sqlite3.OperationalError as error:
@@ -280,7 +287,7 @@ class Session:
         return False
 
     def _retry_while_busy(self, connection: Any, attempt: Callable[[], str]) -> str:
-        """Call `attempt` again whenever a connection that may be in its way has let go."""
+        """Call `attempt` until it is not locked out or times out, waiting for a lock in between."""
         has_timed_out = False
         while True:
             try:
@@ -302,6 +309,7 @@ class Session:
 
 
 def _has_released(holders: list[Any]) -> bool:
+    """Return whether one of the connections `holders` has released a lock, or has been freed."""
     for reference, was_in_transaction in holders:
         each = reference()
         if each is None or not each.may_lock or each.in_transaction < was_in_transaction:
