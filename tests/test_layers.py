@@ -114,7 +114,7 @@ ORDERS = {
         "declared_swarm",
     ],
     "trace": [
-        "changes",
+        "changes message_origins",
         "file render",
         "divergence export timed whole_scenario_search",
         "bug_search minimize",

@@ -1,4 +1,4 @@
-"""The fields that each step of a run changed, and the step that sent each message.
+"""Lists the fields that each step of a run changed, and the exception that ended the run.
 
 Texts are those of `World.lines()`, so they are the same on every machine and in every process. The
 fault budgets and the history do not belong to a node, and are not listed.
@@ -22,11 +22,6 @@ from happysim.step.script_process import ScriptProcess
 from happysim.worlds.lookup import event_of, find
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
-
-# A message in flight to a process: its sender and its text.
-_MessageKey = tuple[str, str]
-# By receiver and message in flight: the steps that sent its copies, in order.
-_Sent = dict[str, dict[_MessageKey, deque[int]]]
 
 
 class Change(NamedTuple):
@@ -131,93 +126,6 @@ def reset_timers(world: World, choice: Choice) -> tuple[str, ...]:
         for timer, _, _ in outcome.delays
         if timer in state.timers
     )
-
-
-def sent_at(run: Run) -> tuple[int | None, ...]:
-    """Return for each choice the number of the step that sent its message, or None.
-
-    Steps count from 1, and 0 means the initial state. Worlds do not number their messages, so of
-    equal messages the oldest is assumed to arrive first. In a simulated run, lost messages still
-    count as in flight, so the newest is assumed, except on an ordered network.
-    """
-    return _sent(run)[0]
-
-
-def times_of_sending(run: Run) -> list[int | None]:
-    """Return for each choice of a simulated run the time when its message was sent, or None."""
-    times = [0, *(choice.at for choice in run.schedule)]
-    return [None if number is None else times[number] for number in sent_at(run)]
-
-
-def undelivered(run: Run) -> tuple[tuple[Choice, int], ...]:
-    """Return the delivery of each message still in flight after `run`, with its sending step.
-
-    In a simulated run, this includes messages that were lost.
-    """
-    return tuple(
-        (Choice(Kind.DELIVER, name, source, text), number)
-        for name, letters in _sent(run)[1].items()
-        for (source, text), numbers in letters.items()
-        for number in numbers
-    )
-
-
-def _sent(run: Run) -> tuple[tuple[int | None, ...], _Sent]:
-    """Return the sending step of each choice's message, and the messages left in flight."""
-    kind = run.worlds[0].tables.network.kind
-    keeps = kind == "duplicating"
-    is_timed = any(choice.at is not None for choice in run.schedule) and kind != "ordered"
-    sent: _Sent = {name: {} for name in run.worlds[0].tables.names}
-    found: list[int | None] = []
-    _match(sent, run.worlds[0], 0)
-    for number, choice in enumerate(run.schedule, 1):
-        found.append(_take(sent, choice, keeps, is_timed) if choice.source else None)
-        if number < len(run.worlds):
-            _match(sent, run.worlds[number], number, run.worlds[number - 1])
-    return tuple(found), sent
-
-
-def _take(sent: _Sent, choice: Choice, keeps: bool, newest: bool) -> int:
-    waiting = sent[choice.node][choice.source, choice.what]
-    taken = waiting[-1 if newest else 0]
-    if choice.kind is Kind.DUPLICATE:
-        (waiting.append if newest else waiting.appendleft)(taken)
-    elif choice.kind is Kind.DROP or not keeps:
-        if newest:
-            waiting.pop()
-        else:
-            waiting.popleft()
-    return taken
-
-
-def _match(sent: _Sent, world: World, number: int, before: World | None = None) -> None:
-    """Update `sent` to the messages in flight in `world`, the state after step `number`.
-
-    New copies were sent in that step, and missing ones were lost.
-    """
-    tables = world.tables
-    for slot, name in enumerate(tables.names):
-        # In a long run, most processes and their inboxes are unchanged by a step.
-        if (
-            before is not None
-            and before.tables is tables
-            and before.cells[slot] == world.cells[slot]
-        ):
-            continue
-        counts: dict[_MessageKey, int] = {}
-        for envelope, copies in tables.network.waiting(world.read(("inbox", slot))):
-            source, _, _, _, text, _ = tables.envelopes.values[envelope]
-            letter = (tables.names[source], text)
-            counts[letter] = counts.get(letter, 0) + copies
-        known = sent[name]
-        for letter in {**known, **counts}:
-            waiting = known.setdefault(letter, deque())
-            copies = counts.get(letter, 0)
-            waiting.extend([number] * (copies - len(waiting)))
-            while len(waiting) > copies:
-                waiting.popleft()
-            if not waiting:
-                del known[letter]
 
 
 def raised(run: Run) -> str | None:

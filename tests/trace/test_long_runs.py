@@ -7,7 +7,7 @@ import time
 from happysim import Host, Node, Simulation, World, message, on
 from happysim.search.schedule import follow
 from happysim.spec.scenario import scenario_of
-from happysim.trace.changes import sent_at
+from happysim.trace.message_origins import sent_at
 
 
 @message

@@ -19,7 +19,8 @@ from happysim.front.options import UsageError
 from happysim.model.choice import Choice
 from happysim.model.program_node import members_of
 from happysim.search.schedule import Run
-from happysim.trace.changes import raised, sent_at
+from happysim.trace.changes import raised
+from happysim.trace.message_origins import sent_at
 from happysim.trace.render.captions import Look, captions, states_of
 from happysim.trace.render.field_edits import field_edits
 from happysim.trace.render.program_steps import columns_of

@@ -12,7 +12,8 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
-from happysim.trace.changes import reset_timers, sent_at
+from happysim.trace.changes import reset_timers
+from happysim.trace.message_origins import sent_at
 from happysim.trace.render.field_edits import field_edits, timers_of
 from happysim.trace.render.folding import Observed, continues, with_origins
 from happysim.trace.render.narrator import Narrator

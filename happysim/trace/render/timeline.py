@@ -13,7 +13,7 @@ from typing import Any
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
-from happysim.trace.changes import sent_at
+from happysim.trace.message_origins import sent_at
 from happysim.worlds.world import World
 
 

@@ -41,7 +41,8 @@ from happysim.model.network import Delivery
 from happysim.search.schedule import Run, follow
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
-from happysim.trace.changes import Change, changes, raised, sent_at, table
+from happysim.trace.changes import Change, changes, raised, table
+from happysim.trace.message_origins import sent_at
 from happysim.trace.render.diagram import diagram
 from happysim.worlds.tables.renumber import renumber
 from happysim.worlds.tables.tables import Tables
