@@ -6,7 +6,6 @@ fault budgets and the history do not belong to a node, and are not listed.
 
 from __future__ import annotations
 
-from collections import deque
 from itertools import zip_longest
 from typing import NamedTuple
 

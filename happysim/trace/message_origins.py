@@ -3,20 +3,9 @@
 from __future__ import annotations
 
 from collections import deque
-from itertools import zip_longest
-from typing import NamedTuple
 
-from happysim.content.freeze import Frozen
-from happysim.content.plain_text import plain
-from happysim.content.snapshots.snapshot import differences
-from happysim.errors import ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
-from happysim.step.local_step import NodeState
-from happysim.step.process import NodeProcess
-from happysim.step.script_process import ScriptProcess
-from happysim.worlds.lookup import event_of, find
-from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 # A message in flight to a process: its sender and its text.

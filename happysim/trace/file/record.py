@@ -16,10 +16,10 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import changes
-from happysim.trace.message_origins import times_of_sending
 from happysim.trace.file.class_arguments import name_of
 from happysim.trace.file.format import DIGITS, NAME, Step, Trace, argument_text
 from happysim.trace.file.initial_state import checksum, fields_of
+from happysim.trace.message_origins import times_of_sending
 from happysim.worlds.world import World
 
 

@@ -15,8 +15,8 @@ from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Broken, Course
-from happysim.trace.message_origins import times_of_sending, undelivered
 from happysim.trace.file.format import Trace
+from happysim.trace.message_origins import times_of_sending, undelivered
 from happysim.trace.timed.drawn_timers import WithDrawnTimers
 from happysim.worlds.world import World
 
