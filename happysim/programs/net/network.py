@@ -169,7 +169,7 @@ class Network:
     def _deliver(self, packet: Packet) -> None:
         kind, end, data, host = packet
         if kind == packets.CONNECT:
-            self._meet(end)
+            self._answer_connect(end)
         elif kind == packets.DATAGRAM:
             at = self.bound.get((True, end.port))
             if at is not None and not host:
@@ -186,7 +186,7 @@ class Network:
         elif kind == packets.LETTER:
             self.loop.open_mail().take(packet)  # type: ignore[attr-defined]
 
-    def _meet(self, end: End) -> None:
+    def _answer_connect(self, end: End) -> None:
         listener = self.bound.get((False, end.port)) or self.bound.get((False, ANY_PORT))
         answer = Packet(packets.REFUSE, end.other)
         if listener is not None and listener.is_listening:

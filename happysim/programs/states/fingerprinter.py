@@ -254,11 +254,8 @@ class Fingerprinter:
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:
             return
-        local.is_up, local.is_busy, local.has_fired_timer = (
-            True,
-            instance.is_busy,
-            loop.has_fired_timer,
-        )
+        local.is_up, local.is_busy = True, instance.is_busy
+        local.has_fired_timer = loop.has_fired_timer
         local.keys, local.incidentals = tuple(range(len(self.keys))), self.incidentals
         local.pending = tuple(map(self._pending, self.keys))
         local.twins = tuple(twins(loop, self.keys)) if loop.threads.all else ()

@@ -109,7 +109,7 @@ class Instance:
         # For `paused_instances.py`: the fingerprint since the last step, if known; whether a
         # property has read this instance since; and the proxies for its objects, by `id`.
         self.mark: Any = None
-        self.was_shown = False
+        self.was_read = False
         self.proxies = WeakValueDictionary[int, Any]()
 
     def __enter__(self) -> Instance:
@@ -180,7 +180,7 @@ class Instance:
         """True if this paused instance cannot be resumed, as after an import by another one."""
         return self._changed.version != self.isolation.version
 
-    def look(self, function: Callable[..., _T], *args: Any) -> _T:
+    def call_inside(self, function: Callable[..., _T], *args: Any) -> _T:
         """Return `function(*args)`, called with this run's globals and sandbox in effect."""
         with self:
             return function(*args)

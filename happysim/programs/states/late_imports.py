@@ -78,7 +78,7 @@ def enter(importer: Importer) -> None:
 
 
 def leave() -> None:
-    """Undo the latest `enter`."""
+    """Undo the latest `enter`, and remove the import hooks if no run is entered any more."""
     _entered.pop()
     if not _entered:
         _BOOTSTRAP.update(_REAL)

@@ -64,8 +64,8 @@ class LiveLocal(LocalState):
         """
         if not self.is_up or self.is_busy or self.pending:
             return None
-        instance = self._steps.shown(self)
-        found: Exception | None = instance.look(sandboxed, None, deadlock_of, instance)
+        instance = self._steps.instance_at(self)
+        found: Exception | None = instance.call_inside(sandboxed, None, deadlock_of, instance)
         return found
 
 
@@ -99,7 +99,7 @@ class LiveSteps:
             except Diverged as error:
                 raise self._cache.divergence(str(error)) from None
 
-    def shown(self, local: LocalState) -> Instance:
+    def instance_at(self, local: LocalState) -> Instance:
         """Return an instance in the state `local`, for a property to read."""
         while local not in self._instances:
             instance, path = self._nearest(local)
@@ -193,21 +193,14 @@ class LiveSteps:
 
     def _fill(self, local: LocalState, instance: Instance) -> None:
         """Set the fields of `local` that the scheduler reads, as `Fingerprinter.fill` does."""
-        loop, sandbox, config, keys = (
-            instance.loop,
-            instance.sandbox,
-            instance.config,
-            instance.keys,
-        )
+        loop, sandbox = instance.loop, instance.sandbox
+        config, keys = instance.config, instance.keys
         local.is_done, local.calls = instance.is_done, tuple(sorted(sandbox.calls))
         local.disk = () if sandbox.disk is None else sandbox.disk.image()
         if local.is_done:
             return
-        local.is_up, local.is_busy, local.has_fired_timer = (
-            True,
-            instance.is_busy,
-            loop.has_fired_timer,
-        )
+        local.is_up, local.is_busy = True, instance.is_busy
+        local.has_fired_timer = loop.has_fired_timer
         local.keys = tuple(range(len(keys)))
         local.pending = tuple([loop.pending[key][0] for key in keys])
         local.twins = tuple(twins(loop, keys)) if loop.threads.all else ()

@@ -72,7 +72,7 @@ class LocalState:
     # The cached results of reads (`views/read_cache.py`), and whether a property has read an
     # instance in this state (`paused_instances.py`).
     results: dict[Any, Any] = field(default_factory=dict)
-    was_shown: bool = False
+    was_read: bool = False
     # For the node of several programs: its frozen tasks, its name, and the name of its disk.
     frozen: tuple[Any, str, str] | None = None
 

@@ -56,41 +56,41 @@ class PausedInstances:
         self.spare.most = self._trailing.most = self._fixed.most = most
 
     def nearest(
-        self, local: LocalState, is_for_look: bool = False
+        self, local: LocalState, is_for_read: bool = False
     ) -> tuple[Instance | None, list[Move]]:
         """Take the instance nearest to `local`, and return it with the moves that lead there.
 
-        The instance is None if the caller has to start a new one. `is_for_look` means that it is
+        The instance is None if the caller has to start a new one. `is_for_read` means that it is
         only wanted for a property's read.
         """
-        for pool in (self._trailing, self.spare) if is_for_look else (self.spare,):
+        for pool in (self._trailing, self.spare) if is_for_read else (self.spare,):
             instance, path = pool.nearest(local)
             while instance is not None:
-                if not instance.was_shown or (
+                if not instance.was_read or (
                     not instance.proxies and self._mark(instance) == instance.mark
                 ):
-                    instance.was_shown = False
+                    instance.was_read = False
                     return instance, path
                 self._fixed.keep(path[0].before if path else local, instance)
                 instance, path = pool.nearest(local)
         return None, path
 
-    def shown(self, local: LocalState) -> Instance | None:
+    def instance_at(self, local: LocalState) -> Instance | None:
         """Return the instance that a property has already read in the state `local`, or None."""
         if instance := self._fixed.take(local):
             self._fixed.keep(local, instance)
             return instance
         paused = (*self.spare.at(local), *self._trailing.at(local))
-        return next((each for each in paused if each.was_shown), None)
+        return next((each for each in paused if each.was_read), None)
 
-    def show(self, local: LocalState, instance: Instance) -> None:
+    def keep_for_read(self, local: LocalState, instance: Instance) -> None:
         """Store `instance`, which a property is about to read in the state `local`.
 
         If that state was read before, the instance stays in it for good.
         """
-        may_go_on = local.is_up and local.may_pause and not local.was_shown
+        may_go_on = local.is_up and local.may_pause and not local.was_read
         mark = instance.mark = (instance.mark or self._mark(instance)) if may_go_on else None
-        local.was_shown = instance.was_shown = True
+        local.was_read = instance.was_read = True
         pool = self._fixed if mark is None else self.spare if mark.is_whole else self._trailing
         pool.keep(local, instance)
 

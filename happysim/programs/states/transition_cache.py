@@ -327,12 +327,12 @@ class TransitionCache:
         if self._may_merge and encoding is not None and hashed(encoding) != local.name:
             self.is_stable(path, encoding)
 
-    def shown(self, local: LocalState) -> Instance:
+    def instance_at(self, local: LocalState) -> Instance:
         """Return an instance in the state `local`, for a property to read."""
         if local.is_live and self.live is not None:
-            return self.live.shown(local)
-        while (instance := self._paused.shown(local)) is None:
-            spare, path = self._paused.nearest(local, is_for_look=True)
+            return self.live.instance_at(local)
+        while (instance := self._paused.instance_at(local)) is None:
+            spare, path = self._paused.nearest(local, is_for_read=True)
             instance = spare or Instance(self.isolation)
             try:
                 if path or spare is None or instance.is_stale:
@@ -344,7 +344,7 @@ class TransitionCache:
                 if type(error) is Diverged:
                     raise self.divergence(str(error)) from None
             else:
-                self._paused.show(local, instance)
+                self._paused.keep_for_read(local, instance)
         return instance
 
     def _mark(self, instance: Instance) -> Mark | None:

@@ -68,12 +68,12 @@ class WebSocket:
         self.connection.transport.write(self.framing.send(event))
 
     def _end(self, code: int, reason: str | None = "") -> None:
-        self._tell_app(code, reason)
+        self._notify_app(code, reason)
         if self.close_timer is not None:
             self.close_timer.cancel()
         self.connection.transport.close()
 
-    def _tell_app(self, code: int, reason: str | None) -> None:
+    def _notify_app(self, code: int, reason: str | None) -> None:
         if not self.is_closed:
             self.is_closed = True
             message = {"type": "websocket.disconnect", "code": int(code), "reason": reason or ""}
@@ -153,7 +153,7 @@ class WebSocket:
         self.has_closed = True
         if self.is_accepted:
             self._write(self.events.CloseConnection(code, reason))
-            self._tell_app(code, reason)
+            self._notify_app(code, reason)
             self.close_timer = self.connection.loop.call_later(_CLOSE_SECONDS, self._end, code)
         else:
             self._write(self.events.RejectConnection(403))

@@ -120,10 +120,8 @@ class ProgramSearch(Control):
     def after(self, name: str, text: str, picks: Picks) -> tuple[Visited, Transition]:
         """Take the option `text` in the state `name`. Raises the program's error, or `Stuck`."""
         before = self.known[name]
-        transition, option = (
-            self.transition_class(self.caches, before.state, picks),
-            before.options[text],
-        )
+        transition = self.transition_class(self.caches, before.state, picks)
+        option = before.options[text]
         option[1](transition, *option[2:])
         visited = self._visit(transition)
         if not picks.is_partial:  # Another value may lead to an end.

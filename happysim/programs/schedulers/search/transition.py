@@ -238,10 +238,8 @@ class Transition(SearchScheduler):
             if not after.is_busy:
                 return
             if step.is_polling:  # One more event may reach it, whatever the bound on overlaps.
-                self.burst, may_overlap = (
-                    Burst(True, min(self.burst.overlaps, cache.config.overlaps - 1), True),
-                    True,
-                )
+                self.burst = Burst(True, min(self.burst.overlaps, cache.config.overlaps - 1), True)
+                may_overlap = True
             may_fire, may_arrive = self._enabled_now(name, may_overlap)
             if may_fire and not self.burst.has_arrival:
                 return

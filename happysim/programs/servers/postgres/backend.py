@@ -24,7 +24,7 @@ _POLL_FIRST, _POLL_MAX = 0.0004, 0.02
 _CHUNK_BYTES = 1 << 18
 
 
-class Rest(enum.Enum):
+class WaitState(enum.Enum):
     """The reason why a PostgreSQL backend process is not running."""
 
     READING = enum.auto()
@@ -44,7 +44,7 @@ class Backend:
     """
 
     def __init__(
-        self, link: socket.socket, startup: bytes, wait_of: Callable[[int], Rest | None]
+        self, link: socket.socket, startup: bytes, wait_of: Callable[[int], WaitState | None]
     ) -> None:
         link.setblocking(False)
         self._link, self._wait_of, self._poll = link, wait_of, select.poll()
@@ -60,7 +60,7 @@ class Backend:
         self.custom_settings: frozenset[str] = frozenset()
         # The seed of its random generator, until it draws a value.
         self.seed: float | None = None
-        self.rest = Rest.READING
+        self.wait_state = WaitState.READING
         self.greeting = self._run()
         self.pid = int.from_bytes(dict(self.greeting).get(wire.KEY, b"")[:4])
 
@@ -83,25 +83,25 @@ class Backend:
             os.kill(self.pid, signal.SIGALRM)
             os.kill(self.pid, signal.SIGCONT)
         found = self._run()
-        if self.rest in (Rest.LOCKED, Rest.SLEEPING):
+        if self.wait_state in (WaitState.LOCKED, WaitState.SLEEPING):
             self.hold()
         return found
 
     def hold(self) -> None:
         """Stop the process until `resume`."""
-        if not self.is_held and self.rest is not Rest.ENDED:
+        if not self.is_held and self.wait_state is not WaitState.ENDED:
             self.is_held = True
             os.kill(self.pid, signal.SIGSTOP)
 
     def _run(self) -> list[wire.Message]:
-        if self.rest is not Rest.ENDED:
-            self.rest = self._until_blocked()
-        if self.rest is Rest.ENDED:
+        if self.wait_state is not WaitState.ENDED:
+            self.wait_state = self._until_blocked()
+        if self.wait_state is WaitState.ENDED:
             self._link.close()
         found, self._received = self._received, []
         return found
 
-    def _until_blocked(self) -> Rest:
+    def _until_blocked(self) -> WaitState:
         pause, waited = _POLL_FIRST, 0.0
         while waited < PATIENCE_SECONDS:
             if self._unsent:
@@ -109,16 +109,16 @@ class Backend:
                     self._unsent = self._unsent[self._link.send(self._unsent) :]
             if self._is_readable(pause):
                 if not self._read():
-                    return Rest.ENDED
+                    return WaitState.ENDED
                 if self.is_synced and self._ends:
                     self._ends = False
-                    return Rest.READING
+                    return WaitState.READING
                 continue
             # A signal or a write of ours has marked it as running before the call returned.
-            rest = self._wait_of(self.pid) if self.pid and self._is_asleep() else None
-            is_fed = rest is not Rest.READING or not self._unsent
-            if rest and is_fed and self._is_asleep() and not self._is_readable(0):
-                return rest
+            wait_state = self._wait_of(self.pid) if self.pid and self._is_asleep() else None
+            is_fed = wait_state is not WaitState.READING or not self._unsent
+            if wait_state and is_fed and self._is_asleep() and not self._is_readable(0):
+                return wait_state
             pause, waited = min(2 * pause, _POLL_MAX), waited + pause
         raise ServerError(f"PostgreSQL has run one statement for {PATIENCE_SECONDS} s")
 
@@ -180,7 +180,7 @@ class Backend:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGCONT)
         self._link.close()
-        self.rest = Rest.ENDED
+        self.wait_state = WaitState.ENDED
 
 
 # DISCARD ALL, except that query plans are kept.

@@ -12,7 +12,7 @@ from pathlib import Path
 from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.servers.postgres import bootstrap
-from happysim.programs.servers.postgres.backend import Backend, Rest, rows_of
+from happysim.programs.servers.postgres.backend import Backend, WaitState, rows_of
 from happysim.programs.servers.private_server import PATIENCE_SECONDS, PrivateServer
 
 SUPERUSER = b"postgres"
@@ -155,14 +155,18 @@ class Cluster:
     def _connect(self, startup: bytes, controls: bool = False) -> Backend:
         link = self.server.connect(".s.PGSQL.5432")
         made = Backend(link, startup, (lambda pid: None) if controls else self._wait_of)
-        self._backends = [each for each in self._backends if each.rest is not Rest.ENDED] + [made]
+        self._backends = [
+            each for each in self._backends if each.wait_state is not WaitState.ENDED
+        ] + [made]
         return made
 
-    def _wait_of(self, pid: int) -> Rest | None:
+    def _wait_of(self, pid: int) -> WaitState | None:
         for kind, event, blockers in self.control.call(b"wait_of", b"%d" % pid):
             if (kind == b"Lock" or event == b"SafeSnapshot") and blockers != b"{}":
-                return Rest.LOCKED
-            return {b"ClientRead": Rest.READING, b"PgSleep": Rest.SLEEPING}.get(event or b"")
+                return WaitState.LOCKED
+            return {b"ClientRead": WaitState.READING, b"PgSleep": WaitState.SLEEPING}.get(
+                event or b""
+            )
         return None
 
     def blockers(self, backend: Backend) -> tuple[list[int], bool]:
@@ -209,10 +213,14 @@ class Cluster:
         It is closed instead unless `is_reusable`. `is_plain` means that it has no session state to
         reset.
         """
-        found = [] if backend.rest is Rest.ENDED else backend.abort(is_plain)
-        if backend.rest is not Rest.ENDED:  # An idle timeout may have been due.
+        found = [] if backend.wait_state is WaitState.ENDED else backend.abort(is_plain)
+        if backend.wait_state is not WaitState.ENDED:  # An idle timeout may have been due.
             rows_of(found)
-        if backend.rest is Rest.ENDED or backend not in self._startups or not is_reusable:
+        if (
+            backend.wait_state is WaitState.ENDED
+            or backend not in self._startups
+            or not is_reusable
+        ):
             self._drop(backend)
             return
         self._spares.append((self._startups[backend], backend))

@@ -17,7 +17,7 @@ from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.scheduler import Variant
 from happysim.programs.servers.postgres import bootstrap, late_commit
-from happysim.programs.servers.postgres.backend import Rest
+from happysim.programs.servers.postgres.backend import WaitState
 from happysim.programs.servers.postgres.catalog import Catalog
 from happysim.programs.servers.postgres.cluster import Cluster
 from happysim.programs.servers.postgres.fidelity import Features
@@ -115,7 +115,7 @@ class Database:
                 session, [each for each in messages if each[0] in kinds and each not in greeting]
             )
         self.outcome.session = session
-        if session.backend.rest is not Rest.ENDED:
+        if session.backend.wait_state is not WaitState.ENDED:
             session.backlog.append(request)
             self._go_on(session)
 
@@ -164,7 +164,9 @@ class Database:
 
     def _go_on(self, session: Session) -> None:
         """Run the queued requests of `session` until it blocks, then update the other sessions."""
-        while session.backlog and session.backend.rest is Rest.READING and not session.late:
+        while (
+            session.backlog and session.backend.wait_state is WaitState.READING and not session.late
+        ):
             self._run(session, session.backlog.pop(0))
         if session.is_stateless or (session.is_closed and not (session.is_waiting or session.late)):
             self._release(session)
@@ -225,7 +227,9 @@ class Database:
             outcome.reads_clock |= session.is_timed
             outcome.ticks |= session.is_timed
             outcome.notes += [_JOINT_BEGIN] * bool(begin and session.is_timed)
-        if backend.rest is Rest.LOCKED and has_locks:  # It may become part of a deadlock.
+        if (
+            backend.wait_state is WaitState.LOCKED and has_locks
+        ):  # It may become part of a deadlock.
             outcome.reads_clock = session.is_wait_timed = True
         outcome.kind = self._kind(session, sql, messages, is_read, was_open)
         if was_idle and outcome.kind is Kind.READ:
@@ -306,7 +310,7 @@ class Database:
         shown = with_sorted_rows(shown) if traits and traits.is_unordered else shown
         if (late := session.late) is not None:
             late.hold(shown)
-            is_over = session.is_idle or session.backend.rest is Rest.ENDED
+            is_over = session.is_idle or session.backend.wait_state is WaitState.ENDED
             session.late, shown = (None, late.reply()) if is_over else (late, [])
         session.read_timeouts()
         session.set_deadlines(self.now, has_progressed, sleep)
@@ -336,7 +340,7 @@ class Database:
     def _reply(self, session: Session, found: list[wire.Message]) -> None:
         if found and not session.is_closed:
             self.outcome.replies.append((session.end, wire.joined(found)))
-        if session.backend.rest is Rest.ENDED and not session.is_closed:
+        if session.backend.wait_state is WaitState.ENDED and not session.is_closed:
             self.outcome.replies.append((session.end, b""))
 
     # -- waiters ---------------------------------------------------------------------------------
@@ -346,7 +350,9 @@ class Database:
 
         If a wait began at no exact time, its timer may fire before that of the latest wait.
         """
-        waiters = {x.backend.pid: x for x in self.sessions if x.backend.rest is Rest.LOCKED}
+        waiters = {
+            x.backend.pid: x for x in self.sessions if x.backend.wait_state is WaitState.LOCKED
+        }
         self.has_waited |= bool(waiters)
         edges = {}
         for pid, session in waiters.items():
@@ -370,7 +376,7 @@ class Database:
         who, key = session.end.client, (session.end, session.rank)
         if session.is_uncommitted:
             yield (*key, _COMMITS), Event(f"{who} commits")
-        elif session.backend.rest is Rest.LOCKED and session.is_granted:
+        elif session.backend.wait_state is WaitState.LOCKED and session.is_granted:
             yield (*key, _GRANTED), Event(f"{who} gets its lock")
         elif session.deadlines and (session.is_waiting or session.backend.is_synced):
             name, at = min(session.deadlines, key=lambda each: each[::-1])

@@ -17,7 +17,7 @@ from happysim.programs.fidelity.postgres import CONNECTIONS, JOINT_COMMIT, LATE_
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres import bootstrap, captions, late_commit
-from happysim.programs.servers.postgres.backend import Rest, rows_of
+from happysim.programs.servers.postgres.backend import WaitState, rows_of
 from happysim.programs.servers.postgres.catalog import HOUR_US, Catalog, Contents, leases_in
 from happysim.programs.servers.postgres.cluster import Cluster, find_postgres
 from happysim.programs.servers.postgres.database import Database
@@ -347,8 +347,8 @@ class Postgres(Engine):
         request = wire.message(wire.PARSE, wire.Parse(b"", sql.encode()).body())
         request += wire.execution(b"", [*map(encoded, parameters)]) + wire.message(wire.SYNC)
         found = backend.send(request, wire.SYNC)
-        has_waited = backend.rest is not Rest.READING
-        while backend.rest in (Rest.LOCKED, Rest.SLEEPING):
+        has_waited = backend.wait_state is not WaitState.READING
+        while backend.wait_state in (WaitState.LOCKED, WaitState.SLEEPING):
             backend.resume(interrupts=True)
         self._cluster.release(backend)
         if has_waited:

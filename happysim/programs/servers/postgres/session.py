@@ -11,7 +11,7 @@ from zlib import crc32
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.postgres_wire import Bind, Parse
 from happysim.programs.packets import End
-from happysim.programs.servers.postgres.backend import Backend, QueryError, Rest, rows_of
+from happysim.programs.servers.postgres.backend import Backend, QueryError, WaitState, rows_of
 from happysim.programs.servers.postgres.cluster import Cluster
 from happysim.programs.servers.postgres.late_commit import LateCommit
 from happysim.programs.servers.postgres.row_locks import RowLocks
@@ -73,7 +73,7 @@ class Session:
         # When its lock wait began, until PostgreSQL has looked for a deadlock.
         self.waits_since: int | None = None
         self.is_wait_timed, self.last_run = False, 0
-        if self.backend.rest is not Rest.ENDED:
+        if self.backend.wait_state is not WaitState.ENDED:
             self._restore(saved, crc32(repr((saved.end, rank, draws)).encode()) / 2**32)
 
     def _restore(self, saved: Saved, seed: float) -> None:
@@ -92,7 +92,7 @@ class Session:
 
     @property
     def is_waiting(self) -> bool:
-        return self.backend.rest in (Rest.LOCKED, Rest.SLEEPING)
+        return self.backend.wait_state in (WaitState.LOCKED, WaitState.SLEEPING)
 
     @property
     def is_uncommitted(self) -> bool:
@@ -103,7 +103,11 @@ class Session:
     def is_idle(self) -> bool:
         """Whether the session is open, and between two transactions."""
         backend = self.backend
-        return backend.rest is Rest.READING and backend.is_synced and backend.status == wire.IDLE
+        return (
+            backend.wait_state is WaitState.READING
+            and backend.is_synced
+            and backend.status == wire.IDLE
+        )
 
     @property
     def is_stateless(self) -> bool:
@@ -166,7 +170,9 @@ class Session:
     def read_timeouts(self) -> None:
         """Replace the guessed values of the timeouts by the real ones, if the backend is free."""
         backend = self.backend
-        is_free = backend.rest is Rest.READING and backend.is_synced and self.late is None
+        is_free = (
+            backend.wait_state is WaitState.READING and backend.is_synced and self.late is None
+        )
         if self.may_have_state and is_free and backend.status != wire.FAILED:
             self.timeouts = self._shown()
 
@@ -182,18 +188,18 @@ class Session:
         """
         backend, self.last_run = self.backend, now
         kept = frozenset(each for each in self.deadlines if each[1] > now)
-        if backend.rest is Rest.ENDED or self.is_uncommitted:
+        if backend.wait_state is WaitState.ENDED or self.is_uncommitted:
             kept = frozenset()
         elif has_progressed and backend.is_synced:
             kept = self.due(IDLE if backend.status == wire.IDLE else IDLE_IN_TRANSACTION, now)
         elif has_progressed:
             kept = frozenset(each for each in kept if each[0] == STATEMENT)
             kept |= self.due(STATEMENT, now)
-            kept |= self.due(LOCK, now) if backend.rest is Rest.LOCKED else set()
-            kept |= {(SLEEP, now + sleep)} if backend.rest is Rest.SLEEPING else set()
+            kept |= self.due(LOCK, now) if backend.wait_state is WaitState.LOCKED else set()
+            kept |= {(SLEEP, now + sleep)} if backend.wait_state is WaitState.SLEEPING else set()
         self.deadlines = kept
         if has_progressed:
-            self.waits_since = now if backend.rest is Rest.LOCKED else None
+            self.waits_since = now if backend.wait_state is WaitState.LOCKED else None
         elif self.waits_since and all(at <= now for _, at in self.due(DEADLOCK, self.waits_since)):
             self.waits_since = None
         if kept:

@@ -23,7 +23,7 @@ from happysim.programs.servers.redis import commands, fidelity, keyspace, resp
 from happysim.programs.servers.redis.clients import Clients
 from happysim.programs.servers.redis.keyspace import Key
 from happysim.programs.servers.redis.protocol import RedisProtocol
-from happysim.programs.servers.redis.reply_orders import MEASURE, Orders, Size
+from happysim.programs.servers.redis.reply_orders import MEASURE, ReplyOrders, Size
 from happysim.programs.servers.redis.resp import Command, Frame
 from happysim.programs.servers.redis.session import Connection, Session
 from happysim.sandbox.virtual_system import OUTCOMES_MAX
@@ -62,7 +62,7 @@ class _Snapshot(NamedTuple):
 class _Output:
     """The parts of an `Effect`, while they are collected."""
 
-    orders: Orders
+    orders: ReplyOrders
     peers: Peers = ()
     replies: dict[End, bytes] = field(default_factory=lambda: defaultdict(bytes))
     closed: list[End] = field(default_factory=list)
@@ -85,7 +85,7 @@ class Redis(RedisProtocol):
         self._settings: list[Command] = []
         # The keys, if they were read since the last command.
         self._keys: tuple[Key, ...] | None = ()
-        self._output, self._control = _Output(Orders(None, None)), None
+        self._output, self._control = _Output(ReplyOrders(None, None)), None
         # By end: how many connections have closed after they asked for their ID.
         self._retired = Counter[End]()
         try:
@@ -172,7 +172,7 @@ class Redis(RedisProtocol):
 
         Redis itself would delete them whenever it happens to look at them.
         """
-        self._output = _Output(Orders(variant, self._output.orders.reverses_listings), peers)
+        self._output = _Output(ReplyOrders(variant, self._output.orders.reverses_listings), peers)
         if now == self._now:
             return
         gone = [each for each in self._read_keys() if each.expires and each.gone_at <= now]
@@ -392,7 +392,7 @@ class Redis(RedisProtocol):
 
     def restore(self, now: int, snapshot: _Snapshot | None) -> None:
         keys, scripts, settings, order, retired = snapshot or _Snapshot()
-        self._output, self._retired = _Output(Orders(None, order)), Counter(dict(retired))
+        self._output, self._retired = _Output(ReplyOrders(None, order)), Counter(dict(retired))
         if self._sessions:
             while self._sessions:
                 self._sessions.popitem()[1].sock.close()

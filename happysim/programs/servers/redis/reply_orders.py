@@ -66,7 +66,7 @@ class Size(NamedTuple):
         return not is_array or self.members > _MEMBERS_MAX[kind]
 
 
-class Orders:
+class ReplyOrders:
     """Orders the unordered replies of one input, and collects the other possible orders.
 
     `variant` names the order to take, or is None if the input cannot have variants.

@@ -111,9 +111,9 @@ class ProgramView:
         """
         local, cache = self._local, self._cache
         for local in startup_states(cache, self._local) if cache.config.is_app else ():
-            if local.is_up and is_serving(cache.shown(local).loop):
+            if local.is_up and is_serving(cache.instance_at(local).loop):
                 break
-        return cache.shown(local)
+        return cache.instance_at(local)
 
 
 def startup_states(cache: TransitionCache, local: LocalState) -> Iterator[LocalState]:
@@ -131,7 +131,7 @@ def startup_states(cache: TransitionCache, local: LocalState) -> Iterator[LocalS
 
 def _read_inside(instance: Instance, function: Callable[..., Any], *args: Any) -> Any:
     given = [each._happysim_value if isinstance(each, ObjectProxy) else each for each in args]
-    return instance.look(lambda: _copy(instance, function(*given), ()))
+    return instance.call_inside(lambda: _copy(instance, function(*given), ()))
 
 
 def _copy(instance: Instance, value: Any, ancestors: tuple[int, ...]) -> Any:
@@ -192,11 +192,11 @@ class ObjectProxy(View):
         instance = self._happysim_instance
         if isinstance(other, ObjectProxy) and other._happysim_instance is not instance:
             # The same object may have different contents in two runs.
-            other = other._happysim_instance.look(copy.deepcopy, other._happysim_value)
+            other = other._happysim_instance.call_inside(copy.deepcopy, other._happysim_value)
         return bool(_apply(self, "eq", operator.eq, other))
 
     def __hash__(self) -> int:
-        return self._happysim_instance.look(hash, self._happysim_value)
+        return self._happysim_instance.call_inside(hash, self._happysim_value)
 
     def __setattr__(self, name: str, value: object) -> NoReturn:
         self.__delattr__(name)
@@ -214,7 +214,7 @@ class ObjectProxy(View):
     __copy__ = _forwarded(copy.copy)
 
     def __deepcopy__(self, memo: object) -> Any:
-        return self._happysim_instance.look(copy.deepcopy, self._happysim_value)
+        return self._happysim_instance.call_inside(copy.deepcopy, self._happysim_value)
 
 
 def _call(self: ObjectProxy, *args: Any, **how: Any) -> Any:
