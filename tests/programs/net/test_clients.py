@@ -11,12 +11,12 @@ import ssl
 import threading
 
 import pytest
-from tests.programs.shims.test_libraries import QUICK, small_redis
 
 from happysim import Script, TcpRequest, program
 from happysim.errors import HappysimError
 from happysim.model.script import Request
 from happysim.programs.net.socket_api import Socket
+from tests.programs.libraries.test_libraries import QUICK, small_redis
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 
 aiohttp, fastapi, httpx, redis, requests = map(
