@@ -224,7 +224,7 @@ class HeapEncoder:
     def unordered(self, value: Any, may_wait: bool = True) -> None:
         """Encode the set `value`, with its elements sorted so that addresses do not matter.
 
-        If some elements cannot be told apart and `may_wait` is true, defer the set until `finish`.
+        If some elements have equal encodings and `may_wait` is true, defer the set until `finish`.
         """
         kind: Any = type(value)
         if kind not in _UNORDERED:

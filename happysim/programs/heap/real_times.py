@@ -7,7 +7,7 @@ such as `time.time() + 60` keeps its distance from its reading. Outside a run no
 Numbers do not say where they came from. One counts as a time if, in this order:
 
 1. a statement of a module or class has assigned it after a logged reading, and it is near that;
-2. it differs from a logged reading by whole seconds, which a constant does not by chance;
+2. it differs from a logged reading by whole seconds, which is unlikely for a constant;
 3. it lies within the life of this process, or has digits below a second and is a round duration
    away from the time before readings were logged.
 """

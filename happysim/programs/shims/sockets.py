@@ -51,7 +51,7 @@ def _call_on_copy(
 ) -> Any:
     """Call the method `name` on the run's emulated copy of the real socket `sock`.
 
-    If there is no copy, call the `real` method, which the sandbox may reject.
+    Without a copy, call the `real` method, which the sandbox may reject.
     """
     network = sandbox.loop.network
     made = None if isinstance(sock, Socket) or is_aside() else Socket.copy_of(network, sock)
