@@ -51,7 +51,7 @@ _MOVES = {
     ("sim", "sim.runtime"): (
         "agenda>event_queue clock timers route streams>random_streams values stable_fields "
         "changed_fields live_node>node live_host>host live_disk>disk live_client>client "
-        "live_view>view client_history cluster recorder"
+        "live_view>world client_history cluster recorder"
     ),
     ("sim", "sim.faults"): ("net_faults>network node_faults>node disk_faults>disk"),
     ("sim", "sim.replay"): (

@@ -16,7 +16,7 @@ from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import ns_of
-from happysim.sim.runtime.view import HISTORY
+from happysim.sim.runtime.world import HISTORY
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property
 

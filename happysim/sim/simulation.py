@@ -38,7 +38,7 @@ from happysim.sim.runtime.event_queue import EventQueue, ns_of, seconds_text
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
-from happysim.sim.runtime.view import LiveWorld
+from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
 from happysim.sim.summary import Summary
 from happysim.sim.timeout_check import check_timeouts

@@ -18,7 +18,7 @@ from happysim.sandbox.rejecting_sandbox import installs_sandbox, property_sandbo
 from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
-from happysim.sim.runtime.view import HISTORY, KIND, PAST, WIDE, LiveView, LiveWorld, Reads
+from happysim.sim.runtime.world import HISTORY, KIND, PAST, WIDE, LiveView, LiveWorld, Reads
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation
 from happysim.worlds.past import pasts_of

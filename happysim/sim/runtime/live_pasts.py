@@ -7,7 +7,7 @@ from typing import Any
 
 from happysim.content.freeze import Frozen
 from happysim.sim.runtime.changed_fields import STATUS, ChangedFields
-from happysim.sim.runtime.view import LiveWorld, Reads
+from happysim.sim.runtime.world import LiveWorld, Reads
 from happysim.worlds.past import Past
 
 

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 from typing import Any, TypeAlias
 
 from happysim.protocols.raft import Log, RaftNode
-from happysim.sim.runtime.view import LiveView
+from happysim.sim.runtime.world import LiveView
 from happysim.spec.property import Property
 from happysim.spec.property_decorators import always, monitor, step_always
 from happysim.spec.scenario import ScenarioLike
