@@ -101,7 +101,7 @@ ORDERS = {
         "server",
     ],
     "sim": [
-        "losses runtime timeout_check",
+        "lost_messages runtime timeout_check",
         "faults run_coverage step_checker summary",
         "fault_text nemesis",
         "controls",

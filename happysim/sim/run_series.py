@@ -18,7 +18,7 @@ from happysim.model.note import info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, end_with, interruptible
-from happysim.sim.losses import losses
+from happysim.sim.lost_messages import losses
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
 from happysim.spec.determinism.hidden_state import (

@@ -21,7 +21,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import follow, initial_world
 from happysim.search.shrinking.deadline import Deadline
-from happysim.sim.losses import losses
+from happysim.sim.lost_messages import losses
 from happysim.sim.replay.fault_events import crashes_apart, ends_of, in_force
 from happysim.sim.replay.guide import Trip
 from happysim.sim.runtime.event_queue import ns_of
