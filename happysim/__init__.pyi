@@ -140,11 +140,17 @@ from happysim.smt.solver import SolverMissingError
 from happysim.smt.timing import Timing
 from happysim.spec.consistency.checker import Consistency, consistency, consistent
 from happysim.spec.deadlock import no_deadlock
-from happysim.spec.fairness import patient, strongly_fair, unfair, weakly_fair
 from happysim.spec.hazard import Hazard
 from happysim.spec.linearizability import Linearization, linearize
 from happysim.spec.linearizable import linearizable
-from happysim.spec.liveness import eventually_always, every_call_is_answered, leads_to, recovers
+from happysim.spec.liveness.fairness import patient, strongly_fair, unfair, weakly_fair
+from happysim.spec.liveness.properties import (
+    eventually_always,
+    every_call_is_answered,
+    leads_to,
+    recovers,
+)
+from happysim.spec.liveness.rank_abstraction import by_rank
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import (
     Append,
@@ -175,7 +181,6 @@ from happysim.spec.property_decorators import (
     together,
 )
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
-from happysim.spec.ranks import by_rank
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, bounded
 from happysim.spec.transactions.isolated import Aborted, Transact, isolated

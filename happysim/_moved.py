@@ -118,15 +118,14 @@ _MOVES = {
     ("front", "front.plugin"): (
         "property_items trace_items shared_searches pytest_settings>settings xdist_scheduler"
     ),
-    ("spec", "spec"): (
-        "orders>linearizability contracts>consistency calm_runs>recovery_search assumed>assumptions"
-    ),
+    ("spec", "spec"): ("orders>linearizability contracts>consistency assumed>assumptions"),
     ("spec.contracts", "spec.consistency"): (
         "consistency>checker contract>models interleaving sequential sessions write_order "
         "sources>read_sources"
     ),
     ("spec", "spec.memoization"): ("asked_again>statelessness_check invariance>symmetric_property"),
     ("spec", "spec.declarations"): "stated>discovery call_sites",
+    ("spec", "spec.liveness"): "calm_runs>recovery_search",
     ("spec", "spec.assertions"): "assertion_text>explanation",
     ("spec", "spec.coverage"): "coverage_goals>goals branches",
     ("spec", "spec.determinism"): "kept_outside>hidden_state leaks scenario_sandbox",

@@ -24,7 +24,7 @@ from happysim.spec.assertions.detection import is_failed_assertion, may_return_n
 from happysim.spec.assertions.explanation import explain
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import Declaration, declare_property
-from happysim.spec.fairness import Fairness, Liveness, Strength
+from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import Scenario, ScenarioLike, scenario_of
 from happysim.worlds.past import pasts_of
 from happysim.worlds.views.nodes_by_name import NodesByName

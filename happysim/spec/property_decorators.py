@@ -10,7 +10,7 @@ from typing import Any
 
 from happysim.spec.declarations.call_sites import warn_if_dropped
 from happysim.spec.declarations.records import user_frame
-from happysim.spec.fairness import Liveness
+from happysim.spec.liveness.fairness import Liveness
 from happysim.spec.property import Answer, Property, PropertyError, Sort, check_property
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import witnesses_of

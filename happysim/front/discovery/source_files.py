@@ -11,7 +11,7 @@ FOLDER = "properties"
 # Where the traces of failures are saved by default.
 TRACE_FOLDER = ".happysim"
 # The modules whose functions return the decorators of properties.
-DECORATORS = ("happysim.spec.property", "happysim.spec.liveness")
+DECORATORS = ("happysim.spec.property", "happysim.spec.liveness.properties")
 # The names of the functions that define a property.
 _STATES = re.compile(
     rb"\b(always|step_always|reachable|quiescent|eventually|monitor|linearizable|together"

@@ -23,7 +23,7 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.timer import ANY_TIMER, is_named
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.search.liveness.timer_resets import TimerResets
-from happysim.spec.fairness import Fairness
+from happysim.spec.liveness.fairness import Fairness
 from happysim.spec.property import Property, PropertyError
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import FAIL, IGNORED, Move

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 
 from happysim.content.codec import field_names
 from happysim.errors import ScenarioError
-from happysim.spec.fairness import View
+from happysim.spec.liveness.fairness import View
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import Numbering
 from happysim.worlds.tables.tables import Tables

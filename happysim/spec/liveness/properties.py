@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any
 
-from happysim.spec.fairness import Fair, Liveness, View
+from happysim.spec.liveness.fairness import Fair, Liveness, View
+from happysim.spec.liveness.recovery_search import RecoverySearch
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, eventually
-from happysim.spec.recovery_search import RecoverySearch
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World
 

@@ -1,0 +1,1 @@
+"""Liveness properties, their fairness assumptions, and the abstraction of unbounded counters."""
