@@ -372,7 +372,7 @@ def _own_search_key(prop: Property, by: Policy | None) -> Property | None:
     if not prop.sort.is_of_runs:
         return None
     can = capabilities(by or prop.scenario.bounds.by or Portfolio())
-    return prop if can.liveness_search is not None or not prop.liveness.in_time else None
+    return prop if can.liveness_search is not None or not prop.liveness.can_simulate else None
 
 
 def _simulation_advice(prop: Property) -> str:

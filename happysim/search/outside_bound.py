@@ -18,7 +18,7 @@ from happysim.worlds.world import World
 def is_checked(prop: Property) -> bool:
     """Return whether `prop` is evaluated in cut-off states, or on the steps that lead to them."""
     # `recovers` runs a search of its own from each state.
-    is_cheap = prop.liveness.in_time
+    is_cheap = prop.liveness.can_simulate
     return is_cheap and not prop.must_break and prop.sort is not Sort.REACHABLE
 
 

@@ -42,7 +42,7 @@ def verdict_of(name: str, prop: Property, prover: Prover) -> Verdict:
         if prop.sort.is_of_runs:
             what = f"{prop.sort.value} properties; use simulated() or swarm()"
         return Unknown(prop, reason=f"{name} does not support {what}")
-    if not prop.liveness.in_time:
+    if not prop.liveness.can_simulate:
         return Unknown(
             prop,
             reason=f"{name} does not support properties that depend on successor states; use bfs()",

@@ -178,7 +178,7 @@ class Property:
 
         Raise `PropertyError` if this property cannot be checked on a single simulated run.
         """
-        if not self.liveness.in_time:
+        if not self.liveness.can_simulate:
             raise PropertyError(
                 f"{self.name} needs a search, such as by=bfs() or by=uniform(); in a simulation, "
                 "use @eventually"

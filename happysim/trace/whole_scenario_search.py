@@ -84,7 +84,7 @@ def search_simulated(
     if can.is_timed:
         runs_max = None if declared.seconds is None else runs
         policy: Policy = can.for_replay(runs_max) if can.for_replay else declared.by
-    elif course is None or not prop.liveness.in_time:
+    elif course is None or not prop.liveness.can_simulate:
         return ScenarioSearchResult()
     else:
         until = course.until if course.calm is None else course.calm

@@ -114,7 +114,7 @@ class ScenarioSearch:
         report = explore_for(turn, scenario_copy, self.properties, by=self.policy, **options)
         if report.stopped in ("turn", "interrupt") or not loses_faults(declared.by, self.policy):
             return report
-        rest = [p for p in self.properties if p.liveness.in_time and not _has_run(report[p])]
+        rest = [p for p in self.properties if p.liveness.can_simulate and not _has_run(report[p])]
         if not rest:
             return report
         more = explore_for(turn, scenario_copy, rest, by=declared.by, **options)

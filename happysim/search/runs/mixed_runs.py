@@ -145,7 +145,9 @@ class MixedRuns:
         try:
             if start not in self._swarms:
                 self._swarms[start] = DeclaredSwarm(world, no_raise, self.seed)
-            undecided = [prop for prop in asked if prop not in self.found and prop.liveness.in_time]
+            undecided = [
+                prop for prop in asked if prop not in self.found and prop.liveness.can_simulate
+            ]
             suspects, schedule = self._swarms[start].run(number, events, undecided)
         except HappysimError as error:
             self.notes = (f"simulated runs were abandoned: {error}",)

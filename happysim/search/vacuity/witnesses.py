@@ -78,7 +78,7 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
         # A witness need not be symmetric, and each step of a program is expensive.
         if tables.symmetry is not None or tables.has_programs:
             return
-    is_recovery = prop.sort is Sort.ALWAYS and not prop.liveness.in_time
+    is_recovery = prop.sort is Sort.ALWAYS and not prop.liveness.can_simulate
     if is_recovery or (prop.sort is Sort.EVENTUALLY and can.is_timed):
         goal: Any = getattr(prop.function, "__wrapped__", None) if is_recovery else prop.function
         if is_users(goal) or not is_recovery:

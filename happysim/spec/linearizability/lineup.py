@@ -69,8 +69,8 @@ class Lineup:
         if call <= first:
             return call < first
         # A slot applies only to calls invoked before `first` returned. No later one is placed.
-        in_time = self.calls.invoked[call] < self.calls.returned[first]
-        return in_time and here.slots & self.bits[call] != 0
+        can_simulate = self.calls.invoked[call] < self.calls.returned[first]
+        return can_simulate and here.slots & self.bits[call] != 0
 
     def left(self, here: Configuration, call: int) -> list[int]:
         """Return the operations of the calls not yet linearized `here` that may precede `call`."""

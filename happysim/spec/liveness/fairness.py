@@ -40,13 +40,13 @@ class Liveness:
 
     The function must eventually be true after each state in which `when` is true. Without `when`,
     that applies to the initial state and to each fault. With `stays`, it must be true from some
-    state on. If `in_time` is false, only a state search can check it, and not a simulation.
+    state on. If `can_simulate` is false, only a state search can check it.
     """
 
     rules: tuple[Fairness, ...] = ()
     view: View | None = None
     when: Callable[[World], Any] | None = None
-    in_time: bool = True
+    can_simulate: bool = True
     stays: bool = False
 
     @classmethod

@@ -40,7 +40,7 @@ def leads_to(
             f"leads_to(..., when={when!r}): give a function of a world, such as "
             "when=lambda world: world['a'].waiting"
         )
-    liveness = replace(Liveness.of(fair, view), when=when, in_time=False)
+    liveness = replace(Liveness.of(fair, view), when=when, can_simulate=False)
     stated = eventually(scenario, **arguments)
     return lambda function: replace(stated(function), liveness=liveness)
 
@@ -134,6 +134,6 @@ def recovers(
         def gets_there(world: World) -> bool | str:
             return runs.judge(world)
 
-        return replace(stated(gets_there), liveness=Liveness(in_time=False))
+        return replace(stated(gets_there), liveness=Liveness(can_simulate=False))
 
     return recovering
