@@ -120,7 +120,7 @@ def test_the_real_functions_are_restored_even_after_an_error() -> None:
 def test_the_real_functions_are_restored_whenever_ctrl_c_comes(
     monkeypatch: pytest.MonkeyPatch, interrupted: int
 ) -> None:
-    before, put, calls = (builtins.hash, builtins.id), determinism._put, count(1)
+    before, put, calls = (builtins.hash, builtins.id), determinism._install, count(1)
 
     def interrupt(sandbox: Any) -> None:
         at = next(calls)
@@ -129,7 +129,7 @@ def test_the_real_functions_are_restored_whenever_ctrl_c_comes(
         if at == interrupted:
             raise KeyboardInterrupt
 
-    monkeypatch.setattr(determinism, "_put", interrupt)
+    monkeypatch.setattr(determinism, "_install", interrupt)
     with pytest.raises(KeyboardInterrupt):
         run_shifted(lambda: None)
     assert (builtins.hash, builtins.id) == before
