@@ -123,7 +123,9 @@ _MOVES = {
         "consistency>checker contract>models interleaving sequential sessions write_order "
         "sources>read_sources"
     ),
-    ("spec", "spec.memoization"): ("asked_again>statelessness_check invariance>symmetric_property"),
+    ("spec", "spec.memoization"): (
+        "asked_again>statelessness_check invariance>symmetric_property remember>memoized_property"
+    ),
     ("spec", "spec.declarations"): "stated>discovery call_sites",
     ("spec", "spec.liveness"): "calm_runs>recovery_search",
     ("spec", "spec.assertions"): "assertion_text>explanation",
