@@ -259,9 +259,8 @@ def main(cases: list[str], quick: bool) -> None:
         compared(cases, {} if quick else build_peer(Path(folder)))
     for case in cases:
         for memory in get_args(Memory) if case not in FULL + BEYOND else ():
-            print(
-                f"{case}, {memory}: {measured(property_of(case), bfs(memory))[1]:.1f} bytes a state"
-            )
+            size = measured(property_of(case), bfs(memory))[1]
+            print(f"{case}, {memory}: {size:.1f} bytes a state")
 
 
 if __name__ == "__main__":

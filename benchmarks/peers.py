@@ -1,15 +1,17 @@
 """Runs the same models on happysim and on other checkers: states, seconds, states per second.
 
-Usage: PYTHONPATH=. python benchmarks/peers.py [managers] [--python PATH] [--tlc PATH] [--full]
+Usage: PYTHONPATH=. python benchmarks/peers.py [managers] [--python PATH] [--tlc PATH]
+                                               [--quick | --full]
        PYTHONPATH=. python benchmarks/peers.py scaling [most worlds [memory ...]]
        PYTHONPATH=. python benchmarks/peers.py threads
 
 It first checks one invariant of two-phase commit (7 managers by default) in every tool. Then it
 runs every model that Stateright publishes, in Stateright and in happysim (`--full` adds the large
-ones; see kernels.py). Every tool must find the published number of states. A missing tool is
-reported as absent, with what to install. `--python` names an interpreter that has the peers written
-in Python, and `--tlc` the file tla2tools.jar. Times are CPU time on 1 CPU, and wall-clock time on
-2. `threads` prints only the last table of `--full`: the speed-up from a second CPU.
+ones, and `--quick` keeps two small ones; see kernels.py). Every tool must find the published number
+of states. A missing tool is reported as absent, with what to install. `--python` names an
+interpreter that has the peers written in Python, and `--tlc` the file tla2tools.jar. Times are CPU
+time on 1 CPU, and wall-clock time on 2. `threads` prints only the last table of `--full`: the
+speed-up from a second CPU.
 
 `scaling` shows how our figures change with the size of a search, from 10^4 to 10^8 states. For each
 memory mode it prints states per second on 1 and 2 CPUs, bytes per state, and peak memory. The mode
@@ -34,7 +36,7 @@ from typing import Any, cast, get_args
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
-from kernels import ROOT, best, build_peer, cases_of, compared, measured
+from kernels import QUICK, ROOT, best, build_peer, cases_of, compared, measured
 
 from happysim import Host, Node, Property, World, action, always, bfs
 from happysim.kernel.switch import VARIABLE
@@ -228,8 +230,8 @@ def in_python(name: str, python: str, managers: int) -> Iterator[Row]:
         yield how, 1, float(seconds), ""
 
 
-def beside_peers(managers: int, python: str, jar: Path | None, full: bool) -> None:
-    """Print a table of all tools, and one of all the models that Stateright publishes."""
+def beside_peers(managers: int, python: str, jar: Path | None, cases: list[str]) -> None:
+    """Print a table of all tools, and one of `cases`, which are models of Stateright."""
     states = STATES[managers]
     with tempfile.TemporaryDirectory() as folder:
         built = build_peer(Path(folder))
@@ -247,10 +249,7 @@ def beside_peers(managers: int, python: str, jar: Path | None, full: bool) -> No
             result = f"{cpus:>5}{seconds:>9.3f}{states / seconds:>12,.0f}{ahead:>7.1f}"
             print(f"{name:<24}{result}", flush=True)
         print()
-        compared(cases_of(full), built)
-    if full:
-        print()
-        second_thread()
+        compared(cases, built)
 
 
 def second_thread() -> None:
@@ -299,8 +298,13 @@ def main() -> None:
         parser.add_argument("--python", default=sys.executable)
         parser.add_argument("--tlc", type=Path, metavar="JAR")
         parser.add_argument("--full", action="store_true")
-        result = parser.parse_args()
-        beside_peers(result.managers, result.python, result.tlc, result.full)
+        parser.add_argument("--quick", action="store_true")
+        options = parser.parse_args()
+        cases = list(QUICK) if options.quick else cases_of(options.full)
+        beside_peers(options.managers, options.python, options.tlc, cases)
+        if options.full:
+            print()
+            second_thread()
 
 
 if __name__ == "__main__":

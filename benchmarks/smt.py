@@ -111,7 +111,7 @@ MODELS = [
 ]
 
 
-def afresh(prop: Property) -> Property:
+def uncached(prop: Property) -> Property:
     """Return `prop` over a new instance of its scenario, with empty caches."""
     return prop.over(prop.scenario.function, **dict(prop.scenario.arguments))
 
@@ -159,11 +159,11 @@ def main(seconds: float, word: str = "") -> None:
     for name, model, within in (model for model in MODELS if word in model.name):
         times = []
         for by in solvers:
-            prop = afresh(model)
+            prop = uncached(model)
             began = time.process_time()
             verdict = explore(prop.scenario, prop, by=by, within=within)[prop]
             times.append(f"{time.process_time() - began:.2f}")
-        prop = afresh(model)
+        prop = uncached(model)
         began = time.process_time()
         searched = explore(prop.scenario, prop, by=bfs(), within=within, seconds=seconds)
         searching = time.process_time() - began
