@@ -9,7 +9,7 @@ import pytest
 from happysim import ChainMaster, ChainServer, PrimaryBackupServer, Simulation, ViewService, World
 from happysim.model.script import Operation
 from happysim.protocols.chain.messages import Ack, Alive, Hello, Lease, Ping, first_chain
-from happysim.protocols.cut_links import Reached, Unreachable, server_to_remove
+from happysim.protocols.links import Reached, Unreachable, server_to_remove
 from happysim.protocols.primary_backup import Confirm, Mode, NotPrimary, Sealed, View, first_view
 from tests.support.handlers import NAMES, SECOND, host_of, sent
 

@@ -34,7 +34,7 @@ from happysim.protocols.chain.messages import (
     first_chain,
 )
 from happysim.protocols.cluster import timeout_problem
-from happysim.protocols.cut_links import (
+from happysim.protocols.links import (
     Reached,
     TryLink,
     Unreachable,

@@ -56,7 +56,7 @@ from happysim.protocols.chain.messages import (
     Version,
 )
 from happysim.protocols.chain.state import UNKNOWN, ChainState
-from happysim.protocols.cut_links import RESENDS, Reached, TryLink, Unreachable, clock_of
+from happysim.protocols.links import RESENDS, Reached, TryLink, Unreachable, clock_of
 from happysim.protocols.machine import apply_command
 from happysim.protocols.requests import ClientRequest, answer, operation_of_script
 from happysim.protocols.session_expiry import is_expired

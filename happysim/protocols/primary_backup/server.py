@@ -38,7 +38,7 @@ from happysim.model.host_ping import HostPing, HostPong
 from happysim.model.node import on
 from happysim.model.script import Operation
 from happysim.protocols import requests, sessions
-from happysim.protocols.cut_links import RESENDS, Reached, TryLink, Unreachable, clock_of
+from happysim.protocols.links import RESENDS, Reached, TryLink, Unreachable, clock_of
 from happysim.protocols.primary_backup.messages import (
     ClientRequest,
     Confirm,

@@ -12,7 +12,7 @@ from happysim.errors import ProtocolError
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
 from happysim.protocols.cluster import timeout_problem
-from happysim.protocols.cut_links import (
+from happysim.protocols.links import (
     Reached,
     TryLink,
     Unreachable,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from happysim import ChainServer, Host
-from happysim.protocols.cut_links import Reached, TryLink
+from happysim.protocols.links import Reached, TryLink
 from properties.chain import cut_links
 from properties.chain.bugs import safety as chain
 from properties.support.variants import breaks

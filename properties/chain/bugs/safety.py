@@ -13,7 +13,7 @@ from happysim.protocols.chain import (
     Query,
     Session,
 )
-from happysim.protocols.cut_links import Unreachable
+from happysim.protocols.links import Unreachable
 from properties.chain import safety as chain
 from properties.chain import simulation as chain_simulation
 

@@ -18,7 +18,7 @@ from happysim.protocols.chain.messages import (
     Query,
     first_chain,
 )
-from happysim.protocols.cut_links import Unreachable
+from happysim.protocols.links import Unreachable
 
 NAMES = ("n1", "n2", "n3")
 SECOND = 10**9

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 from happysim import Host, PrimaryBackupServer, ViewService
 from happysim.model.host_ping import HostPing, HostPong
-from happysim.protocols.cut_links import Reached, TryLink, Unreachable
+from happysim.protocols.links import Reached, TryLink, Unreachable
 from happysim.protocols.primary_backup import Confirm, first_view
 
 NAMES = ("n1", "n2", "n3")
