@@ -87,18 +87,18 @@ def _is_called_by_engine(frame: FrameType) -> bool:
 
 
 def _interact(debugger: Any, prompt: Callable[[], None]) -> None:
-    # The sandbox of a handler, or the loop of a program, raises `refused` at the end of the step,
+    # The sandbox of a handler, or the loop of a program, raises `aborted_by` when the step ends,
     # even if the user's code or a task has caught it.
     sandbox: Any = getattr(here.sandbox, "loop", here.sandbox)
     # Other tasks of a program may reach a breakpoint before the step that was quit has ended.
-    has_quit = isinstance(getattr(sandbox, "refused", None), DebuggerQuit)
+    has_quit = isinstance(getattr(sandbox, "aborted_by", None), DebuggerQuit)
     if not has_quit and PROMPT.may_stop is not None and not PROMPT.may_stop():
         debugger.set_continue()
     elif has_quit or _is_worker() or sandboxed(None, _quits, debugger, prompt):
         debugger.set_quit()
         error = DebuggerQuit()
-        if hasattr(sandbox, "refused"):
-            sandbox.refused = error
+        if hasattr(sandbox, "aborted_by"):
+            sandbox.aborted_by = error
         raise error
 
 

@@ -51,13 +51,13 @@ class RejectingSandbox(Sandbox):
     """A sandbox that rejects every intercepted call whose kind is not in `allows`.
 
     `where` names the sandboxed code in the error. If it is empty, the error names the function and
-    its node. `instead` replaces the default advice, which is meant for handlers. `refused` holds
+    its node. `instead` replaces the default advice, which is meant for handlers. `aborted_by` holds
     the error until `run` raises it.
     """
 
     def __init__(self, where: str, allows: Collection[str] = (), instead: str = "") -> None:
         self.where, self.allows, self.instead = where, allows, instead
-        self.refused: HappysimError | DebuggerQuit | None = None
+        self.aborted_by: HappysimError | DebuggerQuit | None = None
 
     @installs_sandbox
     def run(self, function: Callable[..., _T], *args: Any) -> _T:
@@ -72,9 +72,9 @@ class RejectingSandbox(Sandbox):
             return function(*args)
         finally:
             here.sandbox = outer
-            if self.refused is not None:
-                refused, self.refused = self.refused, None
-                raise refused
+            if self.aborted_by is not None:
+                aborted_by, self.aborted_by = self.aborted_by, None
+                raise aborted_by
 
     def permit(self, reach: InterceptedCall) -> None:
         if reach.kind in self.allows:
@@ -87,10 +87,10 @@ class RejectingSandbox(Sandbox):
             f"{_ADVICE[reach.kind]}. If its behaviour does not depend on the result, write "
             f'World.of(..., allows=["{reach.kind}"])'
         )
-        self.refused = DeterminismError(
+        self.aborted_by = DeterminismError(
             f"{where} calls {reach.name}(){_lines(callers)}, which is not allowed: {instead}"
         )
-        raise self.refused
+        raise self.aborted_by
 
 
 def property_sandbox() -> RejectingSandbox:

@@ -116,11 +116,11 @@ class StepChecker:
             for monitor, prop in self._monitors:
                 try:
                     said = monitor(world, name)
-                    if sandbox.refused is not None:
-                        raise sandbox.refused
+                    if sandbox.aborted_by is not None:
+                        raise sandbox.aborted_by
                 except BaseException as error:
-                    refused, sandbox.refused = sandbox.refused, None
-                    violation = prop.meaning_of_error(refused or error, monitor)
+                    aborted_by, sandbox.aborted_by = sandbox.aborted_by, None
+                    violation = prop.meaning_of_error(aborted_by or error, monitor)
                 else:
                     violation = None if said is True else prop.meaning(said, world)
                 if violation is not None:

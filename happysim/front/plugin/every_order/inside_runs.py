@@ -37,7 +37,7 @@ ENDED = SimpleNamespace(runs=0)
 # Replaces the sandbox in a run on the real asyncio event loop, which has its own process.
 ON_STOCK = SimpleNamespace(
     at_end=[],
-    loop=SimpleNamespace(is_over=False, failure=None, refused=None),
+    loop=SimpleNamespace(is_over=False, failure=None, aborted_by=None),
     patches=SimpleNamespace(follow=lambda *_: False),
 )
 
