@@ -15,7 +15,7 @@
     end
 
 The first line names the version. The initial state follows the first blank line: its digest, a
-checksum of the fields that have their defaults (`first_world.py`), and below that the other fields.
+checksum of the fields that have their defaults (`initial_state.py`), and then the other fields.
 Each later unindented line is the text of a choice, with a digest of the world after it and, in a
 simulated run, its time (`@ 9be1277a at 0.000412 s`). The indented lines below it give the new
 values of the fields that it changed. They let a replay name the first field that diverged, and may
