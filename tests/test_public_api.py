@@ -151,3 +151,10 @@ def test_every_module_or_class_that_is_named_in_a_string_is_there() -> None:
         found = pkgutil.resolve_name(name)
         home = f"{found.__module__}." if isinstance(found, type) else ""
         assert home + found.__name__ == name
+
+
+def test_a_simulation_keeps_the_earlier_names_of_its_attributes() -> None:
+    world = happysim.World.of(happysim.Node("a"))
+    simulation = happysim.Simulation(world)
+    assert simulation.first_world is world
+    assert simulation.agenda is simulation.event_queue

@@ -134,7 +134,7 @@ class Network:
         known = list(given)
         return [each for each in self._members if not any(each is other for other in known)]
 
-    def values_keyed_by(self, names: Iterable[str]) -> Network:
+    def kept_for(self, names: Iterable[str]) -> Network:
         """For the engine: return a read-only copy for a world with the nodes `names`.
 
         Raises `ScenarioError` if a link names a node that is not in the world.

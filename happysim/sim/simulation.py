@@ -147,6 +147,16 @@ class Simulation(Controls):
 
     # -- construction ----------------------------------------------------------------------------
 
+    @property
+    def first_world(self) -> World:
+        """Internal: another name for `initial_world`, which existing faults may use."""
+        return self.initial_world
+
+    @property
+    def agenda(self) -> EventQueue:
+        """Internal: another name for `event_queue`, which existing faults may use."""
+        return self.event_queue
+
     def _new_cluster(
         self,
         world: World,

@@ -70,7 +70,7 @@ def tables_of(
         topology = Network(delivery=delivery)
     kind = JointTables if any(isinstance(each, JointProcess) for each in made) else Tables
     kind = CausalTables if delivery is causal() else kind
-    return kind(made, delivery, faults, topology.values_keyed_by(names), sets)
+    return kind(made, delivery, faults, topology.kept_for(names), sets)
 
 
 def _processes_of(
