@@ -1,9 +1,10 @@
-"""Tests state keys: walks through the cached steps, on which a child must give the cached replies.
+"""Tests state keys: the values by which a child process declares two of its states equal.
 
-This is conformance testing of a state machine. The walks cover every pair of consecutive steps
-(1-switch coverage; Chow 1978), so every step that led to a state is followed by every input that
-was tried there. That exposes hidden state that one step sets and the next one reveals. Hidden
-counters need longer walks, so each input is also repeated, and there are random walks.
+The child is taken on walks through the cached steps, and must give the cached replies. This is
+conformance testing of a state machine. The walks cover every pair of consecutive steps (1-switch
+coverage; Chow 1978), so every step that led to a state is followed by every input that was tried
+there. That exposes hidden state that one step sets and the next one reveals. Hidden counters need
+longer walks, so each input is also repeated, and there are random walks.
 
 No finite test proves a key, because a hidden counter can be longer than any walk. So a verdict that
 rests on keys says so.
@@ -29,7 +30,7 @@ _Graph = dict[str, list[_Step]]
 def walks(cached: Mapping[str, Mapping[bytes, Exchange]], merged: bool) -> Iterator[list[Exchange]]:
     """Yield input sequences that test a child process against its `cached` replies.
 
-    `cached` maps each state and input to its exchange. Each sequence begins with `start`. If
+    `cached` maps each state and input to the recorded reply. Each sequence begins with `start`. If
     `merged`, some state was reached by two histories, and longer sequences are added.
     """
     graph: _Graph = {}

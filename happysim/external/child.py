@@ -33,8 +33,8 @@ class Exchange:
     """One input line sent to an external node's process, and its reply.
 
     `before` is the previous exchange, or None for `start`. `state` names the process's state
-    afterwards. `trail` has the inputs that the process had really received, which may differ from
-    the history of `before` but lead to a state with the same key.
+    afterwards. `trail` has the inputs that the process had really received. They may differ from
+    the chain of `before`, if the process reported the same state key for both.
     """
 
     __slots__ = ("before", "depth", "line", "reply", "state", "trail")
@@ -45,9 +45,9 @@ class Exchange:
 
 
 def history(last: Exchange | None, after: str | None = None) -> list[Exchange]:
-    """Return the chain of exchanges that ends in `last`, oldest first.
+    """Return the chain of inputs and replies that ends in the exchange `last`, oldest first.
 
-    If the state `after` occurs in it, only the exchanges after that are returned.
+    If the state named `after` occurs in it, only the exchanges after that are returned.
     """
     found = []
     while last is not None and last.state != after:
@@ -78,16 +78,16 @@ class Child:
 
     @classmethod
     def of(cls, launch: Launch) -> Child:
-        """Return this thread's child for `launch`."""
+        """Return this thread's child process for the node that `launch` describes."""
         child = THIS_THREAD.children.get(launch)
         if not isinstance(child, Child):
             child = THIS_THREAD.children[launch] = cls(launch)
         return child
 
     def ask(self, before: Exchange | None, line: bytes) -> Exchange:
-        """Bring the process into the state after `before`, send `line`, and return the exchange.
+        """Bring the process into the state after the exchange `before`, and send it `line`.
 
-        The caller must set the exchange's `state`.
+        Return the new exchange (input and reply), whose `state` the caller must set.
         """
         if self._pipes is None or not self._pipes.is_open:
             self.stop()
@@ -110,7 +110,7 @@ class Child:
         self._at = last
 
     def repeat(self) -> None:
-        """Repeat the inputs since `start` on a new process."""
+        """Check determinism: resend all inputs since the `start` event to a new process."""
         if (last := self._at) is not None:
             self.stop()
             self.replay(last)
@@ -128,7 +128,10 @@ class Child:
         return failure(self.launch, what, _inputs(last.trail), pipes.stderr if pipes else "")
 
     def _run(self, known: Sequence[Exchange], line: bytes) -> Reply:
-        """Send the inputs of `known`, and then `line` if it is not empty. Return the last reply."""
+        """Resend the inputs of `known` and check their replies, then send `line` unless empty.
+
+        Return the last reply.
+        """
         with self._running() as pipes:
             pipes.send(b"".join([*(each.line for each in known), line]))
             for each in known:
@@ -168,7 +171,10 @@ class Child:
         self._trail = None
 
     def _finish_step(self) -> None:
-        """Answer open questions, so that a child never gets `start` in the middle of a step."""
+        """Answer the child's pending requests for a choice, or else stop the child.
+
+        So it never gets the `start` event in the middle of a step.
+        """
         for _ in range(ASKS_MAX):
             if self._question is None:
                 return

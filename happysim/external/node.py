@@ -92,7 +92,8 @@ def _words(name: str, command: Any) -> tuple[str, ...]:
 class _AnyMessage(dict[type, str]):
     """A handler table that accepts every dataclass as a message.
 
-    Without it, a client's call would be wrapped as a foreign message and lose its operation.
+    Without it, a client's request would be wrapped as a message of unknown type, and lose the link
+    to its entry in the client history.
     """
 
     def __contains__(self, kind: object) -> bool:
@@ -111,9 +112,9 @@ class _OpenHandlers(Handlers):
 
 
 class _Live:
-    """The state of an external node in a simulation: its `name` and `last` exchange.
+    """The state of an external node in a simulation: its `name`, and the `last` input and reply.
 
-    The exchange is registered in `steps` only if the state is frozen, so that it can be restored.
+    `last` is stored in the cache `steps` only if a snapshot is taken, so that it can be restored.
     """
 
     def __init__(
@@ -237,7 +238,7 @@ class _Step:
         self.host.sync()
 
     def _send(self, message: Object) -> str:
-        """Send the process's `message` through the host. Return "" or why it is invalid."""
+        """Send the process's `message` through the host. Return why it is invalid, or ""."""
         host, dest, body = self.host, message["dest"], message["body"]
         if message.get("src") not in (None, host.name):
             return f"sent a message with the src {message['src']!r:.60}, which is not its name"

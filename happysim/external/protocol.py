@@ -27,7 +27,7 @@ class Misbehaved(Exception):
 
 
 class Reply(NamedTuple):
-    """A child's output for one input: sends and writes in order, then a `done` or an `ask` line."""
+    """A child's output for one input: its messages and disk writes, then a `done` or `ask` line."""
 
     raw: bytes
     effects: tuple[Object, ...]

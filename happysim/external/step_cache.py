@@ -1,7 +1,8 @@
 """The cached steps of one external node, and the names of its states.
 
-A state is named by its key, view and timers, or by its inputs since `start` if it has no key. For
-each name we keep the first history that led there, and replay it to ask the child for a new step.
+A state is named by the `key`, `view` and `timers` that the child reports, or by its inputs since
+`start` if it reports no key. For each name we keep the first history that led there, and replay it
+to ask the child for a new step.
 
 A simulation uses neither keys nor the cache. It sends every input to the child, in order, because a
 cache hit would leave the child behind, and catching up would take quadratic time.
@@ -49,7 +50,10 @@ class StepCache:
         return Child.of(self.launch)
 
     def cached(self, before: Exchange | None, line: bytes) -> Exchange:
-        """Return the exchange for input `line` after `before`, asking the process if uncached."""
+        """Return the exchange (input and reply) for `line` in the state after `before`.
+
+        The process is asked only if that is not cached. `before` is None for the `start` event.
+        """
         if THIS_THREAD.used is not None:
             THIS_THREAD.used[self] = None
         state = before.state if before else ""
@@ -90,7 +94,10 @@ class StepCache:
         return made
 
     def audit(self) -> None:
-        """Test the cached steps and the state keys on a new process. Raises `RunsDiffer`."""
+        """Check that a new process gives the cached replies, also in states merged by their key.
+
+        Raises `RunsDiffer` if it does not.
+        """
         child = self.child
         child.stop()
         for walk in walks(self._cached, self.has_merged):
@@ -99,7 +106,7 @@ class StepCache:
 
     @contextmanager
     def recording(self) -> Iterator[dict[str, list[Exchange]]]:
-        """Yield a dict that collects the exchanges of each handler call, keyed by its choices."""
+        """Yield a dict that collects a handler call's inputs and replies, by its choices' text."""
         self.recorded = {}
         try:
             yield self.recorded

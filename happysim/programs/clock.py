@@ -1,8 +1,8 @@
 """The virtual clock of one run. The time is part of the state only once the program has read it.
 
 In a world with a real server, timestamps of different processes are compared, and no two may be
-equal. So each reading there advances the clocks of the whole world by a microsecond. Pending events
-do not come closer, because that would order events that race.
+equal. So each reading there advances the clocks of the whole world by a microsecond. That tick
+leaves the delays of pending events unchanged, or it would order events that race.
 """
 
 from __future__ import annotations
@@ -54,7 +54,8 @@ def monotonic_start_ns(config: ProgramConfig) -> int:
 class Clock:
     """The virtual clock of one run, in microseconds since any program of the world first read one.
 
-    `precision` is the most exact way in which this program has read it so far.
+    `precision` is the most exact reading that this program has made so far: `NEVER`, `ROUGHLY` (the
+    earliest possible time) or `EXACTLY`.
     """
 
     def __init__(self, loop: Any) -> None:
@@ -76,12 +77,12 @@ class Clock:
         return self.precision != NEVER
 
     def parts(self) -> Any:
-        """Return the values that the clock adds to the state: none until it has been read."""
+        """Return this clock's part of the state's fingerprint, or 0 until it has been read."""
         anchors = sorted(self._anchors.items())
         return self.precision and (self.precision, self._ticks, anchors, self._reads_max)
 
     def keep_time(self) -> None:
-        """Make all later readings exact, so that each time that is possible gets explored."""
+        """Make later readings exact: the scheduler picks among possible times, not the earliest."""
         self.precision = EXACTLY
 
     def read_us(self, caller: FrameType) -> int:
@@ -111,13 +112,13 @@ class Clock:
         return self._now_us(self.precision)
 
     def _stamp(self) -> int:
-        """Return a time that no other reading in the world has, for a world with a real server."""
+        """Return a time in microseconds that no other reading has, in a world with real servers."""
         now: int = self._loop.scheduler.stamp()
         self.answers = {False: now + 1, True: now + 1}
         return now
 
     def delay_us(self, delay: float) -> int:
-        """Convert a timer's `delay` from seconds to microseconds; with a server, to whole ms."""
+        """Convert `delay` from seconds to microseconds; with a real server, round up to a ms."""
         found = microseconds(delay)
         return whole_milliseconds(found) if self._is_shared else found
 
@@ -142,7 +143,10 @@ class Clock:
         return self.in_seconds(time_us * _NS_PER_US, is_wall=False)
 
     def peek(self, precision: int) -> float:
-        """Return `loop.time()` with `precision`, without recording that the program has read it."""
+        """Return `loop.time()` without recording that the program has read the clock.
+
+        `precision` is `NEVER` (the start), `ROUGHLY` (the earliest possible time) or `EXACTLY`.
+        """
         return (self._origin_us + self._now_us(precision)) / US_PER_S
 
     def in_seconds(self, time_ns: int, is_wall: bool) -> float:
@@ -163,7 +167,10 @@ class Clock:
         return found
 
     def _now_us(self, precision: int) -> int:
-        """Return the time with `precision`. The scheduler is asked once in a step for each kind."""
+        """Return the virtual time in microseconds, or 0 if `precision` is `NEVER`.
+
+        In one step, the scheduler is asked at most once for a rough and once for an exact time.
+        """
         if not precision:
             return 0
         is_exact = precision == EXACTLY

@@ -108,7 +108,7 @@ def _in_libc(name: str, count: int) -> Any:
 
 @cache
 def _interceptor(name: str, library: str) -> Any:
-    """Return the C function that `library` calls instead of `name`."""
+    """Return the C callback that guards or emulates libc's function `name` for `library`."""
     count, failure = _FUNCTIONS.get(name) or (libpq.CALLS[name], -1)
     is_emulated = library.startswith("libpq") and name in libpq.CALLS
     _in_libc(name, count)
@@ -143,7 +143,10 @@ def _interceptor(name: str, library: str) -> Any:
 
 
 def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
-    """Return whether a scenario function's driver makes the C call `name`, and record the error."""
+    """Return whether to reject the C call `name` because it is a driver's, in a scenario function.
+
+    If so, record the error on the scenario's guard. `library` makes the call on `descriptor`.
+    """
     if (guard := scenario_guard()) is None or libpq.RELAYS:
         return False
     package = driver_in_scenario()
@@ -158,7 +161,7 @@ def _is_misplaced(name: str, library: str, descriptor: int) -> bool:
 
 
 def _cut_off(descriptor: int) -> bool:
-    """Return whether `descriptor` is a socket that leads outside, and if so shut it down.
+    """Return whether `descriptor` is a socket to the outside world, and if so shut it down.
 
     Otherwise its driver would wait for the answer to a request that was never sent.
     """
@@ -243,12 +246,12 @@ class CompiledDriverGuard:
         self._loaders: Any = None
 
     def guard_entries(self) -> None:
-        """Guard the entry points of the drivers that are loaded by now."""
+        """Patch the entry points of the drivers imported so far to reject calls to a server."""
         if len(sys.modules) != self._modules:
             self._scan()
 
     def arm(self) -> None:
-        """Intercept the network calls of all C libraries, also of those loaded before `disarm`."""
+        """Intercept the network calls of all C libraries until `disarm`, even if loaded later."""
         self.guard_entries()
         self._depth += 1
         if self._depth == 1:

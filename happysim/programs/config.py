@@ -24,7 +24,8 @@ WINDOW = 256 * 1024
 class VerdictNotes:
     """The notes that a search collects for its verdict.
 
-    `assumptions` say what was held fixed. `gaps` say what was not explored, and rule out `Holds`.
+    `assumptions` say what was held fixed. `gaps` say what was not explored, and prevent the verdict
+    `Holds`.
     """
 
     assumptions: set[str] = field(default_factory=set)
@@ -87,7 +88,10 @@ class ProgramConfig:
 
 
 def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[ProgramConfig]:
-    """Return copies of `configs` that share one world. `world` sets further fields of each."""
+    """Return copies of `configs` that know each other's names and servers, and share notes.
+
+    The keyword arguments `world` set further fields of each copy.
+    """
     names = tuple(each.name for each in configs)
     ownership = reduce(or_, (each.ownership for each in configs))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
@@ -117,6 +121,7 @@ def whole_milliseconds(delay_us: int) -> int:
 def without_ticks(time_us: int) -> int:
     """Round `time_us` down to whole milliseconds, for an approximate clock reading.
 
-    Each exact reading takes a microsecond, and their count should not keep states from merging.
+    Each exact reading advances the clock by a microsecond, and states should not differ only by the
+    number of such readings.
     """
     return time_us - time_us % 1000

@@ -25,8 +25,8 @@ _NOT_SENT = "it would reach the server in its URL, so nothing was sent"
 class ScenarioGuard:
     """Keeps database drivers from connecting during one call of a scenario function.
 
-    `kinds` are the kinds of server whose drivers it watches. `may_declare` says whether the
-    scenario may go on to declare a server of some kind.
+    `kinds` are the kinds of server whose drivers it watches. `may_declare(kind)` says whether the
+    scenario might still add a server of that kind to its world.
     """
 
     def __init__(
@@ -62,12 +62,15 @@ _OF_THREADS = WeakKeyDictionary[threading.Thread, ScenarioGuard]()
 
 
 def declare(kind: type[Engine]) -> None:
-    """Record that this process has a server of `kind`."""
+    """Record that a server of `kind`, such as Redis, was declared, so its drivers are guarded."""
     _DRIVERS.update(kind.drivers)
 
 
 def scenario_guard() -> ScenarioGuard | None:
-    """Return the guard of the scenario that this thread runs for, or None, as in a program."""
+    """Return the driver guard of the scenario function that this thread works for.
+
+    Return None if there is none, or if the caller is a program.
+    """
     if not (RUNNING or _OF_THREADS) or hasattr(here.sandbox, "loop"):
         return None
     return _OF_THREADS.get(threading.current_thread()) or next(reversed(RUNNING), None)
@@ -95,7 +98,10 @@ def check_driver(package: str) -> None:
 
 
 def _servers_of_properties() -> Iterator[tuple[FrameType, str, type[Engine]]]:
-    """Yield the servers of the worlds that happysim has passed to code on this stack."""
+    """Yield (frame, server name, kind) for each real server that a calling property can see.
+
+    It looks for worlds in the arguments of each function on this stack that happysim has called.
+    """
     for frame in callers():
         if frame.f_back and package_of(frame.f_back) == "happysim" != package_of(frame):
             code, held = frame.f_code, frame.f_locals

@@ -34,11 +34,12 @@ class Effect(NamedTuple):
             between runs. Empty bytes mean that the server has closed the connection.
         reads_clock: Whether the result may depend on the time. An input first runs at the time of
             the previous one, and is repeated at the exact time only if this is true.
-        draws: The number of its random outcomes. It is repeated with each `pick` below that.
+        draws: The number of its random outcomes. The input is repeated with each `Request.pick`
+            below that.
         notes: Notes for the verdict, such as a source of randomness that was fixed.
         ticks: Whether it may have shown or stored the time to the microsecond. The next reading of
             any clock is then later. It implies `reads_clock`.
-        variants: Its other outcomes. It is repeated with each as `Request.variant`.
+        variants: Its other outcomes. The input is repeated with each as `Request.variant`.
     """
 
     replies: tuple[tuple[End, bytes], ...] = ()
@@ -50,11 +51,13 @@ class Effect(NamedTuple):
 
 
 class Request(NamedTuple):
-    """The bytes `data` on the connection `end`, which is opened with `handshake` if it is new.
+    """A client's request to a real server: the bytes `data` on the connection `end`.
+
+    If the connection is new, the requests in `handshake` are sent first to set it up.
 
     Attributes:
-        pick: A number below `Effect.draws`.
-        variant: The text of one of `Effect.variants`, or "".
+        pick: Selects one of the request's random outcomes: a number below `Effect.draws`.
+        variant: The text of one of `Effect.variants`, or "" for the usual outcome.
         peers: The open connections of all programs, if `Engine.lists_peers` asks for them.
     """
 
@@ -90,7 +93,8 @@ class Survey(NamedTuple):
             the state is identified by its input history.
         sessions: The connections for which the server holds state. Closing another is not an event.
         events: The events that are due if no request comes.
-        leases: Future times in its data. Like those of `events`, they set the length of a pause.
+        leases: Future times stored in its data. An injected client pause may last past these, as
+            past the times of `events`.
         lines: Short facts, such as `total = 1`. A counterexample shows those that are new.
     """
 
@@ -180,9 +184,10 @@ class Engine(ABC):
 
     @abstractmethod
     def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
-        """Answer `request` if it continues the `handshake` of a new connection, else return None.
+        """Return the reply to `request` if it sets up a new connection, and otherwise None.
 
-        The answer is cached, and must neither depend on the server's state nor change it.
+        `handshake` has the connection's earlier setup requests. The reply is cached, and must
+        neither depend on the server's state nor change it.
         """
 
     @abstractmethod
@@ -199,7 +204,7 @@ class Engine(ABC):
 
     @abstractmethod
     def survey(self) -> Survey:
-        """Describe the current state, without changing it. A replay does not call this."""
+        """Summarize the server's current state, without changing it. Replays skip this call."""
 
     @abstractmethod
     def save(self, is_initial: bool) -> object | None:

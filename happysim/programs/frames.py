@@ -31,7 +31,7 @@ def package_of(frame: FrameType) -> str:
 
 
 def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
-    """Return the first frame of `inner_first` that is the user's, or else a library's."""
+    """Return the innermost frame of the user's code, or failing that of a library, or None."""
     found, known = None, ownership.by_file
     for frame in inner_first:
         owner = known.get(frame.f_code.co_filename) or ownership.of_frame(frame)
@@ -74,7 +74,7 @@ def _awaited_by(awaitable: Any) -> Any:
 
 
 def own_frame(task: asyncio.Task[Any]) -> FrameType | None:
-    """Return the innermost frame of `task` that is the user's, or else a library's."""
+    """Return the innermost user frame of `task`, or failing that a library's frame, or None."""
     return nearest_own(frames_of(task), ownership_in(task))
 
 
@@ -87,7 +87,7 @@ def callers() -> Iterator[FrameType]:
 
 
 def is_aside() -> bool:
-    """Return True if the current call is not part of the run, as in logging or an import."""
+    """Return True if the caller is code that is not scheduled, such as logging or an import."""
     # This runs at every switch point, so it does not use `callers`, and skips most frames.
     frame: FrameType | None = sys._getframe(1)
     hooks = gc.callbacks
@@ -138,7 +138,7 @@ def place_of_error(error: BaseException, ownership: Ownership) -> str:
 
 
 def lines_of(outer_first: Iterable[tuple[FrameType, int]], owners: Ownership) -> tuple[Line, ...]:
-    """Convert the frames `outer_first` and their line numbers to plain data, without ours."""
+    """Convert (frame, line number) pairs to `Line` records, leaving out happysim's own frames."""
     return tuple(
         Line(frame.f_code.co_filename, number, frame.f_code.co_qualname, owner is _USER)
         for frame, number in outer_first
@@ -187,14 +187,14 @@ def logged_stack(message: str, error: BaseException, loop: Any, task: object = N
 def logged_kinds(loop: Any) -> list[str]:
     """Return the class names of the errors that `loop` has logged.
 
-    They are part of the fingerprint, or a counterexample could show the errors of another path to
-    its state.
+    They are part of the state's fingerprint. Otherwise a counterexample could show errors that were
+    logged on another path to the same state.
     """
     return sorted({each.ending.partition(":")[0] for each in loop.logged}) if loop.logged else []
 
 
 def with_traceback(at: str, error: BaseException, loop: Any, name: str = "") -> Place:
-    """Return the location `at` with the traceback of `error` and the errors `loop` logged.
+    """Attach the traceback of `error`, and the errors that `loop` logged, to the location `at`.
 
     `name` is the name of the task that raised it.
     """

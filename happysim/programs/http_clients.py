@@ -29,7 +29,8 @@ _VOLATILE = re.compile(
 class Reference(NamedTuple):
     """A value in the answer to the request with `label`, such as the id of a new item.
 
-    `keys` lead to it from `Answer.values`. `example` is displayed, and is sent if it is missing.
+    `keys` are the path to the value in `Answer.values`. `example` stands for the value in reports,
+    and is sent instead if the answer lacks it.
     """
 
     label: int
@@ -101,9 +102,10 @@ class Answer(NamedTuple):
 async def clients(
     rounds: tuple[tuple[Request, ...], ...], headers: tuple[str, ...], pause: float = 1
 ) -> tuple[str, ...]:
-    """Send `rounds` as `send_rounds` does, and return the texts of the answers.
+    """Send each round of requests concurrently, and return each answer's status and body.
 
-    Values that differ between runs, such as UUIDs and times, are replaced by numbers: `…1…`.
+    The client adds `headers` to each request, and sleeps `pause` seconds after each round. Values
+    that differ between runs, such as UUIDs and times, are replaced by numbers: `…1…`.
     """
     numbers: dict[str, int] = {}
 

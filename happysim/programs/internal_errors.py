@@ -34,7 +34,7 @@ _PROBES = frozenset({"__getattr__", "__getattribute__", "__getitem__", "__delite
 
 
 def is_ours(code: CodeType) -> bool:
-    """Return whether `code` is part of the emulation."""
+    """Return whether `code` is happysim's emulation: in its `programs` or `sandbox` package."""
     return code.co_filename.startswith(_FOLDERS)
 
 
@@ -57,7 +57,7 @@ def own_error(error: BaseException | None) -> BaseException | None:
 
 
 def _seen(error: BaseException) -> BaseException | None:
-    """Return the context of `error`, unless a shim caught it."""
+    """Return `error.__context__`, or None if happysim's emulation caught that exception."""
     trace = error.__context__ and error.__context__.__traceback__
     return error.__context__ if trace and not is_ours(trace.tb_frame.f_code) else None
 

@@ -202,7 +202,7 @@ class Loop(TimedLoop):
             self.report(context)
 
     def collect(self, real: Callable[..., int], *args: Any, **how: Any) -> int:
-        """Call `real`, which is `gc.collect`, while happysim holds no finished task strongly."""
+        """Call `real`, which is `gc.collect`, so that it can free the program's finished tasks."""
         lists = self.tasks, self.failed
         held = [[ref(each) if each.done() else each for each in tasks] for tasks in lists]
         self._is_collecting = True
@@ -236,7 +236,10 @@ class Loop(TimedLoop):
         task: object = None,
         in_thread: bool = False,
     ) -> None:
-        """Record an error that Python would only log. A failed assertion fails the program."""
+        """Record an error that Python would only log. A failed assertion fails the program.
+
+        If `is_noted`, the verdict mentions the error too.
+        """
         if not self.is_over and (own := own_error(error)) is not None:
             self.aborted_by = self.aborted_by or rejection(self.config.name, own)
         elif is_assertion(error):
@@ -253,7 +256,10 @@ class Loop(TimedLoop):
     # -- a loop that a plain function runs -------------------------------------------------------
 
     def lend(self) -> asyncio.AbstractEventLoop:
-        """Emulate `asyncio.new_event_loop`: return this loop, unless it is in use."""
+        """Emulate `asyncio.new_event_loop`.
+
+        The first call in a synchronous program gets this loop. Any other gets a new `OtherLoop`.
+        """
         if self.is_lent or not self.config.is_plain:
             return OtherLoop(self)
         self.is_lent = True
@@ -314,7 +320,7 @@ class Loop(TimedLoop):
         return bool(self._ready or self.due) and not (self.is_blocked or self.is_asleep)
 
     def happen(self, key: int) -> bool:
-        """Deliver the pending event `key`. Return True if that has run a thread."""
+        """Fire the pending timer, job or thread `key`. Return True if it ran a thread."""
         what, payload = self.take(key)
         if type(payload) is ProgramThread:
             self._run_thread(payload)
@@ -342,7 +348,10 @@ class Loop(TimedLoop):
             self.log_error(error, message, is_noted=False)
 
     def between_turns(self, arrival: Callable[[Any], None], what: Any) -> None:
-        """Call `arrival(what)`. During a loop iteration, its callbacks wait for the next one."""
+        """Call `arrival(what)` to deliver an external event, such as a packet.
+
+        If a loop iteration is in progress, the callbacks that this schedules wait for the next one.
+        """
         count = len(self._ready)
         arrival(what)
         self.is_asleep &= len(self._ready) == count

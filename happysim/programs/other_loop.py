@@ -1,7 +1,7 @@
 """An additional event loop of a program, such as `asyncio.run` creates in a worker thread.
 
-It is asyncio's own loop, which blocks its thread where it would call the selector. Its
-timers have one order. `net/network_loop.py` adds the sockets.
+It is asyncio's own loop, which blocks its thread where it would call the selector. Its timers fire
+in asyncio's order, and no other order is explored. `net/network_loop.py` adds the sockets.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ def _of_main(name: str) -> property:
 
 
 class OtherLoop(asyncio.BaseEventLoop):
-    """An additional event loop. Its tasks are numbered and reported with those of `main`."""
+    """An additional event loop of a program. It shares the task list of the first loop, `main`."""
 
     _ready: Any
     _scheduled: Any

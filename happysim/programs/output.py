@@ -22,7 +22,10 @@ _STREAMS = {"stdout": "stdout", "__stdout__": "stdout", "stderr": "stderr", "__s
 
 
 class Output:
-    """The destination of one run's output: discarded, unless `is_shown` or `collect` is set."""
+    """The destination of the prints and logs of one run of a program.
+
+    They are discarded, unless `is_shown` lets them through or the callback `collect` takes them.
+    """
 
     is_shown = False
     # Is called with the name of a stream, or "log", and a text.
@@ -40,7 +43,11 @@ class Output:
 
 
 def mute_streams(known: Container[int]) -> None:
-    """Intercept the standard streams. `known` has the `id` of each object that a program holds."""
+    """Patch stdout and stderr so that the output of programs is muted.
+
+    `known` has the `id` of each object that a program can reach. A `StringIO` among those is left
+    alone, because a test will read it.
+    """
     for attribute, name in _STREAMS.items():
         stream = getattr(sys, attribute)
         if "happysim_mutes" in dict_of(stream) or not isinstance(stream, io.TextIOBase):

@@ -19,7 +19,10 @@ LETTER = "letter"
 
 
 class End(NamedTuple):
-    """One end of a connection. `number` distinguishes one client's connections to one port."""
+    """One end of a connection: the server's if `serves`, and otherwise the client's.
+
+    `number` distinguishes one client's connections to one port.
+    """
 
     client: str
     server: str
@@ -41,10 +44,11 @@ Peers = tuple[tuple[End, tuple[bytes, ...]], ...]
 
 
 class Packet(NamedTuple):
-    """Data or a signal in flight to an end. Except for datagrams, packets arrive in order.
+    """Data, or a signal such as a reset, in flight to the connection endpoint `end`.
 
-    For a datagram, the client is the sender, the number is its port, and `host` is its address. A
-    datagram without a `host` reports that this port is closed, as ICMP does.
+    Except for datagrams, packets arrive in order. For a datagram, `end.client` is the sender,
+    `end.number` its port, and `host` its address. A datagram without a `host` reports that this
+    port is closed, as ICMP does.
     """
 
     kind: str
@@ -73,7 +77,7 @@ class Packet(NamedTuple):
         return _WORDS.get(self.kind) or _short(self.data, is_alone)
 
     def readable(self, caption: str) -> str:
-        """Return `caption` with the payload's bytes replaced by its text, if it is printable."""
+        """Return `caption` with the bytes literal of this payload shown as text, if printable."""
         try:
             text = self.data.decode().rstrip("\r\n") if self.kind in (DATA, DATAGRAM) else ""
         except UnicodeDecodeError:

@@ -187,7 +187,10 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
 
 def _shutdown(after: float | tuple[float, float] | None, where: str) -> list[tuple[int, ...]]:
-    """Return the argument of `asgi.serve` that says when to shut down, if there is one."""
+    """Convert `shutdown_after` to extra arguments for `asgi.serve`: a range in µs, or none.
+
+    `where` names the program in an error message.
+    """
     if after is None:
         return []
     pair = seconds_pair(after, f"{where}, shutdown_after")
@@ -201,7 +204,7 @@ def _real_clocks() -> RealClocks:
 
 
 def _definitions(target: Any) -> list[Any]:
-    """Return the objects that show in which packages `target` is defined."""
+    """Return objects or module names whose packages define `target`, and so are the user's."""
     if inspect.isroutine(target) or isinstance(target, partial) or _is_local(type(target)):
         return [target]
     # An app's class belongs to its framework, so look at its routes and at the modules that hold

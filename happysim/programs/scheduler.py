@@ -27,7 +27,7 @@ class Variant(NamedTuple):
     """An alternative outcome of a request to a real server, such as a reply in reverse order.
 
     Attributes:
-        text: Its name in traces. The usual way has none.
+        text: Its name in traces. The usual outcome has none.
         needs_rival: True if only another request at the same instant can notice the difference.
         is_settled: True if the run has chosen it before, and has to take it again.
     """
@@ -46,7 +46,7 @@ class Scheduler(Protocol):
 
     @abstractmethod
     def sample(self, outcomes: int) -> int:
-        """Return a random number in `range(outcomes)`. A search tries all, or a sample."""
+        """Return a random number in `range(outcomes)`. A search tries all, or some if many."""
 
     def seed(self) -> int:
         """Return a seed for a generator whose draws are not branched on, or 0 for the default."""
@@ -65,7 +65,7 @@ class Scheduler(Protocol):
         """Return the time in microseconds. Unless `is_exact`, the earliest possible will do."""
 
     def stamp(self) -> int:
-        """Return the exact time in microseconds. With real servers, it then advances by one."""
+        """Return the exact time in microseconds. With real servers, also advance it by 1 µs."""
         return self.clock(True)
 
     @abstractmethod
@@ -78,12 +78,12 @@ class Scheduler(Protocol):
 
     @abstractmethod
     def is_window_full(self, end: End, room: int) -> bool:
-        """Return whether more than `room` bytes are in flight to `end` or unread there."""
+        """Return whether more than `room` bytes are in flight to the socket `end`, or unread."""
 
     # Only real servers call the remaining methods.
 
     def vary(self, variants: Sequence[Variant]) -> str:
-        """Return the text of one of `variants`, or "" for the usual outcome of a request."""
+        """Choose the outcome of a server request: a text from `variants`, or "" for the usual."""
         return ""
 
     def connections_to(self, server: str) -> Peers:

@@ -134,7 +134,10 @@ def server(
     latency: float | tuple[float, float] = LATENCY,
     before: Callable[[Machine, State], State] | None = None,
 ) -> Program:
-    """Declare a server of `kind`. `before` gives the state in which its `setup` starts."""
+    """Return the process for a real server of `kind`, such as Redis, to put into a world.
+
+    `before` maps the server's empty state to the one in which `setup` starts.
+    """
     if setup is not None and not callable(setup):
         raise ProtocolError(
             f"{kind.function}({name!r}, setup={setup!r}): pass a function without calling it"
@@ -173,7 +176,8 @@ def server(
 def server_after_outside(kind: type[Engine], setup: Callable[[], Any] | None = None) -> Program:
     """Declare a server of `kind` that starts with the data that imports and fixtures wrote.
 
-    They wrote it while the drivers were `redirected`. `setup` runs after that.
+    They wrote it before the check, while their drivers were redirected to a private server. `setup`
+    runs after that.
     """
     relay = relay_of(kind)
     assert relay is not None
@@ -214,7 +218,7 @@ def _isolation(of: ProgramConfig, function: Any, arguments: tuple[Any, ...]) -> 
 
 
 def _run(of: ProgramConfig, state: State, isolation: Isolation) -> tuple[Any, State]:
-    """Run the program of `isolation` against the `state` of the server `of`.
+    """Run the program that `isolation` belongs to against the `state` of the server `of`.
 
     Return the program's result and the server's next state.
     """

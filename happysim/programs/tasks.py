@@ -1,4 +1,4 @@
-"""The futures and tasks of a program: their hashes and names are the same in all equal runs."""
+"""The futures and tasks of a program, whose hashes and names depend on no memory address."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ _KEEPERS = (asyncio.wait_for.__code__, asyncio.shield.__code__)
 def _hash(future: Any) -> int:
     """Return a serial number, so that a set of futures has one order in all runs.
 
-    It is assigned on first use. Most futures are never hashed, and then it separates no states.
+    It is assigned on first use. Most futures are never hashed, so their creation order does not
+    make states differ.
     """
     if not future._happysim_hash:
         future._happysim_hash = future._loop.hashed = future._loop.hashed + 1
@@ -44,7 +45,8 @@ class Future(asyncio.Future[Any]):
 class Task(asyncio.Task[Any]):
     """A task whose hash and name are the same in every run.
 
-    Its `creator` is recorded only if the program has the `cancels` fault.
+    `creator` classifies the code that created it. It is set only if the program's `cancels` option
+    injects cancellations.
     """
 
     _happysim_hash = 0

@@ -1,7 +1,8 @@
 """The timers of a program's event loop, and the other events that it expects.
 
-A timer that is due when it is set fires in the next turn, as on a real loop. Timers that were given
-one deadline fire in one turn. Every other timer is a `Pending` event for the scheduler.
+A timer that is due when it is set fires in the next loop iteration, as on a real loop. Timers that
+were given one deadline fire in the same iteration. Every other timer is a `Pending` event for the
+scheduler.
 """
 
 from __future__ import annotations
@@ -157,7 +158,10 @@ class TimedLoop(asyncio.BaseEventLoop):
     # -- pending events --------------------------------------------------------------------------
 
     def expect(self, what: Pending, payload: Any) -> int:
-        """Add the pending event `what` with its handles or thread `payload`. Return its key."""
+        """Register `what` as an event for the scheduler to deliver, and return its key.
+
+        `payload` has the callback handles to run then, or is the thread to resume.
+        """
         self.expected += 1
         self.pending[self.expected] = what, payload
         if not what.least:
@@ -166,7 +170,7 @@ class TimedLoop(asyncio.BaseEventLoop):
         return self.expected
 
     def arrive(self, text: str, callback: Callable[[], None]) -> None:
-        """Call `callback` after the program's latency. `text` names the event."""
+        """Schedule `callback` after the program's `latency`. `text` names the event in traces."""
         handle = asyncio.Handle(callback, (), self, Context())
         self.expect(Pending(text, *self.config.latency, False), [handle])
 
@@ -211,6 +215,6 @@ class TimedLoop(asyncio.BaseEventLoop):
                 self.due += [(each.when() - now, each) for each in self.take(key)[1]]
 
     def rest(self) -> None:
-        """Note that the loop is idle and time may pass, so new timers join no earlier ones."""
+        """Stop grouping new timers with earlier ones, as the loop is idle and time may pass."""
         self.by_delay.clear()
         self._fresh_deadline = None

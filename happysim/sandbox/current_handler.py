@@ -14,7 +14,10 @@ _OF_PROGRAMS = ("happysim.programs.states.instance", "happysim.programs.states.t
 
 
 class CurrentHandler(NamedTuple):
-    """One call of user code. `frame` identifies that call for as long as it is held."""
+    """A running call of a handler, property or program. `text` describes it for error messages.
+
+    `frame` identifies that call for as long as this object is held.
+    """
 
     frame: FrameType
     text: str

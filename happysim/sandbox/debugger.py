@@ -103,7 +103,7 @@ def _interact(debugger: Any, prompt: Callable[[], None]) -> None:
 
 
 def _is_worker() -> bool:
-    """Return whether this is a forked worker. It has no input, so its parent repeats the run."""
+    """Return whether this is a worker process. It has no stdin, so its parent repeats the run."""
     processes = sys.modules.get("multiprocessing")
     return processes is not None and processes.parent_process() is not None
 

@@ -45,7 +45,7 @@ def _perturbed_functions(
     hashed = 0
 
     def shifted(number: int) -> int:
-        """Salt `number`, except inside a `__hash__`, so that dicts still find their keys."""
+        """Perturb the id or hash `number`, except inside a `__hash__`, so dicts find their keys."""
         nonlocal hashed
         if salt() and sys._getframe(2).f_code.co_name == "__hash__":
             hashed += 1

@@ -116,7 +116,7 @@ def intercept_defaults(function: FunctionType) -> None:
 
 
 def intercepted(value: Any) -> Any:
-    """Return the interceptor of the function `value`, or `value` itself if it has none."""
+    """Return happysim's replacement for the clock or random function `value`, or else `value`."""
     if not callable(value):
         return value
     kind = type(value)

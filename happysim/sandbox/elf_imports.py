@@ -25,7 +25,7 @@ _IMPORT_KINDS = {"x86_64": (6, 7), "aarch64": (1025, 1026)}
 
 
 class Library(NamedTuple):
-    """A loaded object. `dynamic` is the address of its dynamic section."""
+    """A loaded shared library. `dynamic` is the address of its ELF dynamic section."""
 
     path: str
     base: int
@@ -97,7 +97,10 @@ def _dynamic_entries(address: int) -> Iterator[tuple[int, int]]:
 
 
 def writable_slot(library: Library, address: int) -> ctypes.c_size_t:
-    """Return the slot at `address`, and keep `library` from being unloaded."""
+    """Make the global offset table entry at `address` writable, and return it.
+
+    This also keeps `library` from being unloaded.
+    """
     ctypes.CDLL(library.path, os.RTLD_NOLOAD)
     page = ctypes.c_size_t(address - address % mmap.PAGESIZE)
     if _LIBC.mprotect(page, ctypes.c_size_t(mmap.PAGESIZE), mmap.PROT_READ | mmap.PROT_WRITE):

@@ -70,7 +70,7 @@ class _Finalizers:
         self._is_installed = self._has_garbage = False
 
     def expect_garbage(self) -> None:
-        """Record that a run may have left objects for the collector."""
+        """Record that a run may have left garbage, so that collections must block the network."""
         self._has_garbage = True
         if not self._is_installed:
             self._is_installed = True
@@ -78,12 +78,18 @@ class _Finalizers:
             BEFORE_NETWORK.append(self.check)
 
     def watch(self, holder: object) -> None:
-        """Expect garbage when `holder` is collected. Python calls back before it finalizes."""
+        """Once `holder` is collected, block the network for the finalizers of its objects.
+
+        Python calls weak reference callbacks before it runs finalizers.
+        """
         reference = weakref.ref(holder, self._on_death)
         self._watched[id(reference)] = reference
 
     def watch_error(self, error: BaseException) -> None:
-        """Expect garbage when `error` is collected, because its traceback holds a run's objects."""
+        """Block the network for finalizers once `error` is collected.
+
+        Its traceback holds the objects of a run.
+        """
         anchor = vars(error)["happysim_anchor"] = _Anchor(error)
         self.watch(anchor)
 

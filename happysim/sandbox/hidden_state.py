@@ -53,7 +53,7 @@ _Places = dict[str, Callable[[], Any]]
 
 
 class HiddenState:
-    """A record of the state that the code of `kinds` can reach outside their fields.
+    """A snapshot of the globals and other non-field state that the node classes `kinds` reach.
 
     Only the user's code is followed, as `ownership` defines it: libraries keep caches of their own.
     """
@@ -136,7 +136,10 @@ def _is_followed(module: object, ownership: Ownership) -> bool:
 
 
 def _in_class(kind: type, found: _Places) -> list[Any]:
-    """Add the attributes of `kind` to `found`. Return its bases, members and action guards."""
+    """Add a getter for each class attribute of `kind` to `found`; return the objects to visit.
+
+    Those are its bases, its members, and the guards of its actions.
+    """
     attributes = _attributes(kind)
     for name in attributes:
         found[f"{kind.__name__}.{name}"] = partial(getattr, kind, name, None)
@@ -188,7 +191,7 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
 
 
 def _decimal_context() -> list[Any]:
-    """Return the settings of the current context. Its flags change no result."""
+    """Return the settings of the current `decimal` context, except flags, which affect nothing."""
     context = sys.modules["decimal"].getcontext()
     names = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
     return [*(getattr(context, name) for name in names), *context.traps.values()]
@@ -225,7 +228,10 @@ def _fields(value: Any, kind: type) -> list[Any]:
 
 
 def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> Any:
-    """Return a summary of `value` to compare with a later one, without using its `==`."""
+    """Return a summary of `value` to compare with a later one, without using its `==`.
+
+    `left[0]` is the number of objects that may still be visited, and is decremented.
+    """
     kind = type(value)
     if kind in ATOMS:
         return value

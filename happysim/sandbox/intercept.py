@@ -142,7 +142,7 @@ _WRITES = sys.modules["os"].O_WRONLY | sys.modules["os"].O_RDWR | sys.modules["o
 
 
 def _is_harmless(event: str, args: tuple[Any, ...]) -> bool:
-    """Return whether `event` only reads a file or opens an in-memory database."""
+    """Return whether the audit hook's `event` only reads a file or opens an in-memory database."""
     if event == "open":
         path, mode, flags = args
         if path in ("/dev/urandom", "/dev/random"):
@@ -216,7 +216,7 @@ def _method_interceptor(method: Any, reach: InterceptedCall, is_of_class: bool) 
 
 
 def _logged(reach: InterceptedCall, value: _T) -> _T:
-    """Log the real clock reading `value`, if the caller of the interceptor is user code."""
+    """Return `value`, the result of the real clock call `reach`; log it if user code called."""
     caller = sys._getframe(1).f_back
     if caller is not None and not _is_exempt(str(caller.f_globals.get("__name__"))):
         clock_log.log(reach.name, value, caller)

@@ -55,7 +55,7 @@ def owner_of_file(file: str) -> Owner:
 
 
 def is_installed(file: str) -> bool:
-    """Return whether another machine with the same packages has `file` too."""
+    """Return whether `file` belongs to Python, happysim or a library, rather than to the user."""
     return owner_of_file(file) not in (Owner.USER, Owner.GENERATED)
 
 
@@ -67,7 +67,10 @@ class Ownership:
 
     @classmethod
     def of(cls, *definitions: object) -> Ownership:
-        """Claim the packages of `definitions`: module names, classes, functions or partials."""
+        """Return an `Ownership` in which the packages of `definitions` count as the user's code.
+
+        Each definition is a module name, a class, a function or a partial.
+        """
         modules = []
         for each in definitions:
             modules.append(each if isinstance(each, str) else getattr(each, "__module__", ""))
@@ -99,7 +102,7 @@ class Ownership:
 
     @cached_property
     def by_file(self) -> dict[str, Owner]:
-        """The results of `of_frame`, kept because each timer of a program walks its frames."""
+        """A cache of `of_frame` by file name, because each timer of a program walks its frames."""
         return {}
 
     def of_function(self, function: FunctionType) -> Owner:

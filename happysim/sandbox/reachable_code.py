@@ -29,7 +29,8 @@ _IMPORT_NAME = dis.opmap["IMPORT_NAME"]
 class ReachableCode:
     """The user's `functions` that `roots` reach, and the other functions they name (`foreign`).
 
-    The members of `classes` are followed if they are named, and their special methods are not.
+    A member of one of `classes` is followed only if reached code mentions its name, so their
+    special methods are not followed implicitly.
     """
 
     def __init__(self, roots: Iterable[object], classes: Iterable[type] = ()) -> None:

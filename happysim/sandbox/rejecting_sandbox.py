@@ -42,7 +42,10 @@ _ENTRIES: set[CodeType] = set()
 
 
 def installs_sandbox(function: _F) -> _F:
-    """Mark `function` as installing a sandbox inline, which saves a call at every step."""
+    """Mark `function` as one that enters a sandbox itself, so stack inspection stops at it.
+
+    Entering inline, instead of through `sandboxed`, saves a call at every step.
+    """
     _ENTRIES.add(cast(FunctionType, function).__code__)
     return function
 
@@ -94,7 +97,7 @@ class RejectingSandbox(Sandbox):
 
 
 def property_sandbox() -> RejectingSandbox:
-    """Return the sandbox for properties and bounds, which rejects only randomness."""
+    """Return the sandbox for properties and state constraints, which rejects only randomness."""
     return RejectingSandbox(
         "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
     )

@@ -172,7 +172,10 @@ def is_iterated_next(frame: FrameType) -> bool:
 
 
 def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
-    """Return whether the C code between `frame` and `inner`, if any, has no state of its own."""
+    """Return whether the C code between `frame` and its callee `inner` holds no hidden state.
+
+    `site` is the instruction that `frame` is executing.
+    """
     if site.name in _CALLS:
         # A call from Python to Python has taken its operands off the stack.
         if 0 <= _top(frame) <= site.alive:
@@ -238,7 +241,10 @@ def _slot_names(code: CodeType) -> list[str]:
 
 @lru_cache(maxsize=4096)
 def _sites(code: CodeType) -> dict[int, _Site]:
-    """Map each byte offset of `code` to its `_Site`. A frame may point into an inline cache."""
+    """Map each byte offset of `code` to its instruction and the number of valid frame slots.
+
+    Offsets of inline caches are included, because a frame may point into one.
+    """
     steps = list(dis.get_instructions(code))
     ends = [*(each.offset for each in steps[1:]), len(code.co_code)]
     places = {each.offset: place for place, each in enumerate(steps)}
@@ -268,7 +274,10 @@ def _two_after(code: CodeType, offset: int) -> tuple[dis.Instruction, dis.Instru
 def _depths(
     code: CodeType, steps: list[dis.Instruction], places: dict[int, int]
 ) -> Iterator[tuple[int, int, int]]:
-    """Yield each reachable instruction's index, and the stack depth before and after it."""
+    """Yield each reachable instruction's index, and the stack depth before and after it.
+
+    `steps` are the instructions of `code`, and `places` maps a byte offset to an index in them.
+    """
     handlers = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
     waiting = [(places[each.target], each.depth + 1 + each.lasti) for each in handlers] + [(0, 0)]
     depths: dict[int, int] = {}
@@ -298,7 +307,10 @@ def _base(frame: FrameType) -> int:
 
 
 def _top(frame: FrameType) -> int:
-    """Return the number of slots in use. Before Python 3.14 it is -1 during a call into C."""
+    """Return how many slots of `frame` hold variables or evaluation stack values.
+
+    Before Python 3.14 it is -1 during a call into C.
+    """
     base = _base(frame)
     if _IS_TAGGED:
         return (ctypes.c_size_t.from_address(base + _TOP).value - base - _SLOTS) // _WORD
@@ -311,7 +323,7 @@ def _words(frame: FrameType, first: int, end: int) -> list[int]:
 
 
 def _slots(frame: FrameType, first: int, end: int) -> list[Any]:
-    """Return the objects in a range of slots, with `...` for an empty one."""
+    """Return the objects in the variable and stack slots `first:end`, with `...` if empty."""
     return [
         word >> 2 if word & 3 == 3 else _object_at(word & ~1) if word > 1 else ...
         for word in _words(frame, first, end)

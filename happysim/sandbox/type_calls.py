@@ -1,4 +1,4 @@
-"""Makes `type(view)` return the class of the object that a view shows, in code that reads views.
+"""Makes `type(view)` return the real class behind a view: a read-only proxy given to user code.
 
 No object can intercept `type(...)`, so `type(node) is Lamp` would be false for every node, and a
 property that filters by it would hold vacuously. The calls are redirected instead: the bytecode of
@@ -37,7 +37,7 @@ vars(builtins)[_NAME] = _type
 
 
 def redirect_type_calls(roots: Iterable[object]) -> None:
-    """Redirect the calls of `type` in `roots`, and in the user's functions that they reach."""
+    """Make `type(proxy)` return the proxied class, in `roots` and the user's code they reach."""
     for function in ReachableCode(roots).functions:
         if "type" not in function.__globals__:
             code = with_redirected_calls(function.__code__)
@@ -46,7 +46,7 @@ def redirect_type_calls(roots: Iterable[object]) -> None:
 
 
 def with_redirected_calls(code: CodeType) -> CodeType:
-    """Return `code` with its calls of `type` redirected, or `code` itself if it has none."""
+    """Return `code` patched so that `type(proxy)` gives the proxied class, or `code` if unused."""
     constants = tuple(
         with_redirected_calls(c) if type(c) is CodeType else c for c in code.co_consts
     )

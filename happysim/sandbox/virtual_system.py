@@ -1,7 +1,8 @@
 """Virtual time and randomness: the emulation of each intercepted call.
 
-Programs and adopted objects both use this module. Each supplies the few primitives of
-`VirtualSystem`. Saved traces hold the values that come out, so these must not change.
+Programs and adopted objects (existing objects that run as nodes) both use this module. Each
+supplies the few primitives of `VirtualSystem`. Saved traces hold the values that come out, so these
+must not change.
 """
 
 from __future__ import annotations
@@ -82,7 +83,7 @@ class VirtualSystem(ABC):
 
     @cached_property
     def chosen(self) -> random.Random:
-        """A generator whose every outcome comes from `below`."""
+        """A `random.Random` that takes all its draws from the method `below`."""
         return _ChosenRandom(self.below)
 
     def emulate(
@@ -93,7 +94,10 @@ class VirtualSystem(ABC):
         args: Any,
         kwargs: Any,
     ) -> Any:
-        """Return the result of the intercepted call `reach`, or NotImplemented if there is none."""
+        """Emulate the intercepted call `reach`, or return NotImplemented if it has no emulation.
+
+        `real` is the original function, and `caller` the frame that calls it.
+        """
         if reach.name == "Random.seed":
             return real(self.default_seed())
         call = _CALLS.get(reach.name)

@@ -158,9 +158,9 @@ class Watchdog:
 
 @contextmanager
 def interruptible(patience: float = 0.0, place: Callable[[], str] = str) -> Iterator[None]:
-    """Interrupt the block, which checks no budget, `patience` seconds after a budget runs out.
+    """Interrupt the block `patience` seconds after the time or memory budget runs out.
 
-    `place()` describes its progress at that moment.
+    It is for code that checks no budget itself. `place()` describes its progress at that moment.
     """
     watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is None:
@@ -184,7 +184,10 @@ def end_if_late() -> None:
 
 
 def end_with(ended: str, during: str) -> NoReturn:
-    """End this thread's search, because the budget `ended` has stopped one of its workers."""
+    """End this thread's search, because the budget `ended` has stopped one of its workers.
+
+    `ended` is "seconds" or "memory", and `during` describes what the worker was running.
+    """
     watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is not None:
         watch.ended, watch.during = ended, during

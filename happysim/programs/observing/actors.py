@@ -47,7 +47,10 @@ class Actors:
         return Actor(*self._life, Role.CALLBACK, 0)
 
     def of_task(self, task: Any) -> Actor:
-        """Return the actor of `task`, or of the task that awaits it through `wait_for`."""
+        """Return the `Actor` that stands for `task` in diagrams.
+
+        A task that `wait_for` has created shares the actor of the task that awaits it.
+        """
         while (caller := _caller_of(task)) is not None:
             task = caller
         key = Role.TASK, getattr(task, "_happysim_number", 0) or -id(task)
@@ -69,7 +72,10 @@ class Actors:
         return self._known[key]
 
     def enters(self, actor: Actor, frame: FrameType) -> None:
-        """Note that `actor` calls the user's code in `frame`. An unnamed task is named after it."""
+        """Note that the task or thread `actor` calls the user's function in `frame`.
+
+        A library's task that has no name yet is named after that function in diagrams.
+        """
         if actor in self._unnamed and not frame.f_code.co_name.startswith("<"):
             self._unnamed.remove(actor)
             actor.is_internal = False
@@ -94,7 +100,7 @@ def arguments_of(frame: FrameType) -> tuple[str, ...]:
 
 
 def stack_of(task: Any, active: list[FrameType] | None = None) -> list[FrameType]:
-    """Return the frames of `task`, innermost first, through each `wait_for` that it takes part in.
+    """Return the frames of `task`, innermost first, then those of any `wait_for` that awaits it.
 
     `active` has the frames of `task` itself if it is running rather than suspended.
     """

@@ -20,7 +20,7 @@ from happysim.programs.states.transition_cache import TransitionCache
 
 
 class _Taken(list[Recorded]):
-    """Collects the moves of one program in a list that all programs share, to keep their order."""
+    """Forwards each step that one program takes to the list `shared`, which orders all programs."""
 
     def __init__(
         self, cache: TransitionCache, shared: list[tuple[TransitionCache, Recorded]]
@@ -34,7 +34,10 @@ class _Taken(list[Recorded]):
 def moves_in(
     programs: Iterable[TransitionCache], take: Callable[[], object]
 ) -> list[tuple[TransitionCache, Recorded]]:
-    """Call `take`, which takes one step, and return the moves that `programs` make in it."""
+    """Call `take`, which takes one step of the world, and return the steps of `programs` in it.
+
+    Each is returned with the cache of its program, in the order in which they were taken.
+    """
     moves, programs = list[tuple[TransitionCache, Recorded]](), [*programs]
     for cache in programs:
         cache.taken = _Taken(cache, moves)
@@ -49,8 +52,8 @@ def moves_in(
 class Instances:
     """One running instance of each program, on which the steps of a counterexample are repeated.
 
-    `on_thread` is called in each thread that they start, and `on_instance` with each new instance.
-    `latest` is the instance that has run last, and `error` is its exception, if any.
+    `on_thread` is called in each thread that an instance starts, and `on_instance` with each new
+    instance. `latest` is the instance that has run last, and `error` is its exception, if any.
     """
 
     def __init__(
@@ -65,7 +68,7 @@ class Instances:
     def repeat(
         self, cache: TransitionCache, move: Recorded, observed: AbstractContextManager[object]
     ) -> None:
-        """Repeat `move` of the program of `cache`, inside the context `observed`.
+        """Run the recorded step `move` of the program of `cache`, inside the context `observed`.
 
         Raises `HappysimError` if the program behaves differently.
         """

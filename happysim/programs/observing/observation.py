@@ -1,4 +1,4 @@
-"""Repeats the steps of a run on new instances, each with an `Observer`."""
+"""Replays a run on new instances of its programs, to record their activity for diagrams."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from happysim.sandbox.debugger import PROMPT
 def observing(programs: Iterable[TransitionCache]) -> Iterator[Observation]:
     """Yield an `Observation`, which repeats steps of `programs` under a profiler.
 
-    Their breakpoints are skipped meanwhile.
+    The programs' breakpoints are skipped meanwhile.
     """
     observation, may_stop = _Observation([*programs]), PROMPT.may_stop
     PROMPT.may_stop = lambda: False
@@ -86,9 +86,11 @@ class _Observation:
     def _observed(
         self, name: str, move: Recorded, reads_values: bool, causes: list[Cause | None]
     ) -> Iterator[None]:
-        """Record the activity of the program `name` during `move`, and append to `causes`.
+        """Record what the program `name` does during the recorded step `move`.
 
-        This context is entered inside the program, after any replay that leads to `move`.
+        Append to `causes` the task or thread that the step wakes, or None. With `reads_values`,
+        also record changes of variables. This context is entered inside the program, after any
+        replay that leads to `move`.
         """
         observer = self._current = self._observers[name]
         self._slices.clear()

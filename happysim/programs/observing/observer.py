@@ -55,7 +55,8 @@ _Raised = tuple[str, list[FrameType]]
 class Observer:
     """Profiles the program `instance`, and appends a slice whenever a task or thread stops.
 
-    `failure` is an exception of the observer itself, if it has raised one.
+    A slice is one uninterrupted stretch of execution, with its effects. `failure` is an exception
+    of the observer itself, if it has raised one.
     """
 
     def __init__(self, instance: Instance, actors: Actors, slices: list[Slice]) -> None:
@@ -96,7 +97,10 @@ class Observer:
             self._values = self._reader.snapshot(self._scopes([]))
 
     def cause(self, kind: str, what: Any) -> Cause | None:
-        """Return the task or thread that the event `kind`, `what` wakes, with its line, or None."""
+        """Return the task or thread that a step's input wakes, with its line, or None.
+
+        `kind` is the type of input, such as `DUE` for a pending event, and `what` its argument.
+        """
         if kind == CANCEL:
             task = next(e for e in self._loop.tasks if getattr(e, "_happysim_number", 0) == what)
             waiter, site = task._fut_waiter, site_of(stack_of(task), self._ownership)
@@ -110,7 +114,7 @@ class Observer:
         return self._timers.get(key)
 
     def flush(self) -> None:
-        """End the slice of any code that has run outside a callback, such as a protocol's."""
+        """Record the activity of code that ran outside any callback, such as `data_received`."""
         if self._effects or self._has_run_code:
             self._end(self._outside, Ending.IDLE, [])
 
@@ -185,7 +189,7 @@ class Observer:
         self._handle = self._task = None
 
     def _hand_back(self, frame: FrameType, _: object) -> None:
-        """End the slice of the thread that has just handed control back to the scheduler.
+        """Record the activity of the thread that has just handed control back to the scheduler.
 
         The thread cannot do that itself if a trace function preempts it.
         """
@@ -248,7 +252,7 @@ class Observer:
         return self._outside if thread is None else self.actors.of_thread(thread)
 
     def _frames(self, frame: FrameType, actor: Actor | None = None) -> list[FrameType]:
-        """Return the stack of `actor`, by default the running one, innermost first."""
+        """Return the stack from `frame` outwards, for `actor` or the running task or thread."""
         found = []
         for each, _ in traceback.walk_stack(frame):
             if each.f_code in _BOTTOMS:

@@ -1,4 +1,4 @@
-"""Reduces a stack to a `Site`: the user's line, and the library's functions above the driver."""
+"""Summarizes a call stack for diagrams, as a `Site`: the user's line and its library calls."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def site_of(inner_first: Sequence[FrameType], ownership: Ownership) -> Site:
 
 
 def is_library(frame: FrameType, owner: Owner) -> bool:
-    """Return whether `frame` of `owner` runs a library that is not for tests or logs."""
+    """Return whether `frame`, whose code is `owner`'s, is in a library not for tests or logs."""
     return owner is Owner.LIBRARY and not is_tool(package_of(frame))
 
 
@@ -71,7 +71,7 @@ def _is_driver(frame: FrameType) -> bool:
 
 
 def commands_in(request: Packet, machine: Any) -> tuple[str, ...]:
-    """Return the commands of a `request` to the server `machine`."""
+    """Return the text of each command in `request`, a packet to the real server `machine`."""
     return tuple(map(without_address, machine.kind.commands(unpacked(request.data)[1])))
 
 

@@ -1,4 +1,4 @@
-"""Snapshots of the user's variables and of the objects near them, and the edits between two.
+"""Snapshots of the user's variables and the objects they refer to, and diffs of two snapshots.
 
 A snapshot runs none of the program's code and keeps none of its objects alive, so it cannot change
 the run. Plain data is copied in its frozen form. Any other object is a `Label` in its container,
@@ -130,7 +130,7 @@ class Reader:
         return found
 
     def _owner(self, kind: type) -> Owner | None:
-        """Return the owner of a class whose instances are worth reading, and otherwise None."""
+        """Return whose code the class `kind` is, or None if snapshots skip its instances."""
         if kind not in self._owners:
             module = str(kind.__module__)
             package, owner = module.partition(".")[0], self._ownership.of_module(module)

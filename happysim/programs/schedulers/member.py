@@ -1,4 +1,4 @@
-"""The base class for a program that is a node of its own, beside nodes or in a simulation."""
+"""The base class for a program as a separate node: in a simulation, or beside ordinary nodes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _shown(name: str) -> property:
 
 
 class Member(ProgramNode, Node):
-    """One program as a node, which accepts every message. `own` names its local state."""
+    """One program as a node, which accepts every message. `own` is the name of its state."""
 
     _cache: ClassVar[TransitionCache]
 
@@ -59,7 +59,7 @@ class Member(ProgramNode, Node):
 
     @classmethod
     def of(cls, cache: TransitionCache, **held: Any) -> Any:
-        """Return a subclass for the program of `cache`, with the class attributes `held`."""
+        """Return a subclass for the program of `cache`. Keyword arguments become attributes."""
         kind: Any = type("Program", (cls,), {"_cache": cache, "__module__": __name__, **held})
         kind.happysim_handlers = _OfProgram(**vars(kind.happysim_handlers))
         kind.happysim_family = kind
@@ -67,7 +67,7 @@ class Member(ProgramNode, Node):
 
 
 def check_alive(local: LocalState) -> None:
-    """Raise `Stuck` if `local` is blocked and no external event can wake it."""
+    """Raise `Stuck` if the program state `local` is blocked, and no external event can wake it."""
     if local.deadlock is not None and not (
         local.ends or local.ports or local.awaits or local.reads
     ):

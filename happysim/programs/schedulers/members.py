@@ -1,4 +1,4 @@
-"""Builds one node for each program, for a search with nodes or for a simulation."""
+"""Builds one node for each program, for a simulation or a search that also has ordinary nodes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from happysim.programs.states.views.program_view import startup_states
 
 
 def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
-    """Return a search of the programs `configs` beside nodes, and a node for each program."""
+    """Return the state space of programs that run beside ordinary nodes, and a node for each."""
     search = JointSearch(configs, renumbers=True)
     return search, [
         JointProgram.of(cache, _search=search, _place=place, happysim_control=search)(name)
@@ -25,7 +25,7 @@ def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]
 
 
 def timed(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
-    """Return the state caches of the programs `configs`, and a simulated node for each."""
+    """Return the state space of the programs `configs`, and a node for each, for a simulation."""
     search = ProgramSearch(configs)
     ports = functools.cache(functools.partial(_first_ports, search))
     return search, [
@@ -35,7 +35,7 @@ def timed(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]
 
 
 def _first_ports(search: ProgramSearch) -> dict[tuple[bool, Port], str]:
-    """Return the owner of each port that programs open at startup, for loopback connections."""
+    """Map each (is datagram, port) that is bound at startup to the program that binds it."""
     return owners_of(
         (name, next((each.ports for each in startup_states(cache, first) if each.ports), ()))
         for (name, cache), first in zip(search.caches.items(), search.first, strict=True)

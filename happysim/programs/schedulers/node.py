@@ -76,7 +76,7 @@ class Program(ProgramNode, Node):
 
     @on.timer("next")
     def go_on(self, host: Host) -> None:
-        """Take one event, and run the programs until the next choice."""
+        """Choose one enabled event, and run the programs until the scheduler must choose again."""
         picks = Picks(host, self._search.mode)
         visited, transition = self._after(self.name, self.state, vars(self).get("disks", ()), picks)
         vars(self).update(zip(self.happysim_fields, map(thaw, self._fields(visited)), strict=True))
@@ -89,7 +89,11 @@ class Program(ProgramNode, Node):
 
     @classmethod
     def happysim_branches(cls, name: str, fields: tuple[Frozen, ...]) -> Iterator[Branched]:
-        """Yield each outcome of `go_on` from the frozen `fields`, without the cost of a host."""
+        """Yield each successor of the node with the frozen `fields`, like `go_on` but faster.
+
+        Each is (text of the choices, new fields or the exception, client history records, seconds
+        until the next event or None).
+        """
         state: Any = fields[1]
         disks = thaw(fields[-1]) if not state and "disks" in cls.happysim_fields else ()
         for branch in branches():
@@ -115,7 +119,7 @@ class Program(ProgramNode, Node):
 
     @classmethod
     def _fields(cls, visited: Visited) -> tuple[Frozen, ...]:
-        """Return this node's frozen fields in the state `visited`, in order of declaration."""
+        """Return this node's field values, as immutable data, in the global state `visited`."""
         parts, programs = [], visited.state.programs
         options = (tuple, *visited.options)
         if not cls.happysim_members:
@@ -170,7 +174,11 @@ class Program(ProgramNode, Node):
     def happysim_join(
         cls, processes: tuple[Any, ...], faults: Faults, allows: frozenset[str], form: str
     ) -> tuple[tuple[Any, ...], Faults]:
-        """Return `processes` with their programs turned into nodes, and the world's own faults."""
+        """Return `processes` with their programs turned into nodes, and the remaining faults.
+
+        Those are the faults that the world injects itself, rather than the programs' scheduler.
+        `form` says whether the world is simulated, or must keep all programs in one node.
+        """
         given = [each for each in processes if isinstance(each, Program)]
         others = [each for each in processes if not isinstance(each, Program)]
         nodes = [each.name for each in others if isinstance(each, Node)]
@@ -235,7 +243,7 @@ def _check_names(names: Sequence[str], others: Sequence[str], faults: Faults) ->
 
 
 def _of_nodes(faults: Faults, nodes: Sequence[str]) -> Faults:
-    """Restrict `faults` to the `nodes` beside the programs, as older traces expect."""
+    """Restrict `faults` to the ordinary `nodes`, leaving out programs, as older traces expect."""
     sides = [tuple(name for name in side if name in nodes) for side in faults.splits]
     faults = replace(faults, splits=tuple(filter(None, sides)))
     if sides and not faults.splits:

@@ -21,7 +21,7 @@ _TAIL_MAX = 24
 
 
 def confirm(cache: TransitionCache, taken: Sequence[Recorded]) -> None:
-    """Replay the moves `taken` in a counterexample on a new instance, without the cache.
+    """Replay the steps `taken` by a counterexample on a new program instance, without the cache.
 
     Raises `WrongMerge` or `DeterminismError` if the program behaves differently.
     """
@@ -38,7 +38,10 @@ def confirm(cache: TransitionCache, taken: Sequence[Recorded]) -> None:
 
 
 def _split_at_restarts(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
-    """Split `taken` at restarts, and drop the moves that do not continue the run."""
+    """Split the steps `taken` by one program into paths that a new instance can each replay.
+
+    A restart begins a new path. A step that does not follow from the previous one is dropped.
+    """
     path: list[Move] = []
     continues = True
     for move in taken:
@@ -58,9 +61,10 @@ def _split_at_restarts(taken: Sequence[Recorded]) -> Iterator[list[Move]]:
 
 
 def audit_merges(cache: TransitionCache) -> None:
-    """Check each sampled merge: take both paths to the state, then the same further steps.
+    """Spot-check the states that were merged because two paths gave equal fingerprints.
 
-    Raises `WrongMerge` if the two runs differ.
+    Replay both paths, each followed by the same further steps. Raises `WrongMerge` if the two runs
+    differ.
     """
     while cache.merges:
         move = cache.merges.pop(0)
@@ -70,7 +74,7 @@ def audit_merges(cache: TransitionCache) -> None:
 
 
 def _tail(local: LocalState, turn: int) -> list[Move]:
-    """Return a path of cached steps from `local`. The number `turn` selects the branches."""
+    """Return a short path of cached steps from the state `local`. `turn` seeds which one."""
     tail: list[Move] = []
     while len(tail) < _TAIL_MAX:
         moves = [each for each in _moves(local.steps) if all(each is not old for old in tail)]
@@ -94,7 +98,7 @@ def _moves(branches: dict[Any, Any]) -> Iterator[Recorded]:
 
 
 def _compare(cache: TransitionCache, one: list[Move], other: list[Move], last: int) -> None:
-    """Replay the paths `one` and `other`, and raise if their `last` states differ."""
+    """Replay the paths `one` and `other`, and raise if any of their final `last` states differ."""
     pairs = zip(cache.encodings(one, last), cache.encodings(other, last), strict=True)
     for at, (mine, theirs) in enumerate(pairs, len(one) - last + 1):
         if getattr(one[at - 1], "error", None) is not None or mine is None or theirs is None:

@@ -49,8 +49,8 @@ _NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader
 class Fingerprinter:
     """Hashes the current state of the program `instance`.
 
-    Use it while the instance is entered, but outside its sandbox. With `renumbers`, the program's
-    connections to itself get canonical numbers.
+    Use it inside `with instance:`, but outside the instance's sandbox. With `renumbers`, the
+    program's connections to itself get canonical numbers.
     """
 
     def __init__(self, instance: Instance, renumbers: bool) -> None:
@@ -74,12 +74,18 @@ class Fingerprinter:
         return self.instance.loop.pending[key][0]
 
     def _rank(self, key: int) -> tuple[int, Pending]:
-        """Return the sort key of a pending event: its age if timers keep order, then its value."""
+        """Return the sort key of the pending event `key`.
+
+        Events sort by value, but timers sort by age if `reorder_timers` is off.
+        """
         what = self._pending(key)
         return key if what.is_timer and not self.instance.config.reorders_timers else 0, what
 
     def name(self) -> str:
-        """Return a fingerprint that equivalent states share. Raises `Opaque` or `StartAgain`."""
+        """Return the state's fingerprint, which equivalent states share.
+
+        Raises `Opaque` if an object cannot be hashed, or `StartAgain` if the run must be repeated.
+        """
         return with_walk(self._name, self.instance.isolation.reachable.names)
 
     def partial_name(self) -> str:
@@ -228,10 +234,11 @@ class Fingerprinter:
 
     @property
     def may_pause(self) -> bool:
-        """Whether a paused instance in this state behaves the same as a replayed one.
+        """Whether an instance may be kept in this state and resumed later, instead of replayed.
 
-        It does not if it can observe its garbage, because the collector runs only between steps.
-        Nor does it while it iterates over a global, which restoring that global would disturb.
+        It may not if the program can observe garbage collection, because the collector runs only
+        between steps. Nor may it while it iterates over a global, which restoring that global would
+        disturb.
         """
         if self._has_lost_lock or self._holds_only_weakly():
             return False

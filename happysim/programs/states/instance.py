@@ -162,7 +162,7 @@ class Instance:
             self.loop.create_task(generator.aclose())
 
     def stored_on_loop(self) -> list[Any]:
-        """Return the objects that the program has stored on its loop."""
+        """Return the objects that the program has stored on its loop, such as a task factory."""
         loop = self.loop
         found: list[Any] = [
             loop.get_exception_handler(),
@@ -196,10 +196,11 @@ class Instance:
     ) -> None:
         """Deliver an event, and run the program until it is idle or another event may happen.
 
-        `kind` and `what` are the event. The flags say whether a timer may fire, data may arrive, or
-        a task may be cancelled at this same instant. None rules that out even if the program
-        triggers such an event. Raises `HappysimError` for behaviour that cannot be checked. An
-        exception of the program is returned by `error` instead.
+        `kind` is the type of event, such as `PACKET`, and `what` its argument. The flags say
+        whether a timer may fire, data may arrive, or a task may be cancelled at this same instant.
+        A flag of None rules that out even if the program itself triggers such an event. Raises
+        `HappysimError` for behaviour that cannot be checked. An exception of the program is not
+        raised: the method `error` returns it.
         """
         loop, network, self.mark = self.loop, self.loop.network, None
         loop.scheduler, loop.yields = scheduler, may_arrive is not None
@@ -289,7 +290,10 @@ class Instance:
         self._spin_on()
 
     def _spin_on(self) -> None:
-        """Let time pass for a loop that is never idle, if it may be polling for an event."""
+        """Let virtual time pass for an event loop that is never idle, as it may be polling.
+
+        Raises `ProgramError` if there is no timer or socket that it could be waiting for.
+        """
         loop = self.loop
         if loop.pending or loop.network.ends or loop.network.bound:
             text = f"{TURNS_MAX:,} turns of the loop are over"
@@ -407,7 +411,10 @@ class Instance:
         return next((with_location(self.loop, each) for each in errors if is_assertion(each)), None)
 
     def close(self) -> None:
-        """Discard the run, which must be entered. Its `finally` blocks have no lasting effect."""
+        """Discard this run. Its `finally` blocks have no lasting effect.
+
+        Call this inside `with instance:`.
+        """
         loop = self.loop
         loop.is_over, loop.scheduler = True, UNSCHEDULED
         loop.note, loop.yields = lambda text: None, False

@@ -1,7 +1,8 @@
 """A pool of paused program instances, and the shortest replay from one of them to a given state.
 
-Computing a step moves an instance to the next state, even if that state is known. As many steps
-enter states as leave them, so an instance is usually close by.
+Computing a step moves an instance to the next state, even if that state is known. On average a
+state is entered as often as it is left, so an instance is usually a few steps from the wanted
+state.
 """
 
 from __future__ import annotations
@@ -39,11 +40,11 @@ class InstancePool:
         return runs.pop(0)
 
     def at(self, local: LocalState) -> Sequence[Instance]:
-        """Return the instances that are in `local`, without taking them."""
+        """Return the paused instances that are in the state `local`, without removing them."""
         return self._runs.get(local, ())
 
     def nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
-        """Take the instance nearest to `local`, and return it with the moves that lead there.
+        """Remove the instance nearest to the state `local`; return it and the steps to replay.
 
         If none is near, return None and the path from the program's start.
         """

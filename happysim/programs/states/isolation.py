@@ -64,7 +64,7 @@ _ALIVE: WeakSet[Isolation] = WeakSet()
 
 
 class Changed(dict[Place, Held]):
-    """The mutable locations (globals, attributes, containers) that differ from their start.
+    """The current values of the globals, attributes and containers that differ from the initial.
 
     It holds either the changes of a run, or, if `is_outside`, those of the code around it.
     """
@@ -118,7 +118,10 @@ class Isolation:
             self.stabilize(unstable)
 
     def _analyze(self) -> None:
-        """Derive the tables that depend on the reachable objects. No run may be swapped in."""
+        """Index the objects that the program can reach, by how each is restored, copied or checked.
+
+        No run's changes may be in effect meanwhile.
+        """
         found = self.reachable
         real = self._convert_real_times()
         self._scanner = Scanner(found.places)
@@ -201,7 +204,7 @@ class Isolation:
             return None
 
     def fresh(self) -> Changed:
-        """Return the changes with which a new run starts: its copies of unrestorable objects."""
+        """Return a new run's changes to the globals: its own copies of unrestorable objects."""
         copies = {key: COPIES[type(each)](each) for key, each in self._copied.items()}
         copies |= self._originals.copies() | {id(sys.modules): late_imports.MODULES_VIEW}
         found = Changed()
@@ -245,10 +248,10 @@ class Isolation:
         return found
 
     def may_pause_in(self, iterated: list[Any]) -> bool:
-        """Return whether the entered run may pause in loops over the containers `iterated`.
+        """Return whether the current run may be suspended while it iterates over `iterated`.
 
-        Restoring a container would disturb such a loop. If one is restored later, the paused run
-        becomes stale.
+        Restoring one of those containers for another run would disturb the iteration. If that
+        happens later, the suspended run has to be discarded.
         """
         shared = self._containers.intersection(map(id, iterated))
         if not shared:
@@ -265,20 +268,21 @@ class Isolation:
         return "modules" in self.reachable.all_words
 
     def lacks(self, module: ModuleType) -> bool:
-        """Return whether the globals of `module` still have to be isolated."""
+        """Return whether each run needs its own copy of the globals of `module`, and has none."""
         is_new = type(module) is ModuleType and id(module) not in self.reachable.names
         return is_new and is_isolated(module.__name__) and "state" not in self.config.allows
 
     def stabilize(self, kinds: list[type]) -> None:
-        """Give deterministic hashes to instances of `kinds`. All paused runs become stale."""
+        """Give objects of the classes `kinds` deterministic hashes; invalidate paused runs."""
         self.extend(partial(stable_hashes.stabilize, kinds), "")
         for each in _ALIVE:
             each.version += 1
 
     def extend(self, load: Callable[[], Any], name: str) -> Any:
-        """Call `load` with the run's changes swapped out, and isolate the module `name`.
+        """Call `load`, which imports the module `name`, outside the run, and return its result.
 
-        The changes that `load` makes become part of the initial state of all programs.
+        Each run then gets its own copy of that module's globals. The changes that `load` makes
+        become part of the initial state of all programs.
         """
         path = {place: held for place, held in self.changed().items() if place.owner is sys.path}
         inside = self._put(self._outer[-1] | path) if self._outer else {}
@@ -297,7 +301,11 @@ class Isolation:
                 self._put(self.fresh() | inside)
 
     def _adopt(self, before: dict[Place, Held], roots: list[Any], has_more: bool) -> None:
-        """Make all changes since `before` a part of the initial state."""
+        """Make all changes to globals since the snapshot `before` a part of the initial state.
+
+        `roots` are further (name, object) pairs to isolate. `has_more` means that new modules were
+        imported.
+        """
         now = self.changed()
         moved = [
             each
@@ -327,7 +335,10 @@ class Isolation:
             place.write(held)
 
     def check_version(self) -> None:
-        """Raise `StartAgain` if the entered run is stale, as after an import by another run."""
+        """Raise `StartAgain` if the initial globals have changed since the current run began.
+
+        An import by another run can do that.
+        """
         if self._outer and self._outer[-1].version != self.version:
             raise StartAgain
 

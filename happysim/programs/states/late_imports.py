@@ -46,10 +46,13 @@ class Importer(Protocol):
         """True if the program's code may look a module up in `sys.modules`."""
 
     def lacks(self, module: ModuleType) -> bool:
-        """Return whether the globals of `module` still have to be isolated."""
+        """Return whether each run needs its own copy of the globals of `module`, and has none."""
 
     def extend(self, load: Callable[[], Any], name: str) -> Any:
-        """Call `load` with the run's changes swapped out, and isolate the module `name`."""
+        """Call `load`, which imports the module `name`, outside the run, and return its result.
+
+        Each run then gets its own copy of that module's globals.
+        """
 
 
 # The isolations whose runs are entered, innermost last.
@@ -60,7 +63,7 @@ preparing: list[Importer] = []
 
 
 def importer() -> Any:
-    """Return the isolation on whose behalf a module may be imported now, or None."""
+    """Return the `Isolation` of the program that is running or being prepared, or None."""
     return next(reversed(preparing or _entered), None)
 
 
@@ -78,7 +81,7 @@ def enter(importer: Importer) -> None:
 
 
 def leave() -> None:
-    """Undo the latest `enter`, and remove the import hooks if no run is entered any more."""
+    """Undo the latest `enter`, and remove the import hooks if that was the outermost one."""
     _entered.pop()
     if not _entered:
         _BOOTSTRAP.update(_REAL)

@@ -82,13 +82,13 @@ class LiveSteps:
         self._names: list[str] = []
 
     def before_start(self, down: LocalState) -> LocalState:
-        """Return a copy of the stopped state `down`, from which steps bypass the cache."""
+        """Return a copy of `down`, a stopped program's state, whose steps bypass the cache."""
         made = LiveLocal(down.name, self)
         made.disk = down.disk
         return made
 
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """Run `step_input` in the state `local`, as `TransitionCache.step` does, but uncached."""
+        """Run the program from the state `local` on one event, `step_input`, without caching."""
         end_if_late()
         answers: list[Answer] = []
         while True:
@@ -122,7 +122,10 @@ class LiveSteps:
             _close(self._instances.popitem()[1])
 
     def _nearest(self, local: LocalState) -> tuple[Instance, list[Move]]:
-        """Take the latest instance on the path to `local`, and return the rest of that path."""
+        """Remove the instance nearest before the state `local`; return it and the steps to replay.
+
+        If there is none, return a new instance and the whole path.
+        """
         path = []
         while local not in self._instances and local.incoming:
             path.append(local.incoming[0])

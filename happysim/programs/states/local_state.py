@@ -14,7 +14,7 @@ from happysim.programs.states.waits import Waits
 
 
 class Move(NamedTuple):
-    """An edge between two local states, with all that is needed to replay it.
+    """One step of a program from the state `before` to `after`, with all that a replay needs.
 
     `answers` are the results of the calls to the scheduler. `order` sorts the pending events after
     the step, and `numbering` renumbers the connections.
@@ -34,8 +34,8 @@ class LocalState:
 
     Runs in the same state may differ in `incidentals`, such as the iteration order of a set.
 
-    The incidentals of the first path to the state are canonical, and `incoming` are the moves that
-    reproduce them. `keys` identify the `pending` events, so that they can be triggered.
+    Those of the first path to the state are stored, and `incoming` has the steps into this state
+    that give the same ones. `keys` identify the `pending` events, so that they can be triggered.
     """
 
     # True for a state of a random run; see `live_steps.py`.

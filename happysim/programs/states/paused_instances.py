@@ -31,7 +31,10 @@ class Mark(NamedTuple):
 
     @classmethod
     def of(cls, name: str, fingerprinter: Fingerprinter, is_whole: bool = True) -> Mark:
-        """Return the mark for the fingerprint `name`, plus other state that a read can change."""
+        """Combine the fingerprint `name` with other state that a property's read can change.
+
+        `is_whole` is False if the fingerprint leaves out an object that cannot be hashed.
+        """
         loop = fingerprinter.instance.loop
         return cls(
             (name, fingerprinter.incidentals, loop.expected, len(loop.network.sent)), is_whole
@@ -41,7 +44,8 @@ class Mark(NamedTuple):
 class PausedInstances:
     """The paused instances of one program, in three pools by how they may be reused.
 
-    `mark` fingerprints an instance, or returns None if it cannot.
+    A pool serves any step, only reads of later states, or only reads of the current state. `mark`
+    fingerprints an instance, or returns None if it cannot.
     """
 
     def __init__(self, small_max: int, most: int, mark: Callable[[Instance], Mark | None]) -> None:
@@ -51,14 +55,14 @@ class PausedInstances:
         self._mark = mark
 
     def limit(self, most: int | None = None) -> None:
-        """Lower the size of all pools to that for large states, or to `most` if that is less."""
+        """Cap every pool at the capacity for large states, or at `most` instances if fewer."""
         most = min(most or self._fixed.most, self._fixed.most)
         self.spare.most = self._trailing.most = self._fixed.most = most
 
     def nearest(
         self, local: LocalState, is_for_read: bool = False
     ) -> tuple[Instance | None, list[Move]]:
-        """Take the instance nearest to `local`, and return it with the moves that lead there.
+        """Remove the instance nearest to the state `local`; return it and the steps to replay.
 
         The instance is None if the caller has to start a new one. `is_for_read` means that it is
         only wanted for a property's read.
@@ -86,7 +90,7 @@ class PausedInstances:
     def keep_for_read(self, local: LocalState, instance: Instance) -> None:
         """Store `instance`, which a property is about to read in the state `local`.
 
-        If that state was read before, the instance stays in it for good.
+        If that state was read before, the instance is never advanced to another state.
         """
         may_go_on = local.is_up and local.may_pause and not local.was_read
         mark = instance.mark = (instance.mark or self._mark(instance)) if may_go_on else None

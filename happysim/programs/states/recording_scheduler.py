@@ -24,7 +24,7 @@ def _shown(question: Question) -> str:
 
 
 class RecordingScheduler(Scheduler):
-    """A scheduler that replays the `known` answers, and then records those of `live`.
+    """A scheduler that replays the `known` answers, then asks the scheduler `live` and records.
 
     `diverged` is called if the program makes a different call than the recorded one, or an extra
     call while there is no `live` scheduler.

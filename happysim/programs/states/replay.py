@@ -23,7 +23,7 @@ class Diverged(HappysimError):
 
 
 class Recorded(Move):
-    """A `Move` with its observable effects: packets sent, history records, and any error."""
+    """A replayable step of a program, with the packets it sent, its history records, any error."""
 
     sent: Sequence[Packet] = ()
     records: Sequence[tuple[str, str, Any]] = ()
@@ -53,7 +53,7 @@ class Step(NamedTuple):
 def happen(
     instance: Instance, step_input: tuple[Any, ...], scheduler: Scheduler
 ) -> Exception | None:
-    """Run `instance` on one `step_input`, and return the program's exception, if any."""
+    """Run the program `instance` on one event, `step_input`; return its exception or None."""
     kind, what, may_fire, may_arrive, *may_cancel = step_input
     loop, keys = instance.loop, instance.keys
     last = loop.expected
@@ -86,7 +86,7 @@ def raised_in(instance: Instance) -> Exception | None:
 def recorder(
     instance: Instance, known: Sequence[Answer], live: Scheduler | None = None
 ) -> RecordingScheduler:
-    """Return a scheduler that gives the `known` answers, and then those of `live`."""
+    """Return a scheduler that replays the `known` answers, then asks and records `live`."""
     return RecordingScheduler(known, live, partial(_diverged, instance), instance.loop)
 
 
@@ -159,13 +159,19 @@ def _diverged(instance: Instance, how: str) -> NoReturn:
 def mark_threads(
     instance: Instance, before: LocalState, step_input: tuple[Any, ...], answers: Sequence[Any]
 ) -> None:
-    """Set the `last_step` of each thread that has run in this step to the step's hash."""
+    """Label each thread that ran in this step with a hash of the step, as its `last_step`.
+
+    The hash covers the state `before`, the input, and the scheduler's `answers`.
+    """
     for each in instance.loop.threads.all:
         each.last_step = each.last_step or by_history(before, step_input, answers)
 
 
 def by_history(before: LocalState, step_input: tuple[Any, ...], answers: Sequence[Any]) -> str:
-    """Return a name for a state by hashing its input history, so that no other path shares it."""
+    """Return a name for a state by hashing its input history, so that no other path shares it.
+
+    `step_input` and the scheduler's `answers` lead to it from the state `before`.
+    """
     return blake2b(ascii((before.name, step_input, *answers)).encode(), digest_size=16).hexdigest()
 
 

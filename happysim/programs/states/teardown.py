@@ -61,14 +61,18 @@ def _cancel_all(loop: Any) -> None:
 
 
 def mark_coroutines() -> int:
-    """Mark the coroutines that this thread creates from now on. Return the previous setting."""
+    """Mark the coroutines that this thread creates from now on as a program's.
+
+    The mark is Python's coroutine origin tracking. Return the previous tracking depth, to restore
+    later.
+    """
     before = sys.get_coroutine_origin_tracking_depth()
     sys.set_coroutine_origin_tracking_depth(_MARK)
     return before
 
 
 def _close_unstarted(roots: list[Any]) -> None:
-    """Close the unstarted coroutines of runs that are a few references away from `roots`.
+    """Close the programs' unstarted coroutines that are a few references away from `roots`.
 
     Silencing their warning is not enough: Python fails to even look up the warning function if it
     collects such a coroutine inside a named tuple's constructor.

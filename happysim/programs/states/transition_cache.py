@@ -92,12 +92,12 @@ class TransitionCache:
         return sandboxed(None, Isolation, self.config)
 
     def down(self, disk: Disk) -> LocalState:
-        """Return the state of a stopped program with this `disk`."""
+        """Return the state of a program that is not running, and has the files in `disk`."""
         name = f"down {digest(disk)[0]}" if disk else "down"
         return self.known.setdefault(name, LocalState(name, disk=disk))
 
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
-        """Return the step that `step_input` causes in `local`, computing it if it is new.
+        """Return the step that `step_input` causes in the state `local`, computing it if new.
 
         `step_input` has the arguments of `Instance.happen`. `scheduler` answers the program's
         calls.
@@ -126,7 +126,11 @@ class TransitionCache:
     def _compute(
         self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
-        """Run a step that is not cached, and append its new scheduler calls to `answers`."""
+        """Run an uncached step from the state `local`, and return it.
+
+        The program's scheduler calls get the recorded `answers` first. Further calls go to the
+        scheduler `live`, and are appended to `answers`.
+        """
         while True:
             end_if_late()
             try:
@@ -252,7 +256,10 @@ class TransitionCache:
             self.config.notes.assumptions.add(self.why_unmerged)
 
     def keep_apart(self, why: str) -> None:
-        """Stop merging states for the reason `why`, and clear the steps if any were merged."""
+        """Stop merging states with equal fingerprints, which miss the state described by `why`.
+
+        If any were merged already, clear all cached steps.
+        """
         self.why_unmerged, self._may_merge = "", False
         self._note_unmerged(f"has state that its fingerprint misses ({why})")
         if self._merge_count:
@@ -264,8 +271,8 @@ class TransitionCache:
     def divergence(self, how: str) -> HappysimError:
         """Return the error for a replay that diverged as `how` describes.
 
-        If any states were merged, a wrong merge is blamed first. Otherwise the program is
-        nondeterministic.
+        If any states were merged, the error blames a fingerprint that missed a difference.
+        Otherwise the program is nondeterministic.
         """
         if self._merge_count:
             return WrongMerge(self.config.name, how)
@@ -276,7 +283,7 @@ class TransitionCache:
         )
 
     def encodings(self, path: Sequence[Move], last: int = 1) -> list[bytes | None]:
-        """Replay `path` on a new instance, and return the encodings of its `last` states.
+        """Replay `path` on a new instance, and return the encodings of the final `last` states.
 
         An encoding is the bytes that a fingerprint hashes, or None if the state cannot be hashed.
         """
@@ -295,7 +302,10 @@ class TransitionCache:
                     instance.close()
 
     def encoding(self, instance: Instance) -> bytes | None:
-        """Return the bytes that the fingerprint of `instance` hashes. Raises `StartAgain`."""
+        """Return the bytes that the fingerprint of `instance` hashes, or None if it has none.
+
+        Raises `StartAgain` if the run must be repeated.
+        """
         self.isolation.check()
         fingerprinter = Fingerprinter(instance, self.renumbers)
         try:
@@ -307,7 +317,10 @@ class TransitionCache:
         return fingerprinter.encoding
 
     def is_stable(self, path: Sequence[Move], encoding: bytes | None) -> bool:
-        """Return whether a replay of `path` ends in `encoding`. If not, stop merging states."""
+        """Return whether a replay of `path` ends in a state that serializes to `encoding`.
+
+        If not, stop merging states by fingerprint. A state that cannot be hashed counts as equal.
+        """
         (again,) = self.encodings(path)
         if again == encoding or again is None or encoding is None:
             return True

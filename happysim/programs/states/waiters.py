@@ -44,9 +44,9 @@ def traced_line() -> Hashable:
 
 
 def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:
-    """Return the innermost line of the program, with the emulated function that it has called.
+    """Return the innermost program line in a stack, and the happysim function that it called.
 
-    That distinguishes the start of a `with lock:` from its end.
+    That function distinguishes the start of a `with lock:` from its end.
     """
     called = ""
     for frame in inner_first:

@@ -13,7 +13,7 @@ from happysim.programs.threads.thread import ProgramThread
 
 
 class Waits(NamedTuple):
-    """Facts about the waits of an idle program.
+    """What an idle program is waiting for, as needed to inject pauses and order server replies.
 
     `threads` and `of_driver` have one entry for each pending event.
     """
@@ -37,7 +37,7 @@ class Waits(NamedTuple):
 
 
 def waits_of(loop: Any, keys: list[int]) -> Waits:
-    """Return the `Waits` for the pending events of `loop` that have these `keys`."""
+    """Summarize what the program of `loop` waits for. `keys` identify its pending events."""
     drivers = {name for each in loop.config.servers.values() for name in each.kind.drivers}
     ends = loop.network.ends.values()
     links = [each for each in ends if isinstance(each, ServerEndpoint)]

@@ -20,8 +20,9 @@ WORKER_IDENTITY_WORDS = frozenset({"local", "current_thread", "active_count", "_
 class TransientWorkers(Executor):
     """A thread pool whose workers end when they run out of jobs.
 
-    Idle workers would separate states by how many jobs once overlapped. A new worker gets the
-    smallest free thread identifier, so jobs that run one after another share one, as in Python.
+    Idle workers would make states differ only by how many jobs once ran at the same time. A new
+    worker gets the smallest free thread identifier, so jobs that run one after another share one,
+    as in Python.
     """
 
     def __init__(self) -> None:

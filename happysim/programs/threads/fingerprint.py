@@ -16,7 +16,7 @@ from happysim.sandbox.stacks import StackState, Unreadable, stack_state
 
 
 def hash_stacks(encoder: HeapEncoder, threads: ThreadScheduler) -> None:
-    """Add each paused one of `threads` to `encoder`. Raises `Opaque` if a stack cannot be read."""
+    """Add each paused thread's stack to the fingerprint. Raises `Opaque` if one is unreadable."""
     if values := stack_values(threads):
         encoder.all((*values, threads.preemptions))
 
@@ -61,7 +61,10 @@ def paused(threads: ThreadScheduler) -> list[ProgramThread]:
 
 
 def hash_locks(encoder: HeapEncoder, locks: Locks) -> None:
-    """Add the held `locks` and the items of simple queues to `encoder`, after all other objects."""
+    """Add the held locks and each `SimpleQueue`'s items to the fingerprint.
+
+    Call this after all other objects have been added to `encoder`.
+    """
     if locks.queues:
         queues = [(box, *held) for box, held in locks.queues.items()]
         encoder.all(
@@ -74,7 +77,10 @@ def hash_locks(encoder: HeapEncoder, locks: Locks) -> None:
 def hash_locals(
     encoder: HeapEncoder, threads: ThreadScheduler, known: list[threading.local]
 ) -> None:
-    """Add each thread's values of the thread-locals that are `known` or visited to `encoder`."""
+    """Add each thread's `threading.local` values to the fingerprint that `encoder` builds.
+
+    It covers the `known` thread-locals, and those that `encoder` has visited.
+    """
     others = [each for each in threads.all if each.number and each.strand.has_started]
     found = [*known, *(each for each in encoder.kept if issubclass(type(each), threading.local))]
     for thread in sorted(others, key=lambda each: each.number) if found else ():

@@ -207,7 +207,10 @@ def _has_item(items: deque[Any], waiting: list[int], number: int) -> bool:
 
 
 def is_called_by_user(frame: FrameType | None) -> bool:
-    """Return whether the lock or queue call in `frame` is the user's or an isolated library's."""
+    """Return whether the user's code, or a library that is not a framework, uses this lock.
+
+    `frame` is the call to the lock or queue.
+    """
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
         if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
@@ -245,7 +248,10 @@ def _method(real: Any, instead: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _methods(kind: type, table: dict[str, Callable[..., Any]]) -> dict[str, Any]:
-    """Return replacements for methods of `kind`. Each key of `table` lists the names of one."""
+    """Return replacements for methods of the class `kind`, by name.
+
+    `table` maps the space-separated aliases of a method to its emulation.
+    """
     pairs = ((name, instead) for names, instead in table.items() for name in names.split())
     return {name: _method(vars(kind)[name], each) for name, each in pairs if name in vars(kind)}
 

@@ -24,7 +24,7 @@ SKIPPED, ASKED = "the start of a worker was skipped", "a worker asked which thre
 
 
 def is_needless_in_future(frame: FrameType, is_release: bool, wakes_at_once: bool) -> bool:
-    """Return whether the `Future` method in `frame` needs no switch point at its own lock.
+    """Return whether the `Future` method in `frame` needs no thread switch at its own lock.
 
     Two switch points are as good as one if the code between them commutes with all other steps. So
     each call by the user keeps at least one, and only these are left out:
@@ -52,11 +52,11 @@ def is_needless_in_future(frame: FrameType, is_release: bool, wakes_at_once: boo
 
 
 def jobs_of_map(pool: Any, iterables: Sequence[Any], caller: FrameType) -> int:
-    """Return how many jobs `pool.map` submits for `iterables`, if the last needs no switch.
+    """Return how many jobs `pool.map` submits, or 0 if a thread switch must follow the last one.
 
-    That is so if the frame `caller` goes straight on to the first result, which is a switch point,
-    and no job can change the arguments. Then nothing in between touches shared data. Otherwise
-    return 0.
+    That switch is needless if the frame `caller` goes straight on to wait for the first result,
+    which is a switch point, and no job can change `iterables`. Then nothing in between touches
+    shared data.
     """
     is_fixed = all(type(each) in _IMMUTABLE for each in iterables)
     if type(pool) is ThreadPoolExecutor and is_fixed and is_iterated_next(caller):
@@ -104,9 +104,10 @@ def note_identity(loop: Any, caller: FrameType | None) -> None:
 
 
 def record_worker_fact(config: ProgramConfig, fact: str) -> None:
-    """Record `fact`, `SKIPPED` or `ASKED`, about the pool workers of the program with `config`.
+    """Record a `fact` about the thread pools of the program with `config`.
 
-    Once both are recorded, workers were wrongly treated as symmetric, which rules out `Holds`.
+    `SKIPPED` means that symmetry reduction skipped a worker, and `ASKED` that a worker asked which
+    thread it is. If both happen, the reduction was unsound, which prevents the verdict `Holds`.
     """
     known = config.notes.facts
     known.add((config.name, fact))

@@ -277,7 +277,10 @@ class ThreadScheduler:
         self.wait(_never, duration, Wait.TURN)
 
     def switch(self, why: Wait = Wait.TURN) -> None:
-        """Mark a switch point: pause the running thread if another thread or an event could run."""
+        """Mark a switch point: pause the running thread if another thread or an event could run.
+
+        `why` decides whether waking up takes virtual time.
+        """
         if self.all and self._has_other_work() and not is_aside():
             self._preempt(why)
 
@@ -306,8 +309,8 @@ class ThreadScheduler:
     def switch_before_callback(self) -> None:
         """Mark a switch point before a thread schedules a callback on the event loop.
 
-        The first callback since the thread woke up counts as the result of a job, and may be
-        delayed.
+        The first callback since the thread woke up is treated as delivering an executor job's
+        result, and may take virtual time.
         """
         me = self.current
         if me is None or me is self.host:
@@ -411,7 +414,10 @@ class ThreadScheduler:
         return self._trace_line
 
     def _preemption(self, frame: FrameType) -> Wait | None:
-        """Return how the running thread waits if it is preempted before this line, or else None."""
+        """Decide whether to preempt the running thread before the line in `frame`.
+
+        Return the kind of wait that it then enters, or None if it goes on.
+        """
         if self.loop.is_over or not self._has_other_work():
             return None
         if any(is_free(each) and not _is_container_method(each) for each in callers()):

@@ -27,7 +27,7 @@ _T = TypeVar("_T")
 
 
 class RandomRun(Scheduler):
-    """One run of the programs `runs`, whose schedule is drawn from `seed`."""
+    """One run of the program instances `runs` together, with a schedule drawn from `seed`."""
 
     def __init__(self, runs: list[Instance], seed: int) -> None:
         self.runs = {each.config.name: each for each in runs}
@@ -79,7 +79,10 @@ class RandomRun(Scheduler):
                 self._send(reply)
 
     def _enter(self, run: Instance | None) -> None:
-        """Swap in the globals of `run`, or of no program. They stay until another one runs."""
+        """Swap in the globals of the program instance `run`, or the real globals for None.
+
+        They stay in effect until another program runs.
+        """
         if self.inside is not run:
             if self.inside is not None:
                 self.inside.__exit__()

@@ -68,7 +68,7 @@ class ServerRun(RandomRun):
         return now
 
     def vary(self, variants: Sequence[Variant]) -> str:
-        """Pick one of the `variants` of a request, or "" for its usual outcome.
+        """Pick the outcome of a server request: a text from `variants`, or "" for the usual.
 
         A server's setup, and a function that a property runs, always get the usual outcome.
         """

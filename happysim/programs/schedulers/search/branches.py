@@ -1,4 +1,4 @@
-"""Enumerates the choices inside one step, as `Host.choose` does, but without a host."""
+"""Enumerates the choices inside one step, like `Host.choose` but without the cost of a `Host`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,11 @@ def text_of(option: Any) -> str:
 
 
 class Branch:
-    """One run of a step. It takes the options numbered `picks`, and after those the first."""
+    """One combination of the choices inside a step, for one execution of that step.
+
+    The n-th call of `choose` takes the option with the index `picks[n]`, or the first option once
+    `picks` is used up.
+    """
 
     __slots__ = ("_counts", "_picks", "texts")
 

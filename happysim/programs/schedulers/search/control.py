@@ -1,4 +1,4 @@
-"""The modes, audits and descriptions that the engine can ask of a world's programs."""
+"""The checker's interface to a world's programs: search modes, audits and step descriptions."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class Control(ProgramControl):
         return self._in_mode(Mode(journal.decisions.sample, journal=journal))
 
     def _note_sets(self) -> list[set[Any]]:
-        """Return the sets from which the notes of a verdict are made."""
+        """Return the mutable sets of assumptions, gaps and facts that a verdict's notes report."""
         notes = next(iter(self.caches.values())).config.notes
         return [notes.assumptions, notes.gaps, notes.facts, notes.changed]
 

@@ -2,7 +2,8 @@
 
 Callbacks take no time. While a program has ready callbacks, only events for that program at this
 instant are enabled; events for others could just as well come afterwards. Timers with the same
-deadline interleave freely, and other overlaps are bounded.
+deadline interleave freely, and the `overlaps` option bounds how many other events may arrive while
+callbacks are ready.
 """
 
 from __future__ import annotations
@@ -29,8 +30,9 @@ class Burst(NamedTuple):
 class GlobalState(NamedTuple):
     """The state of all programs, their pending events, and the injected faults.
 
-    `timeline` must not be changed. `spent` names a budget once for each injected fault. During a
-    partition, `side` has the programs on one side, and `held` the packets that wait for it to heal.
+    `timeline` must not be changed. `spent` has an entry, such as "crashes", for each injected
+    fault. During a partition, `side` has the programs on one side, and `held` the packets that wait
+    for it to heal.
     """
 
     programs: tuple[LocalState, ...]

@@ -35,9 +35,10 @@ _SITE_CHARACTERS = 80
 
 
 class Journal:
-    """The base of `Recording` and `Repeating`: names events by their origin during one run.
+    """Identifies the events of one run by their origin, so that a search can repeat a random run.
 
-    It implements `GuidedRun`. `in_mode` returns a context in which the programs' steps consult it.
+    It is the base of `Recording` and `Repeating`, and implements `GuidedRun`. `in_mode` returns a
+    context in which the programs' steps take their choices from it.
     """
 
     # Whether the programs take live steps, instead of cached ones.
@@ -64,7 +65,7 @@ class Journal:
 
     @abstractmethod
     def pick(self, program: int, kind: PickKind, count: int) -> int:
-        """Return a number in `range(count)` for a choice inside a step of the `program`-th one."""
+        """Choose from `range(count)` inside a step of the program with the index `program`."""
 
     @abstractmethod
     def _took(self, name: Hashable) -> None:
@@ -109,7 +110,7 @@ class Journal:
 
 
 class Recording(Journal):
-    """A random run on uncached instances, whose choices `guide` makes and this records."""
+    """Records a random run whose choices `guide` makes. Its steps bypass the transition cache."""
 
     is_live = True
 
@@ -169,7 +170,7 @@ class Recording(Journal):
         )
 
     def _arrival(self, packet: packets.Packet, text: str, name: tuple[Any, ...]) -> Offer:
-        """Describe the arrival of `packet` to the guide.
+        """Describe the arrival of `packet` as an option for the strategy that guides the run.
 
         A request to a server is attributed to its sender, and any other packet to its receiver.
         """
@@ -183,7 +184,10 @@ class Recording(Journal):
         return Offer(OfferKind.EVENT, name, program, strand, (packet.host, shape))
 
     def _client_of(self, end: End) -> Hashable:
-        """Return the unit of scheduling for the server connection `end`: its thread, or itself."""
+        """Return an identifier for the client of the server connection `end`, to schedule it by.
+
+        That is the thread that uses the connection, or for an event loop the connection itself.
+        """
         thread = int(end.port) - self._starts[end.server].server.kind.port
         if thread or self._starts[end.client].is_plain:
             return end.client, thread_strand(thread)
@@ -202,8 +206,8 @@ def _pending(event: Event, local: Any, name: Hashable) -> Offer:
 class Repeating(Journal):
     """Repeats the recorded `decisions` of a random run in the state search.
 
-    A reply that a live run has handled at once may be a step of its own here, so events are removed
-    from the list as they happen.
+    A server's reply that the random run handled within another step may be a separate step here, so
+    each recorded event is crossed off whenever it happens.
     """
 
     def __init__(

@@ -43,7 +43,7 @@ def nontermination_notes(
 
 
 def _leading_to(names: list[str], before: Mapping[str, list[str]]) -> set[str]:
-    """Return `names` and all states from which one of them can be reached."""
+    """Return the states `names` and all that lead to them. `before` has each one's predecessors."""
     found, waiting = set(names), list(names)
     for name in waiting:
         for each in before.get(name, ()):

@@ -32,7 +32,7 @@ _IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
 
 
 class Length(NamedTuple):
-    """The range of a pause's duration, in microseconds.
+    """The range of the duration of an injected pause of a program, in microseconds.
 
     `horizon` is the time after which `pause_limit.py` may cut it short, or None for never.
     """
@@ -47,12 +47,12 @@ def _resume(name: str) -> Packet:
 
 
 def is_resume(packet: Packet | None) -> bool:
-    """Return whether the arrival of `packet` ends a pause."""
+    """Return whether `packet` is the internal signal that ends an injected pause of a program."""
     return packet is not None and packet.end.port == _RESUME
 
 
 def _actor(event: Event, config: ProgramConfig) -> str:
-    """Return the program that stalls if `event` is late."""
+    """Return the program whose pause would delay `event`: for a server request, the client."""
     packet = event.packet
     return packet.end.client if packet and event.owner in config.servers else event.owner
 
@@ -94,7 +94,10 @@ class PausingTransition(Transition):
         return super().outcome()
 
     def resume(self, at: int) -> None:
-        """End a pause by the event at `at`. Random runs take this as rarely as a fault."""
+        """End an injected pause by delivering the event at index `at`.
+
+        It differs from `happen` only in that a random run chooses it as rarely as a fault.
+        """
         self.happen(at)
 
     def _may_be_overdue(self, at: int, end: int) -> bool:
@@ -105,7 +108,7 @@ class PausingTransition(Transition):
         return bool(self._pick({f"{_IS_OVERDUE}: {text}": True, f"{_IS_NOT_DUE}: {text}": False}))
 
     def delay(self, at: int, length: Length) -> None:
-        """Stall the thread or task whose next event is at `at`."""
+        """Stall the thread or task whose next event has index `at`, for a time within `length`."""
         self.spent.append("pauses")
         timeline = self.timeline
         event = timeline.event(at)
@@ -138,7 +141,7 @@ class PausingTransition(Transition):
         return bool(self.programs[each.owner].waits.of_driver[each.place])
 
     def _move(self, at: int, to: int, later: float = 0) -> None:
-        """Let the event at `at` be due `later` microseconds after the time at `to`."""
+        """Reschedule the event at index `at` to `later` microseconds after that at index `to`."""
         timeline = self.timeline
         last = timeline.add(timeline.event(at), -math.inf, math.inf)
         timeline.limit(last, to, later)
@@ -168,7 +171,7 @@ class PausingTransition(Transition):
 
 
 class PausingSearch(ProgramSearch):
-    """A `ProgramSearch` that also offers a pause just before each enabled event."""
+    """A search of programs that may also inject a pause (a stall) just before each event."""
 
     transition_class: type[Transition] = PausingTransition
 
@@ -247,7 +250,7 @@ class PausingSearch(ProgramSearch):
     def _length(
         self, state: GlobalState, programs: dict[str, LocalState], event: Event
     ) -> Length | None:
-        """Return how long a pause before `event` may last, or None if nothing could notice it."""
+        """Return how long an injected pause before `event` may last, or None if unobservable."""
         timeline = state.timeline
         times = [
             (-timeline.bound(0, at), timeline.bound(at, 0))

@@ -41,7 +41,8 @@ _NARROWED = PickKind.OVERLAP, PickKind.CLOCK, PickKind.VALUE
 class Mode:
     """How the choices inside a step are made: enumerated, sampled, replayed or at random.
 
-    `sample` numbers the sampled searches, and is 0 in the first search. In a replay, `given` is the
+    A search is repeated with other values for random draws that are too large to enumerate.
+    `sample` numbers those repetitions, and is 0 in the first search. In a replay, `given` is the
     text of the recorded choices.
     """
 
@@ -69,8 +70,9 @@ class Chooser(Protocol):
 class Picks:
     """Makes the nondeterministic choices (picks) of one step through `host`, as `mode` says.
 
-    `drawn` counts the draws of each program in the whole run, and `drawer` is the index of the one
-    that runs. With one count for all, a program's steps would depend on the draws of the others.
+    `drawn` counts the random draws of each program in the whole run, and `drawer` is the index of
+    the running program. With one count for all, a program's steps would depend on the draws of the
+    others.
     """
 
     drawn: tuple[int, ...] = ()
@@ -90,11 +92,11 @@ class Picks:
 
     @property
     def has_more_given(self) -> bool:
-        """True if a replay has picks left for this step."""
+        """True if a trace is being replayed, and has recorded choices left for this step."""
         return self._rest not in (None, "", ", ")
 
     def event(self, options: Sequence[str], faults: int) -> str:
-        """Branch on the next event. The last `faults` of `options` are faults."""
+        """Choose the next event among `options`, the last `faults` of which inject a fault."""
         below = self._mode.below
         if len(options) == 1:
             return options[0]
@@ -107,11 +109,14 @@ class Picks:
         return self._take(options[below(len(options))])
 
     def decided(self, option: str, count: int) -> str:
-        """Record and return the `option` that a random run has chosen out of `count`."""
+        """Return `option`, which a random run chose among `count`, and record it in the trace."""
         return option if count == 1 else self._take(option)
 
     def choose(self, options: Sequence[_T], kind: PickKind = PickKind.OTHER) -> _T:
-        """Branch on `options`, a pick of this `kind`. The first option is the default."""
+        """Return one of `options`; a search tries each. The first option is the default.
+
+        `kind` says what is being chosen, such as a fault or a clock reading.
+        """
         if len(set(options)) == 1:
             return self._host.choose(options)
         self.has_picked = True
@@ -166,7 +171,7 @@ class Picks:
         return number
 
     def seed(self) -> int:
-        """Return a seed for a random generator: 0 in the first search, and random in a sample."""
+        """Return a seed for a random generator: 0 in the first search, random in repeated ones."""
         self._count += 1
         self.has_picked = self.is_partial = True
         if self._rest is not None:
@@ -195,7 +200,7 @@ class Picks:
         return int.from_bytes(shake_128(key).digest(outcomes.bit_length() // 8 + 8)) % outcomes
 
     def _serial(self, period: int) -> int:
-        """Count a draw, and return its serial number.
+        """Count a random draw of the running program, and return a serial number for it.
 
         It differs from those of the last `period` draws of every program.
         """
@@ -204,7 +209,7 @@ class Picks:
         return drawn[at] * len(drawn) + at
 
     def _next_given(self) -> Any:
-        """Return the next pick of a replay if it is a number or a word, or else None."""
+        """Peek at the next recorded choice of a replay: a number or a string, or else None."""
         try:
             pick = literal_eval(str(self._rest).partition(", ")[0])
         except (SyntaxError, ValueError):

@@ -56,8 +56,8 @@ def _latency_note(names: list[str], least: float, most: float, overlaps: float) 
 class ProgramSearch(Control):
     """The state space of a world's programs: lists and applies the choices in each state.
 
-    A single program may be crashed by the world, as an ordinary node is. The faults in its
-    `ProgramConfig` then have no crashes.
+    If there is only one program, the world may crash it like an ordinary node. Its
+    `ProgramConfig.faults` then has no crashes, so that this class injects none.
     """
 
     transition_class: type[Transition] = Transition
@@ -65,7 +65,8 @@ class ProgramSearch(Control):
     def __init__(self, configs: Sequence[ProgramConfig], renumbers: bool = False) -> None:
         """Create the search for the programs `configs`.
 
-        Set `renumbers` only if a `Transition` takes every step; see `net/connection_numbers.py`.
+        `renumbers` gives connections canonical numbers, so that more states merge. Set it only if a
+        `Transition` takes every step; see `net/connection_numbers.py`.
         """
         super().__init__({each.name: self._cache_of(each, renumbers) for each in configs})
         self.faults, self.notes = configs[0].faults, configs[0].notes
@@ -83,7 +84,11 @@ class ProgramSearch(Control):
         self._idle_options: dict[Any, tuple[list[_Option], list[_Option]]] = {}
 
     def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Visited, Transition]:
-        """Start all programs: for the first time, or on the `disks` that a crash of all left."""
+        """Start all programs, and return the resulting state and the transition to it.
+
+        `disks` is empty at the first start. After a crash of all programs, it names the stopped
+        state of each, which holds its files.
+        """
         pairs = zip(self.caches.values(), disks, strict=False)
         programs = tuple(cache.known[name] for cache, name in pairs) or self.first
         transition = self.transition_class(self.caches, GlobalState(programs), picks)
@@ -91,7 +96,7 @@ class ProgramSearch(Control):
         return self._visit(transition), transition
 
     def event(self, name: str, picks: Picks) -> str:
-        """Branch through `picks` on the choices in the state `name`, and return the one taken."""
+        """Choose an enabled event or fault in the state `name` by `picks`, and return its text."""
         if name not in self.known:
             raise ProgramError(
                 f"program {', '.join(self.caches)}: this state belongs to another process; a "
@@ -118,7 +123,10 @@ class ProgramSearch(Control):
         return [*super()._note_sets(), self._arrivals, self._spent]
 
     def after(self, name: str, text: str, picks: Picks) -> tuple[Visited, Transition]:
-        """Take the option `text` in the state `name`. Raises the program's error, or `Stuck`."""
+        """Apply the choice `text` in the state `name`; return the next state and the transition.
+
+        `picks` makes the choices inside the step. Raises the program's error, or `Stuck`.
+        """
         before = self.known[name]
         transition = self.transition_class(self.caches, before.state, picks)
         option = before.options[text]
@@ -200,7 +208,10 @@ class ProgramSearch(Control):
         return [*(found or [(ENDS, Transition.end)] * bool(faults)), *faults]
 
     def _without_twins(self, state: GlobalState, options: list[_Option]) -> list[_Option]:
-        """Symmetry reduction: drop the start of a thread from `options` if an older twin can."""
+        """Symmetry reduction: return `options` without the starts of redundant pool workers.
+
+        A worker's start is redundant if an older worker of the same pool can start in its place.
+        """
         timeline = state.timeline
         events = {e[2]: timeline.event(e[2]) for e in options if e[1] is Transition.happen}
         places = {(each.owner, each.place): at for at, each in events.items()}
@@ -272,7 +283,8 @@ class ProgramSearch(Control):
     def _faults(self, state: GlobalState) -> Iterator[_Option]:
         """Yield the enabled crashes, cancellations and partitions in `state`.
 
-        The caller caches the result by `spent`, `side` and the `_STATUS` of each program.
+        The caller caches the result by the faults injected so far, the partition, and the `_STATUS`
+        fields of each program, so it must depend on nothing else.
         """
         faults, names = self.faults, list(self.caches)
         down = sum(not each.is_up and not each.is_done for each in state.programs)
@@ -376,7 +388,10 @@ _STATUS = attrgetter("is_up", "is_done", "cancellable")
 
 
 def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
-    """Return whether two events can always swap their times if `younger` is the earlier one."""
+    """Return whether the events at the indexes `older` and `younger` are interchangeable in time.
+
+    They are if each timing in which `younger` comes first stays possible with the two swapped.
+    """
     bound = timeline.bound
     return bound(older, younger) <= bound(younger, older) and all(
         bound(older, at) <= bound(younger, at) and bound(at, older) == bound(at, younger)
@@ -386,7 +401,7 @@ def _may_swap(timeline: PlainTimeline, older: int, younger: int) -> bool:
 
 
 def _is_behind(state: GlobalState, at: int) -> bool:
-    """Return whether an older timer of the same program is due no later than the one at `at`."""
+    """Return whether the timer at index `at` is due no earlier than an older one of its program."""
     timer = state.timeline.event(at)
     return any(
         each.is_timer

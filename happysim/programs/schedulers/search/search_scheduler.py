@@ -65,9 +65,10 @@ class SearchScheduler(Scheduler):
         return bool(self.spent.count(budget) < getattr(self._config.faults, budget))
 
     def _inject(self, budget: str, without: str, text: str) -> bool:
-        """Branch on whether a fault of `budget` is injected now, and return whether it is.
+        """Choose whether to inject a fault now, if the budget named `budget` has any left.
 
-        `text` names the branch with the fault in traces, and `without` names the other.
+        Return whether it is injected. `text` names the branch with the fault in traces, and
+        `without` names the other.
         """
         happens = self._has(budget) and self.picks.choose((without, text), PickKind.FAULT) == text
         self.spent += [budget] * happens
@@ -122,7 +123,7 @@ class SearchScheduler(Scheduler):
         return now, now + _LONG_US if latest == math.inf else int(latest)
 
     def _pick_time(self, early: int, late: int, *between: int) -> int:
-        """Branch on the times `early`, `between` and `late`, and set the clock to the result."""
+        """Choose the current time among `early`, `between` and `late` (µs); set and return it."""
         times = {EARLY + seconds(early): early}
         times |= {f"{seconds(each - early)} after the earliest time": each for each in between}
         times[f"late, at {seconds(late)}"] = late

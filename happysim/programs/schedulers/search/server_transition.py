@@ -77,7 +77,10 @@ class ServerTransition(PausingTransition):
     # -- the clock -------------------------------------------------------------------------------
 
     def clock(self, is_exact: bool) -> int:
-        """Return the time. The clocks start after the last reading of any setup."""
+        """Return the time in microseconds, which starts after the setup of all servers.
+
+        Unless `is_exact`, it is the earliest possible time, rounded down to a millisecond.
+        """
         servers = (each for each in self.caches.values() if type(each) is ServerCache)
         now = super().clock(is_exact) + max(each.initial.now - each.origin for each in servers)
         return now if is_exact else without_ticks(now)
@@ -191,7 +194,10 @@ class ServerTransition(PausingTransition):
         return self._has("drops") and reply.end not in self.programs[reply.end.client].waits.spared
 
     def is_alone(self, reply: Packet) -> bool:
-        """Return whether other events commute with the arrival and with the loss of `reply`."""
+        """Return whether the server's `reply` can be delivered in the same step as its request.
+
+        It can if all other events commute with the arrival and with the loss of the reply.
+        """
         name = reply.end.client
         config, local = self.caches[name].config, self.programs[name]
         may_crash = self._has("crashes") and name in config.faults.crashable
@@ -226,7 +232,7 @@ class ServerTransition(PausingTransition):
             super()._send(packet)
 
     def _prune_packets(self) -> None:
-        """Also remove the packets that close a connection for which the server holds no state."""
+        """Remove undeliverable packets, and closes of connections that have no server state."""
         super()._prune_packets()
         found, servers = self._packets(), self._config.servers
         busy = {each.end for each in found if each.kind == packets.DATA}

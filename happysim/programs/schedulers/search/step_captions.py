@@ -43,7 +43,10 @@ _OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
 def step_of(
     search: ProgramSearch, choice: Choice, node: Any, moved: Any, message: Any
 ) -> ProgramStep:
-    """Describe `choice`, which turned `node` into `moved`; see `ProgramControl.step_of`."""
+    """Describe `choice` for a diagram. It turned the programs' node `node` into `moved`.
+
+    `message` is the message that it concerns, if any. See `ProgramControl.step_of`.
+    """
     picks = picks_of(choice, ())
     if node is None or choice.kind is not Kind.FIRE:
         step = _of_world(choice, message)

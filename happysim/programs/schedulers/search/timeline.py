@@ -18,9 +18,10 @@ from happysim.programs.schedulers.search import zone
 
 
 class Event(NamedTuple):
-    """A packet in flight, a pending timer or job, or a time of reference, which has no `owner`.
+    """An entry of a timeline: a packet in flight, a pending timer or job, or a time marker.
 
-    `kernel/native/src/timeline.rs` reads the fields up to `most` by position.
+    `owner` is the program that it happens to, or "" for a marker. `kernel/native/src/timeline.rs`
+    reads the fields up to `most` by position.
     """
 
     # The sort key. It is equal for the packets of one stream, so a stable sort keeps their order.
@@ -59,7 +60,10 @@ NOW, EPOCH = reference("now"), reference("epoch")
 
 @lru_cache(maxsize=1 << 13)
 def arrival(packet: Packet, latency: tuple[int, int], is_alone: bool) -> Event:
-    """Return the event that `packet` arrives. `is_alone` is true if there is only one program."""
+    """Return the event of the arrival of `packet`, within the `latency` range in microseconds.
+
+    `is_alone` is true if there is only one program, whose name the event's text then omits.
+    """
     end = packet.end
     order = b"\2" + _joined(end.client, end.server, str(end.port))
     order += (end.number + (1 << 63)).to_bytes(8) + bytes([end.serves])
@@ -78,7 +82,10 @@ def arrival(packet: Packet, latency: tuple[int, int], is_alone: bool) -> Event:
 
 @lru_cache(maxsize=1 << 13)
 def pending_events(name: str, pending: tuple[Pending, ...], is_alone: bool) -> tuple[Event, ...]:
-    """Return an event for each of the `pending` timers and jobs of the program `name`."""
+    """Return an event for each of the `pending` timers and jobs of the program `name`.
+
+    `is_alone` is true if there is only one program, whose name the events' texts then omit.
+    """
     return tuple(
         Event(
             b"\1" + _joined(name) + place.to_bytes(4),
@@ -127,7 +134,7 @@ class PlainTimeline:
         self.events = (*self.events[:at], event, *self.events[at + 1 :])
 
     def keep(self, places: Sequence[int]) -> None:
-        """Keep only the events at `places`, in that order."""
+        """Keep only the events with the indexes `places`, in that order."""
         if list(places) != list(range(len(self.events))):
             self.events = tuple([self.events[at] for at in places])
             self._zone = zone.only(self._zone, tuple(places))
@@ -148,7 +155,8 @@ class PlainTimeline:
     def reschedule(self, name: str, origins: Sequence[int], pending: tuple[Event, ...]) -> None:
         """Replace the timers and jobs of the program `name` by `pending`.
 
-        `origins` has the previous `place` of each, whose time it keeps, or -1 if it is new.
+        `origins` has each one's index among the program's previous pending events, whose time it
+        keeps, or -1 if it is new.
         """
         kept = []
         for at, each in enumerate(self.events):
@@ -179,7 +187,7 @@ class PlainTimeline:
         return found
 
     def at_once(self, name: str) -> tuple[bool, bool]:
-        """Return whether a timer of the program `name` may fire now, and if data may arrive."""
+        """Return two flags for the program `name`: may a timer fire now, and may data arrive?"""
         are_timers = [self.events[at].is_timer for at in self.enabled(name)]
         return any(are_timers), not all(are_timers)
 

@@ -52,11 +52,11 @@ class Transition(SearchScheduler):
         self.start(next(iter(self.caches)))
 
     def start(self, name: str) -> None:
-        """Start the unstarted programs in order, beginning with `name`.
+        """Start the programs that have not started yet, in order. `name` is the first of them.
 
-        The step ends before a second program would branch, because their branches would multiply.
-        Nothing else is enabled until all have started, so the same states follow. Older traces name
-        the branches of all programs in their first step.
+        The step ends before a second program would make a nondeterministic choice, because their
+        branches would multiply. Nothing else is enabled until all have started, so the same states
+        follow. Older traces record the choices of all programs in their first step.
         """
         while self.unstarted:
             if self.picks.has_picked and not self.picks.has_more_given and self._start_picks():
@@ -70,7 +70,7 @@ class Transition(SearchScheduler):
         return self._trial_copy(name, lambda each: each._begin(name, has_crashed)).picks.has_picked
 
     def _trial_copy(self, name: str, take: Callable[[Self], None]) -> Self:
-        """Return a copy on which `take` has run a trial step of the program `name`.
+        """Return a copy of this transition, on which `take` has run a step of the program `name`.
 
         The trial takes the first option at each branch.
         """
@@ -189,7 +189,7 @@ class Transition(SearchScheduler):
         return any(map(_IS_BUSY, self.programs.values()))
 
     def _spend_fault(self, budget: str) -> None:
-        """Count one fault against `budget`, and let it happen at any time before the next event."""
+        """Count one fault against `budget`, and let any time pass before the next event is due."""
         self.spent.append(budget)
         self.timeline.pass_until(self._add(NOW, 0, math.inf), self._is_busy)
 
@@ -218,7 +218,11 @@ class Transition(SearchScheduler):
         return File(file.name, (left,))
 
     def _step(self, name: str, kind: str, what: Any) -> None:
-        """Run the program `name` until it is idle or has a choice. Its errors propagate."""
+        """Give the program `name` an input, and run it until it is idle or an event may interleave.
+
+        `kind` is the type of input, such as a packet, and `what` its argument. The program's errors
+        propagate.
+        """
         cache = self.caches[name]
         self._config = cache.config
         self.picks.drawer = cache.config.names.index(name)
@@ -275,7 +279,11 @@ class Transition(SearchScheduler):
         self._prune_packets()
 
     def _enabled_now(self, name: str, may_overlap: bool) -> tuple[bool | None, bool | None]:
-        """Return whether a timer of `name` may fire at this instant, and a packet arrive."""
+        """Return whether a timer of `name` may fire at this instant, and a packet arrive.
+
+        None instead of a flag rules that event out for the whole step. `may_overlap` says whether
+        the `overlaps` bound still lets an event arrive while callbacks are ready.
+        """
         if self.burst.has_arrival and not may_overlap:
             return None, None
         may_fire, may_arrive = self.timeline.at_once(name)

@@ -62,7 +62,7 @@ class _JointTransition(Transition):
 class JointSearch(ProgramSearch):
     """The state space of programs in a world that also has nodes or scripts.
 
-    The world, not this class, decides on quiescence and partitions.
+    The world, not this class, decides when a run is over, and injects and heals partitions.
     """
 
     def _options(self, global_state: GlobalState) -> list[Any]:
@@ -87,7 +87,7 @@ class JointSearch(ProgramSearch):
         return [*super().assumptions(), _UNTIMED]
 
     def _unused_budgets(self) -> list[str]:
-        """Return no notes: the budgets are shared with the nodes, so the world reports them."""
+        """Return no notes about unused fault budgets: the world reports those for all nodes."""
         return []
 
 
@@ -153,9 +153,10 @@ class JointProgram(Member):
 
     @classmethod
     def happysim_step(cls, host: Host, state: str, kind: str, what: Any, paid: list[str]) -> str:
-        """Apply the choice `kind`, `what` in `state`, and return the name of the next state.
+        """Apply a choice in the global state named `state`, and return the next state's name.
 
-        The fault budgets that it spends are appended to `paid`, even if the program raises.
+        `kind` is the type of choice, such as "deliver", and `what` its argument. The budget name of
+        each injected fault is appended to `paid`, even if the program raises.
         """
         with own_errors_rejected(cls._cache.config.name):
             return cls._step(host, state, kind, what, paid)
@@ -197,7 +198,7 @@ class JointProgram(Member):
 
     @on.timer("next")
     def go_on(self, host: Host) -> None:
-        """Declare the timer. It is never called: the engine calls `happysim_step` instead."""
+        """Declare the timer "next". The engine never calls this, but `happysim_step` instead."""
 
     @classmethod
     def happysim_held_fixed(cls) -> Sequence[str]:

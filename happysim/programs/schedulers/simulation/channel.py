@@ -20,6 +20,8 @@ class Segment:
     """A packet on a simulated link, with a sequence `number` (0 for a datagram).
 
     `taken` acknowledges that many segments from the other direction.
+
+    `boots` has the incarnation numbers of the sender and the receiver, which grow at each restart.
     """
 
     kind: str
@@ -37,7 +39,7 @@ class Segment:
 
 @dataclass(frozen=True)
 class Acknowledged:
-    """Acknowledges the first `taken` segments. Each segment carries this count too."""
+    """A message that acknowledges the first `taken` segments of a reliable channel, as in TCP."""
 
     taken: int
     boots: tuple[int, int]

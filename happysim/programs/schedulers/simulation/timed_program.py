@@ -98,7 +98,10 @@ TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks
 
 
 def text_of_entry(kind: str, what: Any) -> str:
-    """Return the text of a queued event that is neither a packet nor a pending timer or job."""
+    """Return the trace text for a queued retransmission, cancellation or loop iteration.
+
+    `kind` says which. For a retransmission, `what` is the peer.
+    """
     return {_RESEND: f"sends again to {what}", CANCEL: "a task is cancelled"}.get(kind, GOES_ON)
 
 
@@ -177,9 +180,9 @@ class _HandlerScheduler(Scheduler):
         return text_of_entry(kind, what)
 
     def plan(self, least_us: int, most_us: int, kind: str, what: Any) -> None:
-        """Queue the event `kind`, `what` after a random delay of `least_us` to `most_us`.
+        """Queue an event of `kind` with the detail `what`, due in `least_us` to `most_us`.
 
-        Delays are mostly short, and end on a whole millisecond, so that some events tie.
+        Delays are random but mostly short, and end on a whole millisecond, so that some events tie.
         """
         event_queue, span = self.node.event_queue, (most_us - least_us) * _US
         at = self.now + least_us * _US + span * self.sample(1000) ** 3 // 1000**3
@@ -310,7 +313,10 @@ class _HandlerScheduler(Scheduler):
         self._plan_resend(peer)
 
     def _reset_peer(self, peer: str, boot: int) -> None:
-        """Reset the connections to a restarted `peer`, except those still being opened."""
+        """Reset the connections to a restarted `peer`, except those still being opened.
+
+        `boot` is the peer's new incarnation number.
+        """
         node = self.node
         coming = [each[3] for each in node.event_queue if each[2] == PACKET]
         again = self._channel(peer).unopened()

@@ -52,7 +52,7 @@ def with_waits(at: str, loop: Any, locks: Locks) -> Place:
 
 
 def _caption(task: object) -> str:
-    """Return the name of `task` or else of its function, if it is a task in the program's code."""
+    """Return the name of `task`, or else of its function, or "" if it runs only framework code."""
     if not issubclass(type(task), asyncio.Task):
         return ""
     frame = shown_frame(task)  # type: ignore[arg-type]

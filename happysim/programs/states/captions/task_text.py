@@ -36,7 +36,10 @@ def is_shown(task: asyncio.Task[Any]) -> bool:
 
 
 def task_text(task: asyncio.Task[Any]) -> str:
-    """Describe `task` as `buy, line 12: left=1, item='pear'`, or return "" if it is hidden."""
+    """Describe `task` as `buy, line 12: left=1, item='pear'`.
+
+    Return "" if it is running, or waits in framework code only.
+    """
     frame = shown_frame(task)
     # A task that is running is paused with its thread.
     return _frame_text(frame, locals_of(frame)) if frame and frame.f_back is None else ""

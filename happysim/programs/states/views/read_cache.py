@@ -32,7 +32,8 @@ def key_of(value: Any, isolated: Container[int], callers: tuple[Any, ...] = ()) 
 
     Functions with equal keys give equal results in one state. Raises `Uncacheable`.
 
-    `isolated` has the `id` of each object that belongs to the program's state.
+    `isolated` has the `id` of each object that belongs to the program's state. `callers` are the
+    functions being keyed already, to cut recursion short.
     """
     kind = type(value)
     if kind in _SCALARS:
