@@ -108,9 +108,10 @@ class Accessors:
 
 
 def _type_advice(role: str, value: Any) -> str:
-    """Return advice if `value` has the wrong type for `role`, or else "".
+    """Return how to fix an accessor that gave a `value` of the wrong type, or "" if it is right.
 
-    An uncalled method, for example, is always truthy and would give a wrong verdict.
+    `role` is the invariant's parameter that holds the accessor, such as "leads". An uncalled
+    method, for example, is always truthy and would give a wrong verdict.
     """
     if ismethod(value):
         return "call it"
@@ -120,7 +121,10 @@ def _type_advice(role: str, value: Any) -> str:
 
 
 def check_accessor(invariant: str, role: str, accessor: object) -> None:
-    """Raise `ScenarioError` unless `accessor` is None, a name or a function."""
+    """Raise `ScenarioError` unless `accessor` is None, an attribute name or a function.
+
+    The error names the `invariant`, and `role`, the parameter that `accessor` was passed as.
+    """
     is_name = isinstance(accessor, str) and all(e.isidentifier() for e in accessor.split("."))
     if not (accessor is None or is_name or callable(accessor)):
         raise ScenarioError(

@@ -78,7 +78,7 @@ def mutual_exclusion(
     read = Accessors("mutual_exclusion", of, holds=holds)
 
     def held(world: World) -> list[tuple[str, str]]:
-        """Return each holder with the name of its lock."""
+        """Return a (node name, text that names the lock) pair for each lock that a node holds."""
         found = []
         for node in read.nodes(world):
             locks = read.read("holds", node) if node.is_up else False

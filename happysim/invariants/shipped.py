@@ -46,7 +46,11 @@ _DEFAULTS: dict[str, dict[str, str | Callable[[Any], Any]]] = {
 
 @lru_cache(maxsize=1024)
 def default_accessor(kind: type, role: str) -> str | Callable[[Any], Any] | None:
-    """Return the accessor for `role` if `kind` derives from a shipped class that has one."""
+    """Return how to read `role`, such as "term", from nodes of the class `kind` by default.
+
+    That is an attribute name or a function of the node. It is None unless `kind` derives from a
+    class in `happysim.protocols` that has such a default.
+    """
     for base in kind.__mro__:
         if base.__module__.startswith(_PROTOCOLS) and role in _DEFAULTS.get(base.__name__, ()):
             return _DEFAULTS[base.__name__][role]
@@ -54,6 +58,6 @@ def default_accessor(kind: type, role: str) -> str | Callable[[Any], Any] | None
 
 
 def is_shipped_grant(result: object) -> bool:
-    """Return whether `result` is the grant of a shipped lock."""
+    """Return whether `result` is a `LockGrant` of `happysim.protocols.lock`."""
     bases = type(result).__mro__
     return any(e.__name__ == "LockGrant" and e.__module__.startswith(_PROTOCOLS) for e in bases)

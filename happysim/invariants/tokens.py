@@ -77,7 +77,10 @@ def fencing_monotonic(
 
 
 def _violation(first: _Grant, second: _Grant) -> str:
-    """Return why the token of `second` may not follow that of the earlier `first`, or ""."""
+    """Return why two lock grants violate the order of fencing tokens, or "" if they do not.
+
+    `first` is the earlier grant.
+    """
     if first.token == second.token:
         if first.client != second.client:
             return f"{first.client} and {second.client} both got token {shown(first.token)}"
@@ -125,7 +128,7 @@ def _fields_text(result: Any) -> str:
 
 
 def _is_field_of_some_class(name: str) -> bool:
-    """Return whether any dataclass has this field, so that a later result may have it."""
+    """Return whether any dataclass has the field `name`, so that a call's result may have it."""
     waiting: list[type] = [object]
     for kind in waiting:
         if name in vars(kind).get("__dataclass_fields__", ()):

@@ -81,12 +81,12 @@ class ClusterClient:
                 yield sleep(self.pause)
 
     def numbered(self, command: Any) -> ClientRequest:
-        """Wrap `command` in a request with the next serial. Retries reuse that request."""
+        """Wrap `command` in a request with the next serial number. Retries reuse that request."""
         self.serial += 1
         return ClientRequest(command, self.serial)
 
     def next_after(self, answer: Any) -> str:
-        """Record a failed attempt with this `answer`, and return the server to try next."""
+        """Record a failed attempt that got this `answer`, and return the next server to try."""
         self.servers = with_redirect_target(self.servers, answer)
         self._failed_attempts += 1
         return next_server(self.servers, self.leader, answer, self._failed_attempts)
@@ -165,7 +165,7 @@ class ClientNode(Node):
 
     @on.timer("ask again")
     def ask_first(self, host: Host) -> None:
-        """Send the first queued command with its serial."""
+        """Send the first queued command, with its serial number, to the presumed leader."""
         if self.commands:
             host.send(self.leader, ClientRequest(self.commands[0], self.serial))
             if self.answer_seconds is not None:
@@ -239,7 +239,10 @@ def with_redirect_target(servers: tuple[str, ...], answer: Any) -> tuple[str, ..
 
 
 def follows_redirects(servers: tuple[str, ...], failed_attempts: int) -> bool:
-    """Return whether a client still follows redirects after this many `failed_attempts`."""
+    """Return whether a client still goes to the leader that a server's redirect names.
+
+    It stops once `failed_attempts` exceeds three per server, because a redirect may be stale.
+    """
     return failed_attempts <= _REDIRECT_ROUNDS * len(servers)
 
 

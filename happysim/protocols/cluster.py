@@ -52,12 +52,12 @@ def cluster_of(
 
 
 def warn_of_two_clusters(node: Any, peers: Iterable[Node]) -> None:
-    """Warn if `node` and `peers` form one implicit cluster, but look like several.
+    """Warn if `node` and `peers` default to one cluster, but their names suggest several.
 
-    It warns if the names form two numbered series of three or more, or if there are 6, 10, 14, ...
-    servers whose names are not one series such as `n1` to `n6` or `a` to `f`. This applies to Raft,
-    the Paxos family and leader election. It is not an error, because the servers could be one
-    cluster in two regions.
+    Servers that are created without `peers=` all form one cluster. It warns if the names form two
+    numbered series of three or more, or if there are 6, 10, 14, ... servers whose names are not one
+    series such as `n1` to `n6` or `a` to `f`. This applies to Raft, the Paxos family and leader
+    election. It is not an error, because the servers could be one cluster in two regions.
     """
     names = sorted(each.name for each in (node, *peers))
     if node.peers is None and node.name == min(names) and (who := _like_several_clusters(names)):
@@ -114,7 +114,10 @@ def by_key(keys: Iterable[_K]) -> list[_K]:
 
 
 def with_key(table: Mapping[_K, _V], key: _K, value: _V) -> dict[_K, _V]:
-    """Return `table` with `value` at `key`, sorted so that the order of arrival is not state."""
+    """Return a copy of the sorted `table` with `value` at `key`, still sorted by key.
+
+    Sorting keeps the order in which keys arrive from making otherwise equal states differ.
+    """
     made = {**table, key: value}
     return made if key in table else {each: made[each] for each in by_key(made)}
 
@@ -163,9 +166,10 @@ def check_timeouts(name: str, beat: float | None, patience: object, setting: str
 
 
 def timeout_problem(name: str, setting: str, seconds: float, round_trips: Iterable[float]) -> str:
-    """Return a message if a timeout is shorter than all of `round_trips`, or else "".
+    """Return an error message if a timeout would fire before any response arrives, or else "".
 
     The timeout is the option `setting` of the node `name`, and lasts at most `seconds`.
+    `round_trips` has the shortest time that each possible response takes, in seconds.
     """
     least = min(round_trips, default=0.0)
     if least < seconds:

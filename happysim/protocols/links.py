@@ -63,5 +63,8 @@ def server_to_remove(apart: list[tuple[str, str]], sender: str, server: str) -> 
 
 
 def is_link_cut(apart: list[tuple[str, str]], one: str, other: str) -> bool:
-    """Return whether `one` or `other` has reported the other as unreachable."""
+    """Return whether either of two servers has reported the other as unreachable.
+
+    `apart` has the reports, as (reporter, unreachable server) pairs.
+    """
     return (one, other) in apart or (other, one) in apart

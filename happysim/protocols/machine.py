@@ -154,7 +154,7 @@ Answers: TypeAlias = tuple[tuple[Operation, Any], ...]
 
 @dataclass(frozen=True)
 class Addressed:
-    """A command with the operation that identifies its client and receives its response."""
+    """A command, with the client call (`operation`) that submitted it and gets its response."""
 
     command: Any
     operation: Operation
@@ -184,10 +184,10 @@ class Service(Machine, Protocol):
         """Return the state after `command`, and the (operation, result) responses now due."""
 
     def round_over(self, state: Any) -> Any:
-        """Return the command that ends a round, or None if nothing in `state` depends on time.
+        """Return the command for the leader to propose after each period of `round_seconds`.
 
-        The command should identify its round, because one from an earlier leader may be applied
-        after later ones.
+        Return None if nothing in `state` depends on time. The command should identify its period,
+        because one from an earlier leader may be applied after later ones.
         """
 
 
@@ -205,7 +205,7 @@ class Unanswered:
 
     @property
     def awaited(self) -> Operation:
-        """The client's most recent operation for this command."""
+        """The client call that should get the response: the latest retry, or else the original."""
         return self.repeated or self.operation
 
 
@@ -252,8 +252,10 @@ def execute(
 ) -> tuple[Any, Answers]:
     """Apply `command` to `machine`, and return the next state and the responses that are due.
 
-    This updates `sessions`, which maps each client to the serial and result of its last command.
-    `position` is the command's place in the log, from 1; `spawn` compares outcomes by it.
+    Responses are (operation, result) pairs. `operation` is the client's call, if it expects one,
+    and `serial` its number for the command. This updates `sessions`, which maps each client to the
+    serial and result of its last command. `position` is the command's place in the log, from 1;
+    `spawn` compares outcomes by it.
     """
     if not is_service(machine):
         state, result = apply_command(machine, state, command)

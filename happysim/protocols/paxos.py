@@ -177,15 +177,15 @@ class PaxosNode(Node, CallsTheRoll):
         return host.peers if self.peers is None else self.peers
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the optional failure detector (`roll_call`) pings."""
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Warn if the implicit cluster looks like several."""
+        """Warn if nodes that default to one cluster have names that suggest several clusters."""
         warn_of_two_clusters(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if no majority can respond within the longest backoff, or else ""."""
+        """Return an error message if no majority can respond within the longest backoff, or ""."""
         needed = nearest_quorum(self.name, peers if self.peers is None else self.peers, round_trip)
         longest = self.retry_seconds[1] * 2**_DOUBLINGS_MAX
         return timeout_problem(self.name, "retry_seconds", longest, needed)
@@ -247,11 +247,11 @@ class PaxosNode(Node, CallsTheRoll):
         self.take_promise(host, self.name, Promise(self.ballot, self.accepted))
 
     def next_ballot(self) -> Ballot:
-        """Return a ballot above all seen. `promised` is durable, so none is reused (2.5)."""
+        """Return a ballot above all seen. `promised` is durable, so none recurs (section 2.5)."""
         return Ballot(max(self.promised.round, self.round_seen) + 1, self.name)
 
     def set_retry_timer(self, host: Host) -> None:
-        """Set the retry timer, with randomized backoff against duelling proposers (2.4)."""
+        """Set the retry timer, with randomized backoff against duelling proposers (section 2.4)."""
         shortest, longest = self.retry_seconds
         attempts = min(self.promised.round - 1, _DOUBLINGS_MAX)
         host.set_timer("retry", (shortest, longest * 2**attempts))
@@ -285,7 +285,10 @@ class PaxosNode(Node, CallsTheRoll):
     # -- phase 2 (section 2.2) -----------------------------------------------------------------
 
     def propose(self, host: Host, value: Any) -> None:
-        """Phase 2a: send `Accept` for `value`, the highest reported value or else its own."""
+        """Phase 2a: ask all acceptors to accept `value` in the current ballot.
+
+        `value` is that of the highest proposal that the promises reported, or else this node's own.
+        """
         self.value = value
         proposal = Proposal(self.ballot, value)
         accepts = self.promised == self.ballot
@@ -311,12 +314,12 @@ class PaxosNode(Node, CallsTheRoll):
             self.send(host, sender, Rejected(self.promised))
 
     def may_accept(self, ballot: Ballot) -> bool:
-        """Return whether no ballot higher than `ballot` has been promised (P1a)."""
+        """Return whether no ballot above `ballot` has been promised (*Paxos made simple*, P1a)."""
         return ballot >= self.promised
 
     @on(Accepted)
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
-        """Count an acceptance, and decide once a quorum has accepted this ballot (2.3)."""
+        """Count an acceptance, and decide once a quorum has accepted this ballot (section 2.3)."""
         if accepted.ballot != self.ballot:
             return
         self.accepted_by.add(sender)
@@ -325,7 +328,7 @@ class PaxosNode(Node, CallsTheRoll):
 
     @on(Rejected)
     def note_round(self, host: Host, sender: str, rejected: Rejected) -> None:
-        """Record the round of `rejected`, so that the next attempt exceeds it (section 2.5).
+        """Record the round number of the ballot in `rejected`, to exceed it next (section 2.5).
 
         The current attempt continues, because it may reach a quorum without `sender`.
         """

@@ -102,7 +102,10 @@ class PhiAccrualDetector:
             self.last_heard = timestamp
 
     def _interval_until(self, timestamp: Time) -> Time:
-        """Return the time since the last heartbeat, capped if it ends a suspicion."""
+        """Return the time from the last heartbeat to `timestamp`.
+
+        It is capped at twice the mean interval if the process is suspected by then.
+        """
         assert self.last_heard is not None
         interval = timestamp - self.last_heard
         if self.is_available(timestamp):

@@ -127,7 +127,7 @@ class NodeOperation(Operation):
 
 
 def operation_of(host: Host, client: str, request: ClientRequest) -> Operation | None:
-    """Return the operation that `request` belongs to, or None if `client` expects no response.
+    """Return the `Operation` to respond to for `request`, or None if `client` expects no response.
 
     Raises:
         ProtocolError: If a script posted a request that has a serial.
@@ -143,7 +143,10 @@ def operation_of(host: Host, client: str, request: ClientRequest) -> Operation |
 
 
 def operation_of_script(host: Host, client: str, request: Any) -> Operation:
-    """Return the operation of `request`, or raise `ProtocolError` unless a script called it."""
+    """Return the client call that sent `request`. Raise `ProtocolError` if it is not a call.
+
+    Only a client script makes calls. A node's message or a script's `post` is not one.
+    """
     if host.operation is None:
         kind = type(request).__name__
         raise ProtocolError(
@@ -174,10 +177,10 @@ def add_held(held: list[Forwarded], asked: Forwarded, leader: str | None) -> Non
 
 
 def without_applied(held: list[Forwarded], applied: Operation) -> list[Forwarded]:
-    """Return `held` without the operation `applied` and its client's earlier operations."""
+    """Return the requests `held`, without the call `applied` and its client's earlier calls."""
     return [each for each in held if not is_covered(each.operation, applied)]
 
 
 def is_covered(held: Operation | None, applied: Operation) -> bool:
-    """Return whether `held` is the operation `applied` or an earlier one of the same client."""
+    """Return whether the client call `held` is `applied`, or an earlier call of the same client."""
     return held is not None and held.client == applied.client and held.number <= applied.number

@@ -51,12 +51,15 @@ class RollCall:
             )
 
     def next_round(self) -> RollCall:
-        """Return the state for the next round, without peers whose last response is too old."""
+        """Return a copy for the next round of pings, without peers silent for too long."""
         kept = tuple(each for each in self.answered if self.number - each[1] < self.rounds)
         return replace(self, number=self.number + 1, answered=kept)
 
     def with_answer(self, server: str, number: int) -> RollCall:
-        """Return the state after `server` responds to round `number`, which may be in the past."""
+        """Return a copy that records the response of `server` to round `number` of the pings.
+
+        The round may be an earlier one. A response that is too old changes nothing.
+        """
         if not 0 <= self.number - number <= self.rounds:
             return self
         answered = dict(self.answered)
@@ -77,11 +80,11 @@ class CallsTheRoll(TellsStatus):
     roll_call: RollCall | None
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the failure detector pings. Subclasses define this."""
         raise NotImplementedError
 
     def status(self) -> ServerStatus:
-        """Return the live servers, and no leader."""
+        """Return a `ServerStatus` with no leader, and the servers that recently answered pings."""
         return ServerStatus(None, self.found_alive())
 
     def found_alive(self) -> tuple[str, ...] | None:
@@ -100,6 +103,6 @@ class CallsTheRoll(TellsStatus):
 
     @on(HostPong)
     def note_present(self, host: Host, server: str, pong: HostPong) -> None:
-        """Record that `server` was alive in the round of `pong`."""
+        """Record that `server` was alive in the round of pings that `pong` answers."""
         if self.roll_call is not None:
             self.roll_call = self.roll_call.with_answer(server, pong.sequence)

@@ -20,12 +20,15 @@ from happysim.protocols.machine import Machine, is_service
 
 
 def start_round(host: Host, machine: Machine) -> None:
-    """Start a round, if `machine` has rounds."""
+    """Set the timer for the next `round_seconds`, if `machine` is a `Service`, which sees time."""
     if is_service(machine):
         host.set_timer("round", seconds=machine.round_seconds)
 
 
 def command_at_end(machine: Machine, state: Any, proposed: Iterable[Any]) -> Any:
-    """Return the command that ends a round, or None if there is none or it is in `proposed`."""
+    """Return the command that tells the state machine that `round_seconds` have passed.
+
+    Return None if it needs none in `state`, or if the command is already among the `proposed` ones.
+    """
     command = machine.round_over(state) if is_service(machine) else None
     return None if command in proposed else command

@@ -30,7 +30,7 @@ _EVICTED = "0" * 16
 
 
 def is_expired(table: Mapping[str, Any], client: str) -> bool:
-    """Return whether the session of `client` may have been evicted from `table`."""
+    """Return whether `client` is missing from the session `table`, and may have been evicted."""
     name = None if client in table else generated_name(client)
     return name is not None and any(
         other.slot in (name.slot, _EVICTED) and other.started >= name.started
@@ -51,9 +51,9 @@ def store_session(table: dict[str, _V], client: str, session: _V) -> None:
 
 
 def in_order(table: Mapping[str, _V]) -> dict[str, _V]:
-    """Return `table` sorted by client, so that the order of arrival is not part of the state.
+    """Return the session `table` sorted by client, so that arrival order does not split states.
 
-    Generated names come first, and keep their order.
+    The client names that `spawn` generates come first, and stay in order of last use for eviction.
     """
     return dict(sorted(table.items(), key=lambda item: "" if generated_name(item[0]) else item[0]))
 

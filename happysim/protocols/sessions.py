@@ -28,7 +28,7 @@ from happysim.protocols.requests import (
 
 @dataclass(frozen=True)
 class NumberedOperation(Operation):
-    """A call of a client script that numbers its commands, with the command's `serial`."""
+    """A client script's call, with the `serial` number of its command, which retries share."""
 
     serial: int
 
@@ -47,13 +47,16 @@ class Session:
 
 @dataclass(frozen=True)
 class NumberedSession(Session):
-    """The session of a client that numbers its commands. `asked` is its latest attempt."""
+    """A `Session` of a client that numbers its commands. `asked` is its latest call, to answer."""
 
     asked: Operation
 
 
 def numbered_operation(host: Host, client: str, request: ClientRequest) -> Operation:
-    """Return the operation of `request`, or raise `ProtocolError` if it expects no response."""
+    """Return the client call to respond to for `request`, with the command's serial if it has one.
+
+    Raise `ProtocolError` if the client expects no response.
+    """
     operation = operation_of(host, client, request)
     if operation is None:
         raise ProtocolError(
@@ -71,25 +74,28 @@ def serial_of(operation: Operation) -> int:
 
 
 def session_of(operation: Operation, number: int, result: Any) -> Session:
-    """Return the session after `operation`, which had the log position `number` and `result`."""
+    """Return the record of a client's last command: its call, log position `number` and result."""
     if type(operation) is Operation:
         return Session(operation.number, number, result)
     return NumberedSession(serial_of(operation), number, result, operation)
 
 
 def with_retry(session: Session, operation: Operation) -> Session:
-    """Return `session` with the retry `operation` as the one to respond to."""
+    """Return `session`, a client's last command, with its response redirected to a retry."""
     return replace(session, asked=operation) if isinstance(session, NumberedSession) else session
 
 
 def reject_old_serial(host: Host, operation: Operation, last: int) -> None:
-    """Send `OldSerial` if the client is a node, which may have lost count. Otherwise do nothing."""
+    """Tell a node that the serial number of its command is below `last`, its latest one.
+
+    A node may have lost count in a crash. A client script gets no response.
+    """
     if isinstance(operation, NodeOperation):
         answer(host, OldSerial(last), operation)
 
 
 def awaited_operation(client: str, session: Session) -> Operation:
-    """Return the operation through which `client` waits for the result in `session`."""
+    """Return the call of `client` that should get the result of its last command, `session`."""
     if isinstance(session, NumberedSession):
         return session.asked
     return Operation(client, session.operation)

@@ -100,7 +100,11 @@ class ChainMaster(Node, TellsStatus):
 
     @on(Alive)
     def grant(self, host: Host, server: str, answer: Alive) -> None:
-        """Grant `server` a lease. It cannot be removed for a round after its `answer`."""
+        """Grant a read lease to `server`, which has answered a ping.
+
+        The lease is shorter than a round of pings, during which `server` is not removed for
+        silence.
+        """
         if server not in self.refused and self.check_seconds is not None:
             self.heard.add(server)
             if server in self.chain.servers:
@@ -161,7 +165,7 @@ class ChainMaster(Node, TellsStatus):
         return ServerStatus(self.chain.head, self.chain.servers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if leases would expire before they arrive, or else ""."""
+        """Return an error message if read leases would expire before they arrive, or else ""."""
         if self.check_seconds is None:
             return ""
         seconds = self.check_seconds * LEASE

@@ -78,7 +78,7 @@ def first_chain(*servers: str) -> Chain:
 class Update(CommandRequest):
     """A client script's request for `command`. It goes to the head, and the tail responds.
 
-    A client that retries, or that is a node, needs `ClientRequest`, which has a serial.
+    A client that retries, or that is a node, needs `ClientRequest`, which numbers its commands.
     """
 
     command: Any
@@ -121,7 +121,10 @@ class Entry:
 
 @message
 class Forward:
-    """Sends the successor the updates after number `previous`. With none, it asks for an `Ack`."""
+    """Sends the successor in the chain the updates (`entries`) after update number `previous`.
+
+    With no entries, it only asks for an `Ack`.
+    """
 
     epoch: int
     previous: int
@@ -175,7 +178,8 @@ class Version:
 class CurrentChain:
     """The master's announcement of the latest chain. The response is `Here`.
 
-    In a response to `Hello`, `life` repeats the server's start count. Otherwise it is 0.
+    In a response to a restarted server's `Hello`, `life` repeats how often that server has started.
+    Otherwise it is 0.
     """
 
     chain: Chain
@@ -184,7 +188,7 @@ class CurrentChain:
 
 @message
 class Ping:
-    """The master's liveness check, sent only in virtual time. The response is `Alive`."""
+    """The master's liveness check. The response is `Alive`. A search, with no clock, sends none."""
 
 
 @message
@@ -204,14 +208,14 @@ class Lease:
 
 @message
 class Hello:
-    """The sender has restarted. `life` counts its starts."""
+    """A restarted server's request for the current chain. `life` is how often it has started."""
 
     life: int
 
 
 @message
 class Here:
-    """The sender is up."""
+    """A server's response to the master's `CurrentChain`, which shows that the server is up."""
 
 
 @message

@@ -113,7 +113,8 @@ class ChainServer(ChainState):
     def answer_ping(self, host: Host, master: str, ping: Ping) -> None:
         """Respond to the master's ping. From the first ping on, queries need a lease.
 
-        That requirement survives restarts. The lease starts now, however long the response takes.
+        That requirement survives restarts. The response carries this server's clock reading, from
+        which the master's lease runs, however long the messages take.
         """
         if not self.has_leases:
             self.has_leases = True
@@ -132,7 +133,7 @@ class ChainServer(ChainState):
             self.ask_tail(host)
 
     def lose_patience(self, host: Host) -> None:
-        """Report a successor that stays silent. The master's pings cannot detect a cut link."""
+        """Report a silent successor to the master, whose own pings cannot detect a cut link."""
         successor, now = self.chain.after(self.name), clock_of(host)
         if successor is None or now is None or not self.has_leases:
             return
@@ -143,7 +144,7 @@ class ChainServer(ChainState):
 
     @on(TryLink)
     def try_link(self, host: Host, master: str, request: TryLink) -> None:
-        """Test a link for the master with a `HostPing`, which every node answers."""
+        """Ping `request.server`, because the master asks whether the link to it has healed."""
         host.send(request.server, HostPing(self.life, self.name))
 
     @on(HostPong)
@@ -155,7 +156,7 @@ class ChainServer(ChainState):
 
     @on(Update)
     def update(self, host: Host, client: str, request: Update) -> None:
-        """Handle a client script's update, which has no serial."""
+        """Handle a client script's update. It is unnumbered, so a retry is a new update."""
         self.put_in_order(host, operation_of_script(host, client, request), request.command)
 
     @on(ClientRequest)
@@ -267,7 +268,7 @@ class ChainServer(ChainState):
 
     @on.timer("resend")
     def resend(self, host: Host) -> None:
-        """Resend everything that is still unanswered."""
+        """Resend unacknowledged updates, and unanswered requests to the master and the tail."""
         self.is_resending = False
         self.say_hello(host)
         if self.acked < self.last or self.stable < self.last:
@@ -277,7 +278,7 @@ class ChainServer(ChainState):
         self.advance(host)
 
     def ask_tail(self, host: Host) -> None:
-        """Ask the tail, which may be this server, for the version of each pending query."""
+        """Ask the tail, which may be this server, for each pending read's committed version."""
         for operation, command in self.asking.items():
             host.send(self.chain.tail, AskVersion(command, operation))
 
@@ -328,7 +329,10 @@ class ChainServer(ChainState):
         self.advance(host)
 
     def send_away(self, host: Host) -> None:
-        """Redirect pending queries, because a removed server's updates may never commit."""
+        """Redirect pending queries to the tail, because this server has been removed.
+
+        The updates that it holds may never commit.
+        """
         for asked in self.asking:
             host.respond(Redirect(self.chain.tail), to=asked)
         self.asking = {}
@@ -377,7 +381,10 @@ class ChainServer(ChainState):
             self.advance(host)
 
     def answer_clean(self, host: Host, asked: Operation, command: Any) -> None:
-        """Respond to the query `asked` from the latest state, in which its key is committed."""
+        """Respond to the read `asked` by running `command` on this server's latest state.
+
+        The key that it reads must have no uncommitted update here.
+        """
         host.respond(apply_command(self.machine, self.state, command)[1], to=asked)
 
     @on(AskVersion)

@@ -75,7 +75,10 @@ class ChainState(Node, TellsStatus):
 
     @property
     def may_answer(self) -> bool:
-        """Whether this server has the full state and a confirmed chain, as queries require."""
+        """Whether this server may serve reads, leases aside.
+
+        It needs the full state and, after a restart, the master's confirmation of the chain.
+        """
         return self.is_full and self.is_sure
 
     @property
@@ -103,7 +106,7 @@ class ChainState(Node, TellsStatus):
         self.sent.append(entry)
 
     def next_of(self, request: Forward) -> tuple[Entry, ...]:
-        """Return the entries of `request` that follow `last`, or none if there is a gap."""
+        """Return the updates of `request` that this server lacks, or () if there is a gap."""
         if request.previous > self.last:
             return ()
         return tuple(entry for entry in request.entries if entry.number > self.last)

@@ -29,19 +29,22 @@ Packed: TypeAlias = tuple[tuple[Dot, Tagged], ...]
 
 
 def covers(seen: VersionVector, dot: Dot) -> bool:
-    """Return whether `dot` is in the causal context `seen`."""
+    """Return whether the version vector `seen` includes `dot`, a write's (replica id, count)."""
     replica, count = dot
     return count <= seen.get(replica, 0)
 
 
 def new_dot(seen: VersionVector, replica: str) -> Dot:
-    """Return the next dot of `replica`, and add it to `seen`."""
+    """Return the dot (replica id, count) for a new write; add it to the version vector `seen`."""
     seen[replica] = seen.get(replica, 0) + 1
     return replica, seen[replica]
 
 
 def join(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVector) -> Dots:
-    """Return the merged dot store: dots that both have, or that one has and the other never saw.
+    """Return the merge of two replicas' visible writes, which map (replica id, count) to values.
+
+    It keeps the writes that both have, or that one has and the other never saw. `seen` and
+    `their_seen` are the version vectors of `mine` and `theirs`.
 
     Raises:
         ValueError: If a dot has two values, which means that two writers share a replica id.
@@ -54,14 +57,17 @@ def join(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVecto
 
 
 def leq(mine: Dots, seen: VersionVector, theirs: Dots, their_seen: VersionVector) -> bool:
-    """Return whether merging `mine` into `theirs` would leave `theirs` unchanged."""
+    """Return whether merging one replica's writes (`mine`) into `theirs` would change nothing.
+
+    `seen` and `their_seen` are the version vectors of the two replicas.
+    """
     return version_vector.leq(seen, their_seen) and all(
         mine.get(dot) == tagged for dot, tagged in theirs.items() if covers(seen, dot)
     )
 
 
 def check_dots_unique(mine: Dots, theirs: Dots) -> None:
-    """Raise `ValueError` if a dot has different values in `mine` and `theirs`."""
+    """Raise `ValueError` if two replicas hold different values for one dot (a write's id)."""
     for dot in sorted(mine.keys() & theirs.keys()):
         if mine[dot] != theirs[dot]:
             first, second = sorted((mine[dot], theirs[dot]))
@@ -73,12 +79,12 @@ def check_dots_unique(mine: Dots, theirs: Dots) -> None:
 
 
 def pack(dots: Dots) -> Packed:
-    """Return `dots` as a sorted tuple of (dot, value) pairs."""
+    """Return `dots`, a map from write ids to values, as a sorted tuple of (id, value) pairs."""
     return tuple(sorted(dots.items()))
 
 
 def unpack(packed: object, where: str) -> Dots:
-    """Return the dots in `packed`. `where` names this part of the state in errors.
+    """Return `packed` as a dict from dots (write ids) to values. `where` names it in errors.
 
     Raises:
         ValueError: If `packed` is not a tuple of (dot, tagged value) with distinct dots.
@@ -102,10 +108,11 @@ def unpack(packed: object, where: str) -> Dots:
 def delta(
     before: Dots, seen_before: VersionVector, after: Dots, seen: VersionVector
 ) -> tuple[tuple[Dot, ...], Packed]:
-    """Return the delta from `before` to `after`, as (all changed dots, added dots with values).
+    """Return the delta from `before` to `after`, which map dots (write ids) to values.
 
-    `seen_before` and `seen` are the causal contexts of the two dot stores. `before` may be another
-    replica's state. Its dots that `seen` does not cover are left out.
+    The result is (all changed dots, added dots with their values). `seen_before` and `seen` are the
+    version vectors of the two. `before` may be another replica's state. Its dots that `seen` does
+    not cover are left out.
     """
     new = {
         (replica, count)
@@ -117,11 +124,11 @@ def delta(
 
 
 def join_delta(mine: Dots, seen: VersionVector, about: Any, kept: Any) -> Dots | None:
-    """Return `mine` merged with a delta, and advance `seen`. Return None if it is too early.
+    """Return the writes `mine` merged with a delta, or None if the delta has arrived too early.
 
-    The delta covers the dots `about`, of which `kept` are live. A version vector cannot represent
-    gaps, so earlier deltas or a full state must be merged first (the paper's causal delta-merging
-    condition).
+    The delta covers the dots (write ids) `about`, of which `kept` are live. This advances the
+    version vector `seen`, which cannot represent gaps, so earlier deltas or a full state must be
+    merged first (the causal delta-merging condition of Almeida et al.).
 
     Raises:
         ValueError: If the delta is malformed.
@@ -145,5 +152,5 @@ def join_delta(mine: Dots, seen: VersionVector, about: Any, kept: Any) -> Dots |
 
 
 def of_value(dots: Dots, tagged: Tagged) -> Iterable[Dot]:
-    """Return the dots whose value is `tagged`."""
+    """Return the dots (write ids) whose value is `tagged`, an output of `codec.encode`."""
     return [dot for dot, value in dots.items() if value == tagged]

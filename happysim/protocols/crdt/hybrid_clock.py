@@ -33,7 +33,10 @@ def after(seen: int, now: int) -> int:
 
 
 def nanoseconds(timestamp: int) -> int:
-    """Return the physical part of `timestamp`, which is not below the time that it was made at."""
+    """Return the physical part of a hybrid `timestamp`, in nanoseconds.
+
+    It is not below the clock reading at which the timestamp was made.
+    """
     return timestamp >> LOGICAL_BITS
 
 

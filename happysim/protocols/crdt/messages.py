@@ -64,7 +64,7 @@ class Remove:
 
 @message
 class Get:
-    """Reads `key` of this `kind`, which is "counter", "register", "values" or "set".
+    """Reads `key`, whose `kind` is "counter", "register", "values" (multi-value) or "set".
 
     A client script receives what `CRDTStore.value` returns. A node receives it in a `Value`.
     """
@@ -87,7 +87,7 @@ class Value:
 
 @message
 class Gossip:
-    """The sender's states of the keys for which the receiver may be behind."""
+    """The sender's CRDT states of the keys for which the receiver may lack updates."""
 
     entries: Entries
 
@@ -101,7 +101,7 @@ class GossipAck:
 
 @message
 class Offer:
-    """Digests of the sender's states of the keys for which the receiver may be behind."""
+    """Hashes of the sender's CRDT states, for the keys for which the receiver may lack updates."""
 
     digests: Digests
 

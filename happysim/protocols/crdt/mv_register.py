@@ -22,7 +22,7 @@ from happysim.protocols.crdt.version_vector import VersionVector
 
 
 class MVRegister(Replica):
-    """A multi-value register, which keeps every write that no other write has seen.
+    """A multi-value register, which keeps all concurrent writes until a later one replaces them.
 
     State: `("MVRegister", version vector, ((dot, tagged value), ...))`.
     """

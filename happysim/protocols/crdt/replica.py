@@ -63,11 +63,11 @@ class Replica(ABC):
 
     @abstractmethod
     def _parts(self) -> State:
-        """Return the contents as the immutable items named by `PARTS`, in canonical order."""
+        """Return the fields of `state()` after its type name, immutable and in canonical order."""
 
     @abstractmethod
     def _load(self, parts: State) -> None:
-        """Replace the contents with `parts`, or raise `ValueError` if they are malformed."""
+        """Set the contents from the state fields `parts`, or raise `ValueError` if malformed."""
 
     @abstractmethod
     def _join(self, other: Self) -> None:
@@ -174,17 +174,20 @@ class Replica(ABC):
         return self._join_delta(delta[1:])
 
     def _changed_by(self, change: Callable[[], object]) -> State:
-        """Call `change`, and return its delta."""
+        """Call `change`, which mutates this replica, and return the delta of that mutation."""
         before = self.state()
         change()
         return self.delta_since(before)
 
     def _delta(self, before: Self) -> State:
-        """Return the parts of the delta since `before`. The default is the whole state."""
+        """Return the delta since `before`, without its type name; by default the whole state."""
         return self._parts()
 
     def _join_delta(self, parts: State) -> bool:
-        """Merge the `parts` of a delta, which by default are those of a state."""
+        """Merge a delta's fields, `parts`. Return False, changing nothing, if it is too early.
+
+        By default a delta is a whole state, and is never too early.
+        """
         self._join(self.from_state(self._replica, (self.KIND, *parts)))
         return True
 

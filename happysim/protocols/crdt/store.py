@@ -155,9 +155,10 @@ class CRDTStore(Node, CallsTheRoll):
         return self.node_id or self.name
 
     def value(self, kind: str, key: str) -> Any:
-        """Return an int, a register's value, or a sorted tuple of values or set elements.
+        """Return the local value of the CRDT of this `kind` under `key`.
 
-        An unwritten key gives 0, None or an empty tuple.
+        That is an int for "counter", one value for "register", and a sorted tuple for "values" (a
+        multi-value register) and "set". An unwritten key gives 0, None or an empty tuple.
         """
         entry = self.entries.get((kind, key))
         if entry is None:
@@ -168,7 +169,7 @@ class CRDTStore(Node, CallsTheRoll):
         return host.peers if self.peers is None else self.peers
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the optional failure detector (`roll_call`) pings."""
         return self._peers(host)
 
     def on_start(self, host: Host) -> None:
@@ -234,7 +235,7 @@ class CRDTStore(Node, CallsTheRoll):
                 self._update(host, asked, update)
 
     def _change_of(self, update: Any) -> tuple[str, Callable[[Any], object]]:
-        """Return the kind of entry that `update` changes, and a function that applies it."""
+        """Return the kind of CRDT that `update` changes, and a function that applies it to one."""
         match update:
             case Increment():
                 return COUNTER, lambda it: it.increment(update.amount)
@@ -278,7 +279,7 @@ class CRDTStore(Node, CallsTheRoll):
             answer(host, None, asked)
 
     def _apply(self, update: Any) -> Key | None:
-        """Apply `update`, and return the key that it changed, or None.
+        """Apply `update`, and return the (CRDT kind, key) that it changed, or None if none.
 
         An invalid update raises before it changes anything.
         """
@@ -292,7 +293,10 @@ class CRDTStore(Node, CallsTheRoll):
         return kind, update.key
 
     def _answer_again(self, host: Host, asked: Operation) -> None:
-        """Respond to a retry. An unnumbered duplicate has been answered already."""
+        """Respond to `asked`, a client's retry of an update that has been applied already.
+
+        A network duplicate of a request without a serial number gets no second response.
+        """
         last = self.served[asked.client]
         if sessions.serial_of(asked) < last:
             sessions.reject_old_serial(host, asked, last)
@@ -365,7 +369,7 @@ class CRDTStore(Node, CallsTheRoll):
         host.sync()
 
     def _entry(self, kind: str, key: str) -> Replica:
-        """Return the replica of `key`, or a new one if there is none."""
+        """Return the CRDT of this `kind` under `key`, or a new, unstored one if there is none."""
         entry = self.entries.get((kind, key))
         # `or` would be wrong, because an empty set is falsy but still records its removals.
         return self.KINDS[kind](self.replica_id) if entry is None else entry

@@ -25,7 +25,7 @@ def pack(vector: VersionVector) -> Packed:
 
 
 def unpack(packed: object, where: str) -> VersionVector:
-    """Return the vector in `packed`. `where` names this part of the state in errors.
+    """Return the version vector in `packed` as a dict. `where` names it in error messages.
 
     Raises:
         ValueError: If `packed` is not a tuple of (replica id, count >= 1) pairs.
@@ -38,7 +38,7 @@ def unpack(packed: object, where: str) -> VersionVector:
 
 
 def unpack_entry(entry: object, where: str) -> tuple[str, int]:
-    """Return `entry` as a (replica id, count) pair, which is also the form of a dot.
+    """Return `entry` as a (replica id, count) pair. `where` names it in error messages.
 
     Raises:
         ValueError: If `entry` is not such a pair.

@@ -55,7 +55,7 @@ class BullyStrategy:
 
     @property
     def patience_seconds(self) -> float:
-        """The longest wait for a response."""
+        """The longest wait for an `Answer`. A simulation checks it against network latency."""
         return self.answer_seconds
 
     def stand(self, member: LeaderElection, host: Host) -> None:
@@ -85,10 +85,10 @@ class BullyStrategy:
             self.await_victory(member, host)
 
     def await_victory(self, member: LeaderElection, host: Host) -> None:
-        """Wait for the winner, and for longer than it waits for answers itself.
+        """Wait for a higher-ranked member to announce victory, for longer than its election takes.
 
-        A challenge makes its receiver start over. If challengers timed out first, a dead member of
-        the highest rank would never be replaced.
+        A challenge makes its receiver restart its election. If challengers timed out first, a dead
+        member of the highest rank would never be replaced.
         """
         member.await_leader(host)
         shortest, longest = member.leader_seconds

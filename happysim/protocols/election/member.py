@@ -60,10 +60,13 @@ class Strategy(Protocol):
         """Start an election in a new term. Called if there is no leader, or it is silent."""
 
     def heed(self, member: LeaderElection, host: Host, sender: str, campaign: Campaign) -> None:
-        """Handle `campaign` from `sender`. The member has already entered its term, if newer."""
+        """Handle the election message `campaign`. `member` is already in its term, if newer."""
 
     def expire(self, member: LeaderElection, host: Host) -> None:
-        """Handle the timeout set by `wait`. If this does nothing, `stand` is called later."""
+        """Handle the timeout set by `member.wait`.
+
+        If this does nothing, the member's failure timeout later starts an election with `stand`.
+        """
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
         """Return True if `member` should follow `leader`, or False to start an election.
@@ -145,7 +148,7 @@ class LeaderElection(Node, CallsTheRoll):
         self.members = tuple(sorted(named, key=seniority))
 
     def everyone(self, host: Host) -> tuple[str, ...]:
-        """Return all members, including this one, sorted by rank."""
+        """Return the names of all members, including this one, from lowest to highest rank."""
         if self.members is not None:
             return self.members
         return tuple(sorted((self.name, *host.peers), key=seniority))
@@ -160,11 +163,11 @@ class LeaderElection(Node, CallsTheRoll):
         return self.current_leader == self.name
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the optional failure detector (`roll_call`) pings."""
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Warn if the implicit cluster looks like several."""
+        """Warn if members that default to one group have names that suggest several groups."""
         if self.members is None:
             warn_of_two_clusters(self, peers)
 
@@ -173,7 +176,7 @@ class LeaderElection(Node, CallsTheRoll):
         return ServerStatus(self.current_leader, self.found_alive())
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if the strategy's timeout is shorter than any round trip."""
+        """Return an error message if no peer can respond within the strategy's timeout, or ""."""
         seconds = getattr(self.strategy, "patience_seconds", None)
         others = (
             peers if self.members is None else (each for each in self.members if each != self.name)
@@ -196,7 +199,7 @@ class LeaderElection(Node, CallsTheRoll):
         return self.current_term + 1 + ahead
 
     def enter(self, host: Host, term: int) -> None:
-        """Move to `term` if it is newer. That forgets the leader, or steps down."""
+        """Move to `term` if it is newer. A follower forgets its leader; a leader steps down."""
         if term > self.current_term:
             self.current_term, self.voted_for = term, None
             self.persist(host)
@@ -211,7 +214,7 @@ class LeaderElection(Node, CallsTheRoll):
     # -- methods for strategies ------------------------------------------------------------------
 
     def say(self, host: Host, to: str, step: Any) -> None:
-        """Send `step` to the member `to`, in a `Campaign` of the current term."""
+        """Send the strategy's message `step` to the member `to`, in a `Campaign` of this term."""
         host.send(to, Campaign(self.current_term, step))
 
     def wait(self, host: Host, seconds: float | tuple[float, float]) -> None:
@@ -220,7 +223,7 @@ class LeaderElection(Node, CallsTheRoll):
         host.set_timer("campaign", seconds)
 
     def await_leader(self, host: Host) -> None:
-        """Leave the election to other members until the failure timeout."""
+        """Leave the election to other members, and start one only if the failure timeout fires."""
         host.cancel_timer("campaign")
         host.set_timer("leader", self.leader_seconds)
 
@@ -252,17 +255,20 @@ class LeaderElection(Node, CallsTheRoll):
 
     @on.timer("campaign")
     def expire(self, host: Host) -> None:
-        """Pass the timeout set by `wait` to the strategy."""
+        """Tell the election strategy that the timeout which it set with `wait` has fired."""
         self.stay_awake(host)
         self.strategy.expire(self, host)
 
     def stay_awake(self, host: Host) -> None:
-        """Set the failure timer, in case the strategy sets none and the others are dead."""
+        """Set the timer that starts an election, in case the strategy sets none.
+
+        Without it, this member would wait forever if the others are dead.
+        """
         self.await_leader(host)
 
     @on(Campaign)
     def heed(self, host: Host, sender: str, campaign: Campaign) -> None:
-        """Enter the term of `campaign` if it is newer, and pass it to the strategy."""
+        """Pass an election message to the strategy, after moving to its term if that is newer."""
         self.enter(host, campaign.term)
         self.strategy.heed(self, host, sender, campaign)
 

@@ -48,7 +48,7 @@ class RandomizedStrategy:
 
     @property
     def patience_seconds(self) -> float:
-        """The longest wait for a response."""
+        """The longest wait for votes. A simulation checks it against network latency."""
         return self.vote_seconds[1]
 
     def stand(self, member: LeaderElection, host: Host) -> None:
@@ -85,9 +85,9 @@ class RandomizedStrategy:
         return 2 * votes > members
 
     def expire(self, member: LeaderElection, host: Host) -> None:
-        """Retry, because the vote was split or messages were lost."""
+        """Start a new election after a timeout: the vote was split or messages were lost."""
         self.stand(member, host)
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """Return True, because any winner is followed."""
+        """Return True, because `member` follows any elected `leader`, whatever its rank."""
         return True

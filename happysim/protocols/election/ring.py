@@ -70,7 +70,7 @@ class RingStrategy:
 
     @property
     def patience_seconds(self) -> float:
-        """The longest wait for a response."""
+        """The longest wait for a `Receipt`. A simulation checks it against network latency."""
         return self.receipt_seconds
 
     def stand(self, member: LeaderElection, host: Host) -> None:
@@ -100,7 +100,10 @@ class RingStrategy:
             self.note_receipt(member, host, sender)
 
     def take(self, member: LeaderElection, host: Host, candidate: str) -> None:
-        """Forward a higher-ranked `candidate`, and replace a lower one (Chang and Roberts)."""
+        """Handle the token of `candidate`: forward it if that outranks `member`, or replace it.
+
+        If its own token has returned, `member` becomes the leader (Chang and Roberts).
+        """
         if candidate == member.name:
             if not member.is_leader:
                 member.lead(host)
@@ -111,7 +114,7 @@ class RingStrategy:
             self.pass_on(member, host, candidate, after=member.name)
 
     def note_receipt(self, member: LeaderElection, host: Host, sender: str) -> None:
-        """Record the receipt. If the token is lost later, `member` starts a new election."""
+        """Record that `sender` got the token. If it is lost later, `member` starts an election."""
         passed = member.campaign
         if isinstance(passed, Passed) and passed.to == sender and not passed.is_received:
             member.campaign = replace(passed, is_received=True)
@@ -122,5 +125,5 @@ class RingStrategy:
         self.pass_on(member, host, member.campaign.candidate, after=member.campaign.to)
 
     def accepts(self, member: LeaderElection, leader: str) -> bool:
-        """Return True, because any winner is followed."""
+        """Return True, because `member` follows any elected `leader`, whatever its rank."""
         return True

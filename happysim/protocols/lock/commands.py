@@ -12,9 +12,9 @@ from dataclasses import dataclass
 class AcquireLock:
     """A command to acquire `lock`. The response is a `Grant`, once the lock is free.
 
-    The lock is reentrant. Each hold is identified by the number of its operation. A node sends
-    `ClientRequest(AcquireLock("mutex"), serial=1)` to any server, retries with the same serial, and
-    receives `Answered`.
+    The lock is reentrant. Each acquisition, or *hold*, is identified by the number of the client's
+    call. A node sends `ClientRequest(AcquireLock("mutex"), serial=1)` to any server, retries with
+    the same serial, and receives `Answered`.
 
     Attributes:
         lock: The name of the lock.
@@ -35,7 +35,10 @@ class TryLock:
 
 @dataclass(frozen=True)
 class ReleaseLock:
-    """A command to release one hold. The response is `Released`, or `LockLost` if it has ended."""
+    """A command to release one acquisition (`hold`) of a reentrant lock.
+
+    The response is `Released`, or `LockLost` if the lock is no longer held under `token`.
+    """
 
     lock: str
     token: int
@@ -44,7 +47,10 @@ class ReleaseLock:
 
 @dataclass(frozen=True)
 class RenewLock:
-    """A command to renew one hold's lease. The response is `Renewed` or `LockLost`."""
+    """A command to renew the lease of one acquisition (`hold`) of a reentrant lock.
+
+    The response is `Renewed`, or `LockLost` if that acquisition has ended.
+    """
 
     lock: str
     token: int
@@ -61,10 +67,10 @@ class WithdrawLock:
 
 @dataclass(frozen=True)
 class Expire:
-    """A command that ends a round, and expires the leases not renewed since the previous one.
+    """A command that ends a lease period, and expires the leases not renewed during it.
 
-    `rounds` is the number of rounds completed when it was proposed. The command is ignored if
-    another round has ended since.
+    `rounds` is the number of periods completed when it was proposed. The command is ignored if
+    another period has ended since.
     """
 
     rounds: int = 0

@@ -108,7 +108,7 @@ class DistributedLock:
     def withdraw(
         self, timeout: float | None = None, *, to: str | None = None, back: int = 1
     ) -> Request:
-        """Return a request that cancels the call from `back` calls ago, granted or not.
+        """Return a request that cancels the client's acquire from `back` calls ago, granted or not.
 
         Use it after an `acquire` has timed out. The response is `Withdrawn`.
         """
@@ -145,7 +145,7 @@ class DistributedLock:
         return None
 
     def ask(self, command: Any, timeout: float | None, to: str | None) -> Request:
-        """Return the request that sends `command` to the lock table."""
+        """Return a request that sends `command` to the server `to`, or to the first if None."""
         if to is not None and to not in self.servers:
             known = ", ".join(self.servers)
             raise ProtocolError(

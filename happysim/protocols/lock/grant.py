@@ -59,7 +59,10 @@ class HeldLock(LockGrant):
     outbox: list[Any] = field(repr=False, compare=False)
 
     def release(self, *, timeout: float | None = None, to: str | None = None) -> Request:
-        """Release this hold. The response is `Released`, or `LockLost` if it had already ended."""
+        """Release this acquisition of the lock, at the server `to` (by default the first).
+
+        The response is `Released`, or `LockLost` if the lock is no longer held under this token.
+        """
         return self.ask(ReleaseLock(self.lock, self.token, self.hold), timeout, to)
 
     def renew(self, *, timeout: float | None = None, to: str | None = None) -> Request:

@@ -42,7 +42,10 @@ class LockGrant:
 
 @message
 class Release:
-    """Releases one hold; the last one frees the lock. The response is always `Released`."""
+    """Releases one acquisition (`hold`) of a reentrant lock. Releasing the last frees the lock.
+
+    The response is always `Released`.
+    """
 
     lock: str
     token: int
@@ -51,7 +54,7 @@ class Release:
 
 @message
 class Released:
-    """The receiver no longer has this hold, if it ever did."""
+    """Confirms a release: the receiver no longer has the acquisition `hold`, if it ever did."""
 
     lock: str
     token: int
@@ -60,7 +63,10 @@ class Released:
 
 @message
 class Renew:
-    """Renews one hold's lease. The response is `Renewed`, or `LockLost` if it has ended."""
+    """Renews the lease of one acquisition (`hold`) of a reentrant lock.
+
+    The response is `Renewed`, or `LockLost` if that acquisition has ended.
+    """
 
     lock: str
     token: int

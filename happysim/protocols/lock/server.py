@@ -44,9 +44,10 @@ from happysim.protocols.status import ServerStatus, TellsStatus
 
 @dataclass
 class Lease:
-    """The holder of a lock on a `LockServer`, with its token and holds.
+    """The holder of a lock on a `LockServer`, with its fencing token.
 
-    `aged` has the holds that were not acquired or renewed in this round, and expire at its end.
+    `holds` numbers the holder's reentrant acquisitions. `aged` has those that were not acquired or
+    renewed in this lease period, and expire at its end.
     """
 
     token: int
@@ -57,7 +58,7 @@ class Lease:
 
 @dataclass(frozen=True)
 class Waiter:
-    """A queued `Acquire`. `operation` is set if the client is a script."""
+    """A queued `Acquire`. `operation` is the call to answer, or None if the client is a node."""
 
     lock: str
     client: str
@@ -116,10 +117,10 @@ class LockServer(Node, TellsStatus):
 
     @on.timer("lease")
     def age(self, host: Host) -> None:
-        """End a round, and expire the holds that were not acquired or renewed during it.
+        """End a lease period, and expire the acquisitions not made or renewed during it.
 
-        Each hold has its own lease. Otherwise a client that keeps acquiring would also renew a
-        released hold that a late duplicate of its request had restored.
+        Each reentrant acquisition has its own lease. Otherwise a client that keeps acquiring would
+        also renew a released one that a late duplicate of its request had restored.
         """
         for lease in self.leases.values():
             lease.holds -= lease.aged
@@ -136,7 +137,7 @@ class LockServer(Node, TellsStatus):
         return lease if lease and (lease.holder, lease.token) == (client, token) else None
 
     def _let_go(self, lease: Lease, hold: int) -> bool:
-        """Remove `hold` from `lease`, and return whether it was the last."""
+        """Remove the acquisition `hold` from `lease`, and return whether none is left."""
         lease.holds.discard(hold)
         lease.aged.discard(hold)
         return not lease.holds

@@ -41,9 +41,10 @@ from happysim.protocols.machine import Addressed, Answers
 
 @dataclass(frozen=True)
 class Held:
-    """A held lock, with its token, client and holds.
+    """A held lock, with its fencing token and the name of its holder (`session`).
 
-    `aged` has the holds that were not acquired or renewed in this round, and expire at its end.
+    `holds` numbers the holder's reentrant acquisitions. `aged` has those that were not acquired or
+    renewed in this lease period, and expire at its end.
     """
 
     lock: str
@@ -55,7 +56,7 @@ class Held:
 
 @dataclass(frozen=True)
 class Waiting:
-    """A queued client, with the operation to respond to."""
+    """A client's request for `lock`: the acquisition's number (`hold`), and the call to answer."""
 
     lock: str
     hold: int
@@ -115,7 +116,7 @@ class LockTable:
     initial = Locks()
 
     def apply(self, state: Locks, command: Any) -> tuple[Locks, Answers]:
-        """Return the state after `command`, and the responses that are due."""
+        """Return the state after `command`, and the (operation, result) responses now due."""
         if isinstance(command, Addressed):
             state = self.given_up(state, command)
             return self.serve(state, command.command, command.operation)
@@ -132,7 +133,10 @@ class LockTable:
         raise self.unknown(command)
 
     def serve(self, state: Locks, command: Any, operation: Operation) -> tuple[Locks, Answers]:
-        """Apply `command` for a client that waits for the response to `operation`."""
+        """Apply the `command` of the client call `operation`.
+
+        Return the next state and the responses that are due.
+        """
         result: Any
         answers: Answers = ()
         match command:
@@ -180,7 +184,10 @@ class LockTable:
     # -- acquiring -------------------------------------------------------------------------------
 
     def acquire(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
-        """Grant the lock if it is free or already the client's; otherwise queue the client."""
+        """Grant the lock if it is free or already the client's; otherwise queue the request.
+
+        Return the next state and the responses that are due.
+        """
         held = state.holding(asking.lock)
         if held is None:
             return self.grant(state, asking)
@@ -199,7 +206,10 @@ class LockTable:
         return replace(state, waiting=(*state.waiting, asking))
 
     def grant(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
-        """Grant the lock to `asking`, with a token higher than all earlier ones."""
+        """Grant the lock to the request `asking`, with a fencing token above all earlier ones.
+
+        Return the next state and the response.
+        """
         token = self.next_token(state)
         held = Held(asking.lock, token, asking.operation.client, (asking.hold,))
         state = replace(state, token=token).with_held(held.lock, held)
@@ -221,7 +231,10 @@ class LockTable:
         return held if held is not None and held.token == token else None
 
     def let_go(self, state: Locks, command: ReleaseLock) -> tuple[Locks, Any, Answers]:
-        """Release one hold. A late release of an old grant has no effect."""
+        """Release one acquisition of a lock. A late release of an old grant has no effect.
+
+        Return the next state, the result for the releasing client, and any grant to a waiter.
+        """
         held = self.current(state, command.lock, command.token)
         if held is None:
             return state, LockLost(command.lock, command.token), ()
@@ -230,7 +243,10 @@ class LockTable:
         return state, released, answers
 
     def without(self, state: Locks, held: Held, hold: int) -> tuple[Locks, Answers]:
-        """Remove one `hold` from the lock `held`, and free the lock if it was the last."""
+        """Remove the acquisition `hold` from the lock `held`, and free the lock if none is left.
+
+        Return the next state and any grant to a waiter.
+        """
         holds = holds_without(held.holds, hold)
         if holds:
             held = replace(held, holds=holds, aged=holds_without(held.aged, hold))
@@ -249,7 +265,10 @@ class LockTable:
     def withdraw(
         self, state: Locks, lock: str, hold: int, operation: Operation
     ) -> tuple[Locks, Answers]:
-        """Cancel the request for `hold`, and release it if it was granted."""
+        """Release the acquisition `hold` of `lock`, if the client of `operation` was granted it.
+
+        Return the next state and any grant to a waiter. `given_up` removes a queued request.
+        """
         held = state.holding(lock)
         if held is None or held.session != operation.client or hold not in held.holds:
             return state, ()
@@ -258,7 +277,7 @@ class LockTable:
     # -- leases ----------------------------------------------------------------------------------
 
     def renew(self, state: Locks, command: RenewLock) -> tuple[Locks, Renewed | LockLost]:
-        """Restart the lease of a hold, unless it has ended."""
+        """Restart one acquisition's lease, unless it has ended. Return the state and result."""
         held = self.current(state, command.lock, command.token)
         if held is None or command.hold not in held.holds:
             return state, LockLost(command.lock, command.token)
@@ -266,11 +285,11 @@ class LockTable:
         return state.with_held(held.lock, held), Renewed(command.lock, command.token)
 
     def round_over(self, state: Locks) -> Expire | None:
-        """Return the command that ends this round, or None if no lock is held."""
+        """Return the command that ends this lease period, or None if no lock is held."""
         return Expire(state.rounds) if state.held else None
 
     def is_next(self, state: Locks, rounds: int) -> bool:
-        """Return whether an `Expire` with these `rounds` ends the current round.
+        """Return whether an `Expire` proposed after `rounds` lease periods ends the current one.
 
         After a change of leader, Paxos may choose an old `Expire` after a newer one. Counting both
         would end a lease early.
@@ -278,10 +297,11 @@ class LockTable:
         return rounds == state.rounds
 
     def expire(self, state: Locks) -> tuple[Locks, Answers]:
-        """End a round, and expire the holds that were not renewed in it (Gray and Cheriton).
+        """End a lease period, and expire the acquisitions not renewed in it (Gray and Cheriton).
 
-        Each hold has its own lease. Otherwise a client that keeps acquiring would also renew holds
-        that it does not know about or whose release was lost, and would keep the lock forever.
+        Return the next state and the grants to waiters. Each reentrant acquisition has its own
+        lease. Otherwise a client that keeps acquiring would also renew those that it does not know
+        about or whose release was lost, and would keep the lock forever.
         """
         held = [replace(each, holds=holds_without(each.holds, *each.aged)) for each in state.held]
         held = [replace(each, aged=each.holds) for each in held]
@@ -295,5 +315,5 @@ class LockTable:
 
 
 def holds_without(holds: tuple[int, ...], *gone: int) -> tuple[int, ...]:
-    """Return `holds` without those in `gone`."""
+    """Return `holds`, the numbers of a lock's reentrant acquisitions, without those in `gone`."""
     return tuple(each for each in holds if each not in gone)

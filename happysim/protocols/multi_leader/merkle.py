@@ -29,7 +29,10 @@ def leaf_of(key: str, depth: int) -> str:
 
 
 def tree_of(contents: Mapping[str, str], depth: int) -> dict[str, str]:
-    """Return the digest at each path. `contents` maps each key to its serialized record."""
+    """Return the Merkle tree of `contents`, which maps each key to its serialized record.
+
+    The result maps the path of each tree node, a string of 0s and 1s, to its digest.
+    """
     leaves: dict[str, list[tuple[str, str]]] = {}
     for key in sorted(contents):
         leaves.setdefault(leaf_of(key, depth), []).append((key, contents[key]))

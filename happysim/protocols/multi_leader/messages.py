@@ -19,9 +19,9 @@ Records: TypeAlias = tuple[tuple[str, Record], ...]
 class Put:
     """Writes `value` to `key`. A client script receives `Done`.
 
-    `context` comes from an earlier response. The write replaces the versions that it covers, and
-    becomes a sibling of the rest. After reading at several leaders, concatenate their contexts.
-    With None, the write replaces every version that the leader has.
+    `context` is the version vector from an earlier response. The write replaces the versions that
+    it covers, and is concurrent with the rest. After reading at several leaders, concatenate their
+    contexts. With None, the write replaces every version that the leader has.
     """
 
     key: str
@@ -86,21 +86,24 @@ class Push:
 
 @message
 class Compare:
-    """Digests of the sender's Merkle tree, by path. The receiver follows those that differ."""
+    """Digests of the sender's Merkle tree, by path. The receiver descends where its own differ."""
 
     digests: tuple[tuple[str, str], ...]
 
 
 @message
 class Equal:
-    """The `root` that the receiver sent matched the sender's."""
+    """The response to `Compare` if the Merkle trees match. `root` is their root digest."""
 
     root: str
 
 
 @message
 class Leaf:
-    """The sender's records in one leaf. Unless `is_answer`, the receiver replies with its own."""
+    """The sender's records in the Merkle leaf at `path`.
+
+    Unless `is_answer`, the receiver replies with its own if they differ.
+    """
 
     path: str
     records: Records

@@ -107,11 +107,11 @@ class MultiLeaderNode(Node, CallsTheRoll):
         return host.peers if self.peers is None else self.peers
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the optional failure detector (`roll_call`) pings."""
         return self._peers(host)
 
     def on_start(self, host: Host) -> None:
-        """Start up. After a restart, compare with all peers, whose progress was forgotten."""
+        """Start up. After a restart, run anti-entropy with all peers, because any may differ."""
         self.call_roll(host)
         self.lives += 1
         host.sync()
@@ -145,7 +145,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
 
     @on(map_operations.Get, map_operations.Put, map_operations.Set, map_operations.Delete)
     def serve_without_context(self, host: Host, sender: str, request: Any) -> None:
-        """Serve a generic map operation, which carries no causal context."""
+        """Serve a plain key-value `Get`, `Put` or `Delete`, which carries no version vector."""
         match request:
             case map_operations.Get(key):
                 self.get(host, sender, Get(key))
@@ -200,7 +200,10 @@ class MultiLeaderNode(Node, CallsTheRoll):
     def replace(
         self, host: Host, key: str, value: Any, context: Context | None, is_deleted: bool
     ) -> None:
-        """Atomically replace the versions that `context` covers, and replicate the result."""
+        """Write or delete `key` in place of the versions that the version vector `context` covers.
+
+        None covers all versions here. The result is synced and sent to all peers.
+        """
         record = self.records.get(key, NOTHING)
         read = record.seen if context is None else context
         self.tick(host, read)
@@ -211,7 +214,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
         host.broadcast(Push(((key, self.records[key]),)), to=self._peers(host))
 
     def tick(self, host: Host, read: Context) -> None:
-        """Advance the clock past every write seen here or in the writer's context `read`."""
+        """Advance the clock past every write seen here or in the writer's version vector `read`."""
         seen = max(self.clock, newest(read))
         self.clock = after(seen, host.now) if self.hybrid else seen + 1
 
@@ -220,7 +223,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
         host.respond(Done(self.resolver.read(record.versions), record.seen))
 
     def overwrite(self, record: Record, version: Version, context: Context) -> Record:
-        """Return `record` with `version` added, keeping the versions outside `context`."""
+        """Return `record` with `version` replacing those in the version vector `context`."""
         return written(record, version, context)
 
     def store(self, key: str, record: Record) -> None:
@@ -229,7 +232,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
         self.records = with_key(self.records, key, kept)
 
     def persist(self, host: Host) -> None:
-        """Sync, because a leader that forgot its writes would reuse their dots."""
+        """Sync, because a leader that forgot its writes would reuse their ids (dots)."""
         host.sync()
 
     # -- replication -----------------------------------------------------------------------------
@@ -261,7 +264,7 @@ class MultiLeaderNode(Node, CallsTheRoll):
             host.set_timer("anti-entropy", seconds=self.anti_entropy_seconds)
 
     def trust(self, host: Host, peer: str) -> None:
-        """Stop anti-entropy with `peer`. If that has newer records, it starts a comparison."""
+        """Stop anti-entropy with `peer`. If `peer` has newer records, it starts a comparison."""
         self.unsure.discard(peer)
         if not self.unsure:
             host.cancel_timer("anti-entropy")
@@ -316,6 +319,6 @@ class MultiLeaderNode(Node, CallsTheRoll):
 
     @on(Equal)
     def rest(self, host: Host, sender: str, answer: Equal) -> None:
-        """Stop comparing with `sender` if the root that matched is still current."""
+        """Stop anti-entropy with `sender`, if the Merkle root that it matched is still current."""
         if answer.root == self.tree()[ROOT]:
             self.trust(host, sender)

@@ -51,18 +51,21 @@ NOTHING = Record()
 
 
 def covers(seen: Context, dot: Dot) -> bool:
-    """Return whether `seen` covers `dot`. `seen` may be a concatenation of contexts."""
+    """Return whether the version vector `seen` includes the write `dot`, (leader, timestamp).
+
+    `seen` may be a concatenation of several vectors.
+    """
     leader, timestamp = dot
     return any(leader == of and timestamp <= last for of, last in seen)
 
 
 def has_seen(seen: Context, other: Context) -> bool:
-    """Return whether `seen` covers every write of the context `other`."""
+    """Return whether the version vector `seen` includes every write that `other` includes."""
     return all(covers(seen, dot) for dot in other)
 
 
 def newest(seen: Context) -> int:
-    """Return the highest timestamp in `seen`, or 0 if it is empty."""
+    """Return the highest timestamp in the version vector `seen`, or 0 if it is empty."""
     return max((timestamp for _, timestamp in seen), default=0)
 
 
@@ -86,7 +89,7 @@ def joined(one: Record, other: Record) -> Record:
 
 
 def written(record: Record, version: Version, context: Context) -> Record:
-    """Return `record` with `version` in place of the versions that `context` covers."""
+    """Return `record` with `version` replacing those that the version vector `context` covers."""
     left = [each for each in record.versions if not covers(context, each.dot)]
     versions = sorted((*left, version), key=lambda each: each.dot)
     return Record(union(record.seen, (*context, version.dot)), tuple(versions))

@@ -30,7 +30,7 @@ class Resolver(Protocol):
     """
 
     def keep(self, versions: tuple[Version, ...]) -> tuple[Version, ...]:
-        """Return the versions to keep.
+        """Return those of `versions`, the concurrent writes of one key, that a leader should keep.
 
         All leaders must drop the same ones, so choose by a total order that is consistent with
         causality.

@@ -28,7 +28,10 @@ if TYPE_CHECKING:
 def route_request(
     node: MultiPaxosNode, host: Host, operation: Operation | None, request: ClientRequest
 ) -> None:
-    """As the leader, propose `request` if it is new. Otherwise hold it or reject it."""
+    """As the leader, propose `request` if it is new. Other servers respond with `NotLeader`.
+
+    With `patient=True` they keep the request instead, and forward it to each new leader.
+    """
     serial = 0
     if operation is not None:
         serial = operation.number if request.serial is None else request.serial
@@ -47,7 +50,10 @@ def route_request(
 
 
 def is_new_command(node: MultiPaxosNode, host: Host, operation: Operation, serial: int) -> bool:
-    """Return whether the command numbered `serial` is new. Resend the response to a retry."""
+    """Return whether the client's command numbered `serial` has not been applied yet.
+
+    For a retry of an applied command, resend the cached response.
+    """
     is_new, answers = deduplicate(node.sessions, operation, serial)
     for asked, result in answers:
         answer(host, result, asked)
@@ -55,7 +61,7 @@ def is_new_command(node: MultiPaxosNode, host: Host, operation: Operation, seria
 
 
 def hold_request(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
-    """Hold `asked` until it is applied, and forward it to the leader if there is one."""
+    """Keep the client request `asked` until it is applied, and forward it to any known leader."""
     leader = None if node.leader == node.name else node.leader
     requests.add_held(node.held, asked, leader)
     if leader is not None:
@@ -63,14 +69,14 @@ def hold_request(node: MultiPaxosNode, host: Host, asked: Forwarded) -> None:
 
 
 def resubmit_held(node: MultiPaxosNode, host: Host) -> None:
-    """Submit the held requests to a new leader."""
+    """Submit to a new leader the client requests that this server keeps until they are applied."""
     held, node.held = node.held, []
     for each in held:
         route_request(node, host, each.operation, each.request)
 
 
 def drop_held(node: MultiPaxosNode, applied: Operation) -> None:
-    """Drop the held requests that the operation `applied` completes or supersedes."""
+    """Stop resubmitting the client call `applied`, and earlier calls of the same client."""
     if node.held:
         node.held = requests.without_applied(node.held, applied)
 

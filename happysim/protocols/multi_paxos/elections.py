@@ -1,6 +1,6 @@
 """Leader election: phase 1 of Paxos, for all slots at once.
 
-**Source**: Lamport, *Paxos made simple*, 2001, section 3 (S3).
+**Source**: Lamport, *Paxos made simple*, 2001, section 3.
 
 **Assumes**, **Deviates**: see `server.py`.
 """
@@ -73,7 +73,10 @@ def handle_promise(node: MultiPaxosNode, host: Host, sender: str, promised: Prom
 
 
 def become_leader(node: MultiPaxosNode, host: Host) -> None:
-    """Become the leader: propose the reported entries again, and no-ops in the gaps (S3)."""
+    """Become the leader: propose again the entries that the promises reported.
+
+    No-ops fill the gaps between them (*Paxos made simple*, section 3).
+    """
     reported, node.reported, node.promised_by = node.reported, {}, set()
     node.role, node.leader, node.attempts = Role.LEADER, host.name, 0
     host.cancel_timer("election")

@@ -1,6 +1,6 @@
 """The learner: it applies chosen commands in slot order, and asks for those that it lacks.
 
-**Source**: Lamport, *Paxos made simple*, 2001, section 3 (S3); van Renesse and Altinbuken, *Paxos
+**Source**: Lamport, *Paxos made simple*, 2001, section 3; van Renesse and Altinbuken, *Paxos
 made moderately complex*, 2015 (commands applied once).
 
 **Assumes**, **Deviates**: see `server.py`.
@@ -64,7 +64,10 @@ def replay_log(node: MultiPaxosNode) -> None:
 
 
 def handle_chosen(node: MultiPaxosNode, host: Host, news: Chosen) -> None:
-    """Commit the entries of `news`. A local entry of a higher ballot has the same command."""
+    """Commit the chosen entries of `news` that extend this server's committed prefix.
+
+    A local entry of a higher ballot is kept, because it has the same command.
+    """
     for slot, entry in enumerate(news.entries, news.first):
         if slot == node.chosen + 1:
             mine = node.at(slot)

@@ -18,14 +18,20 @@ Phase: TypeAlias = Quorums | int | None
 
 
 def quorums_of(phase: Phase, servers: tuple[str, ...]) -> Quorums:
-    """Return the quorum system that `phase` stands for in a cluster of `servers`."""
+    """Return `phase` as a quorum system over `servers`.
+
+    `phase` is a quorum system already, a quorum size, or None for majorities.
+    """
     if isinstance(phase, Quorums):
         return phase
     return majority(*servers) if phase is None else sizes(servers, phase)
 
 
 def check_names(name: str, systems: tuple[Quorums, Quorums], servers: tuple[str, ...]) -> None:
-    """Raise `ProtocolError` if one of `systems` names a node that is not in `servers`."""
+    """Raise `ProtocolError`, naming the server `name`, if a quorum has a node not in `servers`.
+
+    `systems` has the quorum systems of phase 1 and phase 2.
+    """
     for number, system in enumerate(systems, 1):
         strangers = [each for each in system.nodes if each not in servers]
         if strangers:

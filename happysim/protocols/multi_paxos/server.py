@@ -1,6 +1,6 @@
 """A Multi-Paxos server: one leader proposes a command for each slot, and all servers apply them.
 
-**Source**: Lamport, *Paxos made simple*, 2001, section 3 (S3 below: phase 1 once for all slots,
+**Source**: Lamport, *Paxos made simple*, 2001, section 3 (phase 1 once for all slots,
 no-ops for gaps); van Renesse and Altinbuken, *Paxos made moderately complex*, 2015 (preempted
 leaders, commands applied once); Howard, Malkhi and Spiegelman, *Flexible Paxos*, 2016 (the
 requirements on quorums).
@@ -105,7 +105,7 @@ class MultiPaxosNode(MultiPaxosState):
         host.set_timer("election", (shortest, longest * 2 ** min(self.attempts, DOUBLINGS_MAX)))
 
     def observe(self, host: Host, ballot: Ballot) -> bool:
-        """Promise `ballot` and step down if it is higher. Return False if it is lower."""
+        """Promise `ballot` and step down if it exceeds this server's. Return False if lower."""
         if ballot > self.ballot:
             self.ballot = ballot
             self.become_follower(host)
@@ -126,7 +126,7 @@ class MultiPaxosNode(MultiPaxosState):
         self.become_follower(host)
 
     def set_progress_timer(self, host: Host) -> None:
-        """Restart the progress timer if proposals are open, or else cancel it."""
+        """Restart the timer for stepping down if proposals await a quorum, or else cancel it."""
         if self.progress_seconds is not None and self.accepted_by:
             host.set_timer("progress", self.progress_seconds)
         else:
@@ -149,7 +149,7 @@ class MultiPaxosNode(MultiPaxosState):
         """Step down if the ballot of `rejected` is higher than this server's."""
         self.observe(host, rejected.ballot)
 
-    # -- phase 1, for all slots (S3) -----------------------------------------------------------
+    # -- phase 1, for all slots ----------------------------------------------------------------
 
     @on.timer("election")
     def stand(self, host: Host) -> None:
@@ -167,14 +167,17 @@ class MultiPaxosNode(MultiPaxosState):
         elections.handle_promise(self, host, sender, promise)
 
     def lead(self, host: Host) -> None:
-        """Become the leader: propose the reported entries again, and no-ops in the gaps (S3)."""
+        """Become the leader: propose again the entries that the promises reported.
+
+        No-ops fill the gaps between them (*Paxos made simple*, section 3).
+        """
         elections.become_leader(self, host)
 
     # -- clients -------------------------------------------------------------------------------
 
     @on(ClientRequest)
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
-        """Handle a client's `request`. The leader proposes it for the next slot (S3)."""
+        """Handle a client's `request`. The leader proposes it for the next slot."""
         clients.route_request(self, host, operation_of(host, client, request), request)
 
     @on(Forwarded)
@@ -275,7 +278,10 @@ class MultiPaxosNode(MultiPaxosState):
 
     @on.timer("round")
     def end_round(self, host: Host) -> None:
-        """Propose the command that ends this round. It takes effect at its log position."""
+        """Propose the command with which a `Service` state machine sees time pass, if it has one.
+
+        This runs every `round_seconds` on the leader. The command takes effect at its log position.
+        """
         proposed = (entry.command for entry in self.log[self.chosen :] if entry is not None)
         command = rounds.command_at_end(self.machine, self.state, proposed)
         if command is not None:

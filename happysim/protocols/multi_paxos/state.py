@@ -95,7 +95,10 @@ class MultiPaxosState(Node, LogServer):
         return host.peers if self.peers is None else self.peers
 
     def is_quorum(self, host: Host, phase: Phase, servers: Collection[str]) -> bool:
-        """Return whether `servers` form a quorum of `phase`."""
+        """Return whether `servers` form a quorum under `phase`.
+
+        `phase` is a quorum system, a quorum size, or None for majorities.
+        """
         if isinstance(phase, Quorums):
             return phase.holds(servers)
         needed = (len(self.others(host)) + 1) // 2 + 1 if phase is None else phase
@@ -130,15 +133,15 @@ class MultiPaxosState(Node, LogServer):
             self.send(host, peer, sent)
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the optional failure detector (`roll_call`) pings."""
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Raise `ScenarioError` if the servers of one cluster have different machines."""
+        """Raise `ScenarioError` if the servers of one cluster have different state machines."""
         check_same_cluster(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if a timeout is too short for any quorum to respond, or else ""."""
+        """Return an error message if no quorum can respond within a timeout, or else ""."""
         others = peers if self.peers is None else self.peers
         for phase, setting, seconds in (
             (self.phase_2, "progress_seconds", self.progress_seconds),

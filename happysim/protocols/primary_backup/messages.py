@@ -71,7 +71,8 @@ def first_view(*servers: str) -> View:
 class ClientRequest(CommandRequest):
     """A client script's request for `command`. The response is its result or `NotPrimary`.
 
-    A client that retries, or that is a node, needs `happysim.ClientRequest`, which has a serial.
+    A client that retries, or that is a node, needs `happysim.ClientRequest`, which numbers its
+    commands.
     """
 
     command: Any
@@ -107,7 +108,7 @@ class Entry:
 
 @message
 class Replicate:
-    """Asks a backup to append `entries` after the entry at `previous`."""
+    """Asks a backup to append `entries` after the log position `previous`, (epoch, number)."""
 
     epoch: int
     previous: Place
@@ -128,7 +129,7 @@ class Confirm:
 
 @message
 class Snapshot:
-    """The primary's state at `last`, which replaces the receiver's."""
+    """The primary's state as of the log position `last`, which replaces the receiver's state."""
 
     epoch: int
     last: Place
@@ -148,7 +149,10 @@ class Retired:
 
 @message
 class CurrentView:
-    """The latest view, and whether it may serve clients. The response is `Here`."""
+    """The view service's announcement of the latest view. The response is `Here`.
+
+    `is_settled` is true once enough backups have the view's initial log, so it may serve clients.
+    """
 
     view: View
     is_settled: bool
@@ -156,7 +160,7 @@ class CurrentView:
 
 @message
 class Here:
-    """The sender is up."""
+    """A server's response to the view service's `CurrentView`, to show that it is up."""
 
 
 @message
@@ -183,8 +187,9 @@ class Sealed:
     def log(self) -> tuple[int, Place]:
         """The sort key of the sender's log. A higher log has all acknowledged commands of a lower.
 
-        It compares `joined` first, and then `last`. The last entry's epoch is not enough, because a
-        deposed primary may have its own entries in place of acknowledged ones.
+        It compares `joined`, the epoch whose primary the log is known to match, and then `last`,
+        the log's end. The last entry's epoch is not enough, because a deposed primary may have its
+        own entries in place of acknowledged ones.
         """
         return self.joined, self.last
 

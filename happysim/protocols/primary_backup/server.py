@@ -89,7 +89,7 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(ClientRequest)
     def serve(self, host: Host, client: str, request: ClientRequest) -> None:
-        """Handle a client script's request, which has no serial."""
+        """Handle a client script's request. It is unnumbered, so a retry is a new command."""
         self.take(host, operation_of_script(host, client, request), request.command)
 
     @on(requests.ClientRequest)
@@ -98,7 +98,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.take(host, sessions.numbered_operation(host, client, request), request.command)
 
     def take(self, host: Host, asked: Operation, command: Any) -> None:
-        """As the primary, append and replicate `command`, unless `asked` is a duplicate."""
+        """As the primary, append and replicate `command`, unless its call `asked` is a repeat."""
         session, serial = self.sessions.get(asked.client), sessions.serial_of(asked)
         if not self.is_primary:
             primary = None if self.view.primary == self.name else self.view.primary
@@ -120,13 +120,14 @@ class PrimaryBackupServer(PrimaryBackupState):
                 requests.answer(host, session.result, asked)
 
     def may_answer(self, session: Session) -> bool:
-        """Return whether the result cached in `session` is replicated enough to send (rule 2)."""
+        """Return whether enough backups have a client's last command to send its cached result."""
         return session.number <= self.answered
 
     def answer(self, host: Host) -> None:
-        """Acknowledge the commands that enough backups have, once the view is settled (rule 2).
+        """Respond to the clients whose commands enough backups have, once the view is settled.
 
-        If enough backups have the view's initial log, ask the view service to settle it.
+        The view service settles a view when this primary reports, as it does here, that enough
+        backups have the view's initial log.
         """
         self.keep_resending(host)
         if not self.is_settled and self.is_on_enough(self.start):
@@ -141,7 +142,10 @@ class PrimaryBackupServer(PrimaryBackupState):
                 requests.answer(host, session.result, sessions.awaited_operation(client, session))
 
     def may_serve(self) -> bool:
-        """Return whether this primary may acknowledge commands: its view is settled (rule 2)."""
+        """Return whether this primary may acknowledge commands, which needs a *settled* view.
+
+        A view is settled once the view service knows that enough backups have its initial log.
+        """
         return self.is_settled
 
     def is_on_enough(self, number: int) -> bool:
@@ -152,7 +156,7 @@ class PrimaryBackupServer(PrimaryBackupState):
     # -- the primary: backups that lag -----------------------------------------------------------
 
     def keep_resending(self, host: Host) -> None:
-        """Run the resend timer exactly while something is unconfirmed.
+        """Run the resend timer exactly while a backup lags or the view may not serve clients yet.
 
         A running timer is not restarted, or frequent commands would keep it from firing.
         """
@@ -179,7 +183,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.answer(host)
 
     def lose_patience(self, host: Host, backup: str) -> None:
-        """Report `backup` if it stays silent. The service's pings cannot detect a cut link."""
+        """Report a silent `backup` to the view service, whose pings cannot detect a cut link."""
         now = clock_of(host) if self.is_watched else None
         if now is not None:
             since = self.silent.get(backup, now)
@@ -189,7 +193,7 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(TryLink)
     def try_link(self, host: Host, service: str, request: TryLink) -> None:
-        """Test a link for the service with a `HostPing`, which every node answers."""
+        """Ping `request.server`, because the view service asks if the link to it has healed."""
         host.send(request.server, HostPing(self.epoch, self.name))
 
     @on(HostPong)
@@ -202,7 +206,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.send_after(host, backup, self.confirmed.get(backup, self.last))
 
     def send_after(self, host: Host, backup: str, place: Place) -> None:
-        """Send `backup` the entries after `place`, or a snapshot if that is not in the log."""
+        """Send `backup` the entries after position `place`, or a snapshot if the log lacks it."""
         if self.holds(place):
             host.send(backup, Replicate(self.epoch, place, self.after(place)))
         else:
@@ -234,7 +238,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.answer(host)
 
     def give_up(self, host: Host, backup: str) -> None:
-        """Report `backup`, which has entries that this primary's disk has lost.
+        """Report `backup` to the view service: it has entries that this primary's disk has lost.
 
         That backup should become the primary. It would never accept a snapshot from this server, so
         resending one would loop forever.
@@ -243,9 +247,10 @@ class PrimaryBackupServer(PrimaryBackupState):
             host.send(self.service, Unreachable(backup))
 
     def is_counted(self, confirm: Confirm) -> bool:
-        """Return whether `confirm` counts, which needs a backup that has joined this epoch.
+        """Return whether a backup's `confirm` counts towards the replicas that a command needs.
 
-        A view change ranks logs by the epoch that they have joined (rule 3).
+        It does only if the backup's log is known to be a prefix of this primary's, because a view
+        change ranks logs by the latest epoch whose primary they are known to match.
         """
         return confirm.is_joined
 
@@ -264,7 +269,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         self.confirm(host, primary, request.epoch)
 
     def next_of(self, request: Replicate) -> tuple[Entry, ...] | None:
-        """Return the entries of `request` that follow `last`, or None if there is a gap.
+        """Return the entries of `request` that follow the end of this log, or None after a gap.
 
         It is also None for a late duplicate, or if the last entry here came from a deposed primary.
         """
@@ -312,7 +317,7 @@ class PrimaryBackupServer(PrimaryBackupState):
     # -- views -----------------------------------------------------------------------------------
 
     def is_stale(self, host: Host, primary: str, epoch: int) -> bool:
-        """Send `Retired` and return True if `epoch` is old; otherwise adopt it (rule 1)."""
+        """Send `Retired` to `primary` and return True if its `epoch` is old; otherwise adopt it."""
         if epoch < self.epoch:
             host.send(primary, Retired(self.epoch))
             return True
@@ -320,7 +325,7 @@ class PrimaryBackupServer(PrimaryBackupState):
         return False
 
     def observe(self, host: Host, epoch: int) -> None:
-        """Move to `epoch` if it is newer, which ends any older view (rule 1)."""
+        """Move to `epoch` if it is newer, and from then on ignore the primaries of older epochs."""
         if epoch > self.epoch:
             self.epoch = epoch
             self.answered, self.confirmed, self.silent = 0, {}, {}
@@ -329,12 +334,12 @@ class PrimaryBackupServer(PrimaryBackupState):
 
     @on(Retired)
     def retire(self, host: Host, sender: str, news: Retired) -> None:
-        """Step down as the primary, because there is a newer epoch (rule 1)."""
+        """Step down as the primary, because there is a newer epoch."""
         self.observe(host, news.epoch)
 
     @on(Seal)
     def seal(self, host: Host, service: str, request: Seal) -> None:
-        """Promise to ignore older epochs, and report how recent this log is (rule 1)."""
+        """Promise the view service to ignore older epochs, and report how recent this log is."""
         self.observe(host, request.epoch)
         host.sync()
         host.send(service, Sealed(self.epoch, self.joined, self.last, self.mode))

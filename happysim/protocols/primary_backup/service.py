@@ -118,7 +118,7 @@ class ViewService(Node, TellsStatus):
         return ServerStatus(self.view.primary, self.view.members)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if no server can respond before the next ping, or else ""."""
+        """Return an error message if no server can respond before the next ping, or else ""."""
         if self.check_seconds is None:
             return ""
         times = map(round_trip, self.servers)
@@ -135,18 +135,19 @@ class ViewService(Node, TellsStatus):
 
     @on(Sealed)
     def take_seal(self, host: Host, server: str, answer: Sealed) -> None:
-        """Record the `answer` of `server`, and choose the next view once all have responded."""
+        """Record a server's promise to ignore old epochs; choose the next view once all have."""
         if answer.epoch == self.epoch > self.view.epoch:
             self.sealed = dict(sorted({**self.sealed, server: answer}.items()))
             if len(self.sealed) == len(self.servers):
                 self.decide(host)
 
     def is_enough(self) -> bool:
-        """Return whether the servers that answered `Seal` hold all acknowledged commands (rule 3).
+        """Return whether the servers that joined this view change hold all acknowledged commands.
 
-        Each is on the primary of the settled view and on as many backups as the mode requires. So
-        the primary is enough, or so many backups that every such set is intersected. With
-        `Mode.ASYNC` any server of the view is enough, and commands may be lost.
+        Each command is on the primary of the last view that could serve clients, and on as many of
+        its backups as the mode requires. So that primary is enough, or so many backups that every
+        such set is intersected. With `Mode.ASYNC` any server of the view is enough, and commands
+        may be lost.
         """
         if not self.sealed:
             return False
@@ -159,7 +160,7 @@ class ViewService(Node, TellsStatus):
         return self.settled.primary in self.sealed or answering > backups - needed
 
     def decide(self, host: Host) -> None:
-        """Choose the next view, whose primary is the server with the newest log (rule 3)."""
+        """Choose the next view if enough servers have responded. Its primary has the newest log."""
         if not self.is_enough():
             return
         self.pass_over()
@@ -173,9 +174,9 @@ class ViewService(Node, TellsStatus):
         host.broadcast(self.news(), to=self.servers)
 
     def pass_over(self) -> None:
-        """Ignore the `Sealed` of the primary `to_replace`, if the other responses are enough.
+        """Leave a primary that cannot reach several backups out of the next view, if possible.
 
-        The next view then excludes that server.
+        This drops its response to the view change, if the others hold all acknowledged commands.
         """
         sealed, replaced = self.sealed, self.to_replace
         self.to_replace = None
@@ -193,7 +194,7 @@ class ViewService(Node, TellsStatus):
 
     @on(Settled)
     def settle(self, host: Host, primary: str, news: Settled) -> None:
-        """Mark the current view as settled, so that the next view must start from it."""
+        """Mark the current view as settled: it may serve clients, and the next starts from it."""
         if news.epoch == self.view.epoch:
             self.settled = self.view
             host.sync()

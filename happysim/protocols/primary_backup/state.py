@@ -89,9 +89,9 @@ class PrimaryBackupState(Node, TellsStatus):
             self.base = self.log.pop(0).place
 
     def after(self, place: Place) -> tuple[Entry, ...]:
-        """Return the log entries after `place`."""
+        """Return the log entries after the position `place`, which is (epoch, entry number)."""
         return tuple(entry for entry in self.log if entry.place > place)
 
     def holds(self, place: Place) -> bool:
-        """Return whether the log has an entry at `place`, or starts right after it."""
+        """Return whether the log has an entry at the position `place`, or starts right after it."""
         return place in (self.base, *(entry.place for entry in self.log))

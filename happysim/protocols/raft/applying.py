@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def advance_commit_index(node: RaftNode, host: Host) -> None:
-    """Commit the entries that a majority of servers holds (figure 2, leaders, last rule)."""
+    """Commit up to the last entry that a majority holds, if it is of this term (figure 2)."""
     held = {**node.match_index, node.name: node.log.last_index}
     index = quorum_index(node.electorates(), held)
     if index > node.commit_index and node.may_commit(index):

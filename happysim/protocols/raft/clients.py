@@ -55,7 +55,8 @@ def route_request(
 ) -> None:
     """Serve `request` as the leader; otherwise hold, forward or reject it (section 6.2).
 
-    `hops` is 0 if the request comes directly from its client, and 1 if it was forwarded.
+    Only a server with `patient=True` holds it, for the next leader. `hops` is 0 if the request
+    comes directly from its client, and 1 if it was forwarded.
     """
     entry = entry_for(node, operation, request)
     if entry is not None and not is_new_command(node, host, entry):
@@ -77,7 +78,10 @@ def serve(
     request: AnyRequest,
     entry: Entry | None,
 ) -> None:
-    """Serve `request` on the leader, according to its type."""
+    """Start the read, leadership transfer, membership change or command that `request` asks for.
+
+    `node` is the leader. `entry` is the log entry for `request`, or None if it needs none.
+    """
     match request:
         case ReadRequest(command) if operation is not None:
             reads.start_read(node, host, operation, command)
@@ -122,7 +126,7 @@ def is_new_command(node: RaftNode, host: Host, entry: Entry) -> bool:
 
 
 def hold_request(node: RaftNode, host: Host, asked: Forwarded) -> None:
-    """Hold `asked` until it is applied, and forward it to the leader if there is one."""
+    """Keep the client request `asked` until it is applied, and forward it to any known leader."""
     leader = None if node.leader == node.name else node.leader
     requests.add_held(node.kept, asked, leader)
     if leader is not None:
@@ -130,14 +134,14 @@ def hold_request(node: RaftNode, host: Host, asked: Forwarded) -> None:
 
 
 def resubmit_held(node: RaftNode, host: Host) -> None:
-    """Submit the held requests to a new leader."""
+    """Submit to a new leader the client requests that this server keeps until they are applied."""
     kept, node.kept = node.kept, []
     for each in kept:
         route_request(node, host, each.operation, each.request, hops=1)
 
 
 def drop_held(node: RaftNode, applied: Operation) -> None:
-    """Drop the held requests that the operation `applied` completes or supersedes."""
+    """Stop resubmitting the client call `applied`, and earlier calls of the same client."""
     if node.kept:
         node.kept = requests.without_applied(node.kept, applied)
 

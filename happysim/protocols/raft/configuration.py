@@ -78,14 +78,20 @@ class Configuration:
 
 
 def is_quorum(electorates: Collection[frozenset[str]], servers: Collection[str]) -> bool:
-    """Return whether `servers` have a majority in each of `electorates`. An empty one has none."""
+    """Return whether `servers` include a majority of each set of voters in `electorates`.
+
+    An empty set of voters has no majority.
+    """
     return all(
         2 * sum(voter in servers for voter in voters) > len(voters) for voters in electorates
     )
 
 
 def quorum_index(electorates: Collection[frozenset[str]], held: Mapping[str, int]) -> int:
-    """Return the highest index that a quorum holds. `held` has each server's last index."""
+    """Return the highest index that a majority of each set of voters in `electorates` holds.
+
+    `held` has each server's last index.
+    """
     found = []
     for voters in electorates:
         ascending = sorted(held.get(voter, 0) for voter in voters)

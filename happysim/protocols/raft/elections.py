@@ -77,7 +77,10 @@ def handle_pre_vote(node: RaftNode, host: Host, sender: str, request: PreVote) -
 
 
 def start_election(node: RaftNode, host: Host, at_once: bool = False) -> None:
-    """Start a new term, vote for this server, and request the other votes (figure 2)."""
+    """Start a new term, vote for this server, and request the other votes (figure 2).
+
+    `at_once` is for a leadership transfer: voters then respond despite a live leader.
+    """
     node.current_term += 1
     node.voted_for = node.name
     node.role, node.leader = Role.CANDIDATE, None

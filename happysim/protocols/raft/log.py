@@ -53,7 +53,10 @@ class Log:
         return self.entries[index - self.offset - 1]
 
     def term_at(self, index: int) -> int:
-        """Return the term of the entry at `index`, or raise `IndexError` before the offset."""
+        """Return the term of the entry at `index`, or raise `IndexError` if it is unknown.
+
+        Of the entries that compaction has discarded, only the last one's term is known.
+        """
         return self.offset_term if index == self.offset else self.entry(index).term
 
     def agrees(self, index: int, term: int) -> bool:

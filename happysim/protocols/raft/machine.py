@@ -14,7 +14,7 @@ __all__ = ["Cas", "Delete", "Get", "KeyValue", "Set"]
 
 @dataclass(frozen=True)
 class Cas(PutIf):
-    """Another name for `PutIf`, which saved traces use."""
+    """Compare-and-set: another name for `PutIf`, which saved traces use."""
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,10 @@ def _key(pair: tuple[str, Any]) -> str:
 def _put(
     state: tuple[tuple[str, Any], ...], at: int, found: bool, pair: tuple[str, Any]
 ) -> tuple[tuple[str, Any], ...]:
-    """Return `state` with `pair` at position `at`, replacing the pair there if `found`."""
+    """Return `state` with the (key, value) `pair` at position `at`, replacing one if `found`.
+
+    A pair whose value is None is left out, which deletes the key.
+    """
     kept = () if pair[1] is None else (pair,)
     pairs = list(state)
     pairs[at : at + found] = kept

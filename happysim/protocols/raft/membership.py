@@ -139,8 +139,8 @@ def rejection_reason(node: RaftNode, host: Host, target: Configuration) -> str |
 def has_caught_up(node: RaftNode, server: str) -> bool:
     """Return whether `server` can become a voter without stalling the cluster (section 4.2.1).
 
-    Under load a server always lacks some entry. That is acceptable if it has responded recently
-    (according to `heard`, with `check_quorum`), and one more message would bring it up to date.
+    Under load a server always lacks some entry. That is acceptable if it has responded since the
+    last quorum check (so only with `check_quorum`), and one more message would bring it up to date.
     """
     if node.configuration.has_vote(server):
         return True

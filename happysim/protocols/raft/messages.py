@@ -181,7 +181,7 @@ class AppendEntriesRefusal:
 
 @message
 class Snapshot:
-    """Replaces the log up to the entry at `index`, which has this `term` (section 5).
+    """Replaces the log up to the entry at `index`, which has this `term` (dissertation, chapter 5).
 
     Attributes:
         state: The state machine's state.

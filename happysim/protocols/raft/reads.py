@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class PendingRead:
-    """A read that waits for its round to be confirmed."""
+    """A read that waits until a quorum confirms the leadership in the probe numbered `round`."""
 
     operation: Operation
     command: Any
@@ -45,9 +45,9 @@ class PendingRead:
 
 
 def start_read(node: RaftNode, host: Host, operation: Operation, command: Any) -> None:
-    """Serve a read at once under a lease, or queue it and start a confirmation round.
+    """Serve a read at once under a lease, or queue it and ask a quorum to confirm the leadership.
 
-    These are steps 2 and 3 of the read index algorithm.
+    This is the read index algorithm (dissertation, section 6.4).
     """
     if has_lease(node, host) and node.has_committed_in_term():
         host.respond(result_of(node, operation, command), to=operation)
@@ -60,7 +60,10 @@ def start_read(node: RaftNode, host: Host, operation: Operation, command: Any) -
 
 
 def next_round(node: RaftNode, host: Host) -> None:
-    """Start a round that confirms the leadership (step 3). A lease counts from this moment."""
+    """Start a new round of probes, which ask the voters to confirm that this server still leads.
+
+    A lease that they grant starts at this moment.
+    """
     node.round += 1
     if node.leases:
         node.asked_at[node.round] = host.now
@@ -69,7 +72,7 @@ def next_round(node: RaftNode, host: Host) -> None:
 
 
 def on_heartbeat(node: RaftNode, host: Host) -> None:
-    """On a heartbeat, renew the lease, or repeat the probe for pending reads."""
+    """On a heartbeat, probe the voters again, to renew the read lease or confirm pending reads."""
     if node.leases:
         next_round(node, host)
     elif node.reads:
@@ -77,7 +80,7 @@ def on_heartbeat(node: RaftNode, host: Host) -> None:
 
 
 def handle_probe_reply(node: RaftNode, host: Host, sender: str, number: int) -> None:
-    """Record that `sender` has confirmed round `number`, and serve the reads that are ready."""
+    """Record that `sender` confirmed the leadership in probe round `number`; serve ready reads."""
     node.rounds[sender] = max(node.rounds.get(sender, 0), number)
     if node.leases:
         extend_lease(node)
@@ -107,14 +110,15 @@ def has_lease(node: RaftNode, host: Host) -> bool:
 
 
 def send_probe(node: RaftNode, host: Host) -> None:
-    """Send the current round's `Probe` to the other voters (step 3)."""
+    """Ask the other voters to confirm that this server still leads, in the current probe round."""
     host.broadcast(Probe(node.current_term, node.round), to=node.rivals())
 
 
 def serve_confirmed(node: RaftNode, host: Host) -> None:
-    """Serve each read whose round a quorum has confirmed (steps 1 and 4).
+    """Serve each queued read for which a quorum has since confirmed this server's leadership.
 
-    Entries are applied as they commit, so the state includes everything committed before the read.
+    Reads also wait until an entry of this term is committed (dissertation, section 6.4). Entries
+    are applied as they commit, so the state includes everything committed before the read.
     """
     while node.reads and node.has_committed_in_term() and node.is_confirmed(node.reads[0].round):
         read = node.reads.pop(0)
@@ -122,7 +126,7 @@ def serve_confirmed(node: RaftNode, host: Host) -> None:
 
 
 def confirmed(node: RaftNode) -> int:
-    """Return the latest round that a quorum has confirmed."""
+    """Return the latest round of probes in which a quorum has confirmed this leader."""
     return quorum_index(node.electorates(), {**node.rounds, node.name: node.round})
 
 

@@ -74,7 +74,7 @@ def handle_rejection(node: RaftNode, host: Host, peer: str, refusal: AppendEntri
 
 
 def is_current_rejection(node: RaftNode, peer: str, index: int) -> bool:
-    """Return whether the rejection by `peer` at `index` is neither late nor a duplicate."""
+    """Return whether an AppendEntries rejection at `index` is neither late nor a duplicate."""
     if is_pipelining(node, peer):
         return index > node.match_index[peer]
     return node.next_index[peer] == index + 1
@@ -93,7 +93,7 @@ def common_index(log: Log, refusal: AppendEntriesRefusal) -> int:
 
 
 def append_entries(node: RaftNode, host: Host, request: AppendEntries) -> None:
-    """Append the entries of `request`, and truncate the log only on a conflict (rules 3, 4)."""
+    """Append the entries of `request`, and truncate the log only on a conflict (figure 2)."""
     changed = False
     for index, entry in enumerate(request.entries, request.prev_index + 1):
         if node.log.agrees(index, entry.term):
@@ -107,7 +107,7 @@ def append_entries(node: RaftNode, host: Host, request: AppendEntries) -> None:
 
 
 def truncate(node: RaftNode, host: Host, index: int) -> None:
-    """Delete the entry at `index` and all that follow, and notify their clients (rule 3)."""
+    """Delete the entry at `index` and all that follow, and notify their clients (figure 2)."""
     for entry in node.log.truncate(index):
         if entry.operation is not None:
             node.pending.pop(entry.operation, None)
@@ -117,7 +117,11 @@ def truncate(node: RaftNode, host: Host, index: int) -> None:
 
 
 def rejection_for(log: Log, term: int, index: int) -> AppendEntriesRefusal:
-    """Return the rejection for a mismatch at `index`, with the conflicting term (rule 2)."""
+    """Return a follower's rejection of an AppendEntries that does not match `log` at `index`.
+
+    `term` is the follower's current term. The rejection also names the term of the conflicting
+    entry, so that the leader can skip it (section 5.3).
+    """
     conflict_term, first_index = 0, log.last_index + 1
     if index < first_index:
         conflict_term, first_index = log.term_at(index), log.first_of_same_term(index)

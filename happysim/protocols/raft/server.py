@@ -211,7 +211,10 @@ class RaftNode(RaftState):
 
     @on(RequestVoteAtOnce)
     def vote_at_once(self, host: Host, sender: str, request: RequestVoteAtOnce) -> None:
-        """Handle a vote request for a transfer, despite a live leader (dissertation, 4.2.3)."""
+        """Handle a vote request for a leadership transfer, even if the leader is live.
+
+        See the dissertation, section 4.2.3.
+        """
         elections.handle_request_vote(self, host, sender, request)
 
     @on(Vote)
@@ -228,7 +231,7 @@ class RaftNode(RaftState):
         elections.check_quorum(self, host)
 
     def hear(self, sender: str) -> None:
-        """Record for the quorum check that `sender` has responded in this term."""
+        """Record that `sender` has responded, because a leader that hears no quorum steps down."""
         if self.check_quorum:
             self.heard.add(sender)
 
@@ -291,7 +294,7 @@ class RaftNode(RaftState):
 
     @on(AppendEntries)
     def take_entries(self, host: Host, sender: str, request: AppendEntries) -> None:
-        """Handle AppendEntries (figure 2, rules 1 to 5)."""
+        """Handle AppendEntries: check the term and the log, append, commit and reply (figure 2)."""
         if not self.obeys(host, sender, request.term):
             return
         if not self.log.agrees(request.prev_index, request.prev_term):
@@ -353,7 +356,7 @@ class RaftNode(RaftState):
 
     @on(InstallSnapshot)
     def take_snapshot(self, host: Host, sender: str, request: InstallSnapshot) -> None:
-        """Install the snapshot if it is new, and acknowledge it either way (figure 5.3)."""
+        """Install the snapshot if new; acknowledge it either way (dissertation, figure 5.3)."""
         if not self.obeys(host, sender, request.term):
             return
         if self.is_new(request.snapshot):
@@ -365,7 +368,10 @@ class RaftNode(RaftState):
         return snapshot.index > self.commit_index
 
     def keeps_suffix(self, snapshot: Snapshot) -> bool:
-        """Return whether the log has the last entry of `snapshot` (figure 5.3, rule 6)."""
+        """Return whether the log has the last entry of `snapshot`, so later entries may stay.
+
+        See InstallSnapshot in the dissertation, figure 5.3.
+        """
         return self.log.agrees(snapshot.index, snapshot.term)
 
     def make_snapshot(self, host: Host) -> Snapshot:
@@ -382,7 +388,7 @@ class RaftNode(RaftState):
         return self.configuration.step_to(target)
 
     def has_caught_up(self, server: str) -> bool:
-        """Return whether `server` can become a voter without stalling commits (section 4.2.1)."""
+        """Return whether `server` can vote without stalling commits (dissertation, 4.2.1)."""
         return membership.has_caught_up(self, server)
 
     def has_committed_in_term(self) -> bool:
@@ -392,7 +398,10 @@ class RaftNode(RaftState):
     # -- sections 5.3 and 5.4: committing and applying -------------------------------------------
 
     def may_commit(self, index: int) -> bool:
-        """Return whether `index` is of this term, so that counting replicas commits it (5.4.2)."""
+        """Return whether the entry at `index` is of this term, so that a majority commits it.
+
+        Entries of earlier terms are not committed by counting replicas (section 5.4.2).
+        """
         return self.log.term_at(index) == self.current_term
 
     def commit(self, host: Host, index: int) -> None:
@@ -408,7 +417,10 @@ class RaftNode(RaftState):
 
     @on.timer("round")
     def end_round(self, host: Host) -> None:
-        """Propose the command that ends this round. It takes effect at its log position."""
+        """Propose the command with which a `Service` state machine sees time pass, if it has one.
+
+        This runs every `round_seconds` on the leader. The command takes effect at its log position.
+        """
         proposed = (each.command for each in self.log.behind(self.commit_index))
         command = rounds.command_at_end(self.machine, self.state, proposed)
         if command is not None:
@@ -436,22 +448,25 @@ class RaftNode(RaftState):
 
     @on(Probe)
     def confirm(self, host: Host, sender: str, probe: Probe) -> None:
-        """Confirm the leadership of `sender`, or depose it with a newer term (step 3)."""
+        """Confirm that `sender` leads, so it can serve reads, or depose it with a newer term."""
         if self.obeys(host, sender, probe.term):
             host.send(sender, ProbeReply(self.current_term, probe.round))
 
     @on(ProbeReply)
     def take_confirmation(self, host: Host, sender: str, reply: ProbeReply) -> None:
-        """Count a confirmation, and serve the reads whose round has a quorum (step 3)."""
+        """Count a follower's confirmation of this leader, and serve the reads with a quorum."""
         self.observe_term(host, reply.term)
         if self.is_answer(sender, reply.term):
             self.hear(sender)
             reads.handle_probe_reply(self, host, sender, reply.round)
 
     def is_confirmed(self, number: int) -> bool:
-        """Return whether a quorum has confirmed round `number` or a later one."""
+        """Return whether a quorum has confirmed this leader in probe round `number` or later."""
         return number <= reads.confirmed(self)
 
     def lease_seconds(self) -> float:
-        """Return the shortest election timeout, reduced for clock drift (section 6.4.1)."""
+        """Return the length of a read lease: the shortest election timeout, less clock drift.
+
+        See the dissertation, section 6.4.1.
+        """
         return self.election_seconds[0] * (1 - self.clock_drift) / (1 + self.clock_drift)

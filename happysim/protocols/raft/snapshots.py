@@ -66,7 +66,7 @@ def send(node: RaftNode, host: Host, peer: str) -> None:
 
 
 def install(node: RaftNode, host: Host, snapshot: Snapshot) -> None:
-    """Install `snapshot`, and keep later entries that match (figure 5.3, rules 5 to 8)."""
+    """Install `snapshot`, and keep later entries if the log matches (dissertation, figure 5.3)."""
     if node.keeps_suffix(snapshot):
         node.log.discard(snapshot.index)
     else:

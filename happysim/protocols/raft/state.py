@@ -148,7 +148,7 @@ class RaftState(Node, LogServer):
         return self.role is _LEADER
 
     def electorates(self) -> tuple[frozenset[str], ...]:
-        """Return the sets of voters. A quorum needs a majority of each."""
+        """Return the sets of voters, two in joint consensus. A quorum needs a majority of each."""
         return self.configuration.electorates
 
     def is_quorum(self, servers: Collection[str]) -> bool:
@@ -165,15 +165,18 @@ class RaftState(Node, LogServer):
         host.sync()
 
     def on_the_roll(self, host: Host) -> Iterable[str]:
-        """Return the names of the peers to ping."""
+        """Return the names of the peers that the optional failure detector (`roll_call`) pings."""
         return sorted(self.configuration.members - {self.name})
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Check that a cluster has one machine. A joining server's cluster is not known yet."""
+        """Raise `ScenarioError` if the servers of one cluster have different state machines.
+
+        A server with `joins=True` is skipped, because its cluster is not known yet.
+        """
         if not self.joins:
             check_same_cluster(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if votes cannot arrive within the election timeout, or else ""."""
+        """Return an error message if votes cannot arrive within the election timeout, or ""."""
         needed = nearest_quorum(self.name, peers if self.peers is None else self.peers, round_trip)
         return timeout_problem(self.name, "election_seconds", self.election_seconds[1], needed)

@@ -38,7 +38,10 @@ class Transfer:
 
 
 def start_transfer(node: RaftNode, host: Host, operation: Operation, to: str) -> None:
-    """Stop taking requests, and bring the log of the target `to` up to date (steps 1 and 2)."""
+    """Start handing the leadership to the server `to` (dissertation, section 3.10).
+
+    The leader stops taking requests, and brings the log of `to` up to date.
+    """
     if to == node.name:
         host.respond(True, to=operation)
     elif not node.configuration.has_vote(to):
@@ -51,7 +54,10 @@ def start_transfer(node: RaftNode, host: Host, operation: Operation, to: str) ->
 
 
 def maybe_send_timeout_now(node: RaftNode, host: Host) -> bool:
-    """Send `TimeoutNow` if the target is up to date, and return whether it was sent (step 3)."""
+    """Tell the transfer's target to start an election if its log is up to date.
+
+    Return whether `TimeoutNow` was sent.
+    """
     under_way = node.transfer
     if under_way is None or under_way.told:
         return False

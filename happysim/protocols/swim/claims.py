@@ -58,5 +58,8 @@ class Update(NamedTuple):
 
 
 def standing(known: Claim | None, heard: Claim) -> Claim:
-    """Return the greater of two claims. `known` is None for a previously unknown member."""
+    """Return the claim about a member that wins: by incarnation, and then by status.
+
+    `known` is None for a previously unknown member.
+    """
     return heard if known is None else max(known, heard)

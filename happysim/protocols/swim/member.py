@@ -89,9 +89,10 @@ class MembershipProtocol(MemberList):
         host.set_timer("period", (0.0, self.period_seconds))
 
     def ask_to_join(self, host: Host) -> None:
-        """Send `Join` to all contacts if no member is known, or else to one unknown contact.
+        """Send `Join` to the seeds and the members known before a restart.
 
-        The known members may be isolated too, for example after restarting during a partition.
+        Once another member is known to be up, ask only one that has not been heard of, if any. That
+        is still needed, because the known members may be isolated too, as during a partition.
         """
         contacts = self.contacts()
         if self.members_of(self.others()):
@@ -162,7 +163,10 @@ class MembershipProtocol(MemberList):
         return self.probe is not None and not self.probe.is_indirect
 
     def next_target(self, host: Host) -> str | None:
-        """Return the next target, round-robin over a shuffled list to bound the wait (4.3)."""
+        """Return the next member to probe, or None if there is no other.
+
+        The order is round-robin over a shuffled list, which bounds the wait (section 4.3).
+        """
         if not self.round:
             self.round = self.others()
             host.random.shuffle(self.round)
@@ -187,7 +191,7 @@ class MembershipProtocol(MemberList):
             self.ask_delegate(host, delegate, self.probe)
 
     def choose_delegates(self, host: Host, target: str) -> tuple[str, ...]:
-        """Return random delegates to probe `target`, including suspects if there are too few."""
+        """Return random members to ping `target` for this one, with suspected ones if too few."""
         alive = self.members_of(self.alive_members)
         pool = [name for name in alive if name not in (self.name, target)]
         if len(pool) < self.delegates:
@@ -206,7 +210,7 @@ class MembershipProtocol(MemberList):
         host.send(delegate, PingRequest(probe.sequence, probe.target, updates))
 
     def judge(self, host: Host) -> None:
-        """Suspect the target if neither the direct nor the indirect probe succeeded (4.2)."""
+        """Suspect the probed member if no direct or indirect ping was answered (section 4.2)."""
         if self.probe is not None:
             target, self.probe = self.probe.target, None
             self.feel(+1)
@@ -242,7 +246,7 @@ class MembershipProtocol(MemberList):
 
     @on(HostPong)
     def take_pong(self, host: Host, sender: str, pong: HostPong) -> None:
-        """Treat a monitored node's `pong` as an ack."""
+        """Treat `pong` as an ack. It comes from a node that is probed but does not run SWIM."""
         if not self.has_left:
             self.accept(host, Ack(pong.sequence, pong.origin, sender))
 
@@ -259,7 +263,10 @@ class MembershipProtocol(MemberList):
             self.feel(-1)
 
     def clear(self, host: Host, ack: Ack) -> None:
-        """Mark a monitored non-member as alive if its `ack` is recent. It cannot refute claims."""
+        """Mark a probed node that does not run SWIM as alive, if its `ack` is recent.
+
+        Such a node cannot refute a suspicion itself.
+        """
         claim = self.claims[ack.member]
         if claim.status is not Status.ALIVE and ack.sequence >= self.sequence - 1:
             self.learn(host, Update(ack.member, claim.incarnation + 1, Status.ALIVE))
@@ -277,7 +284,8 @@ class MembershipProtocol(MemberList):
     def knock(self, host: Host) -> None:
         """Ping one dead member and one that has left, because either may be back.
 
-        A member that hears this claim about itself refutes it with a new incarnation.
+        The ping says that its receiver is dead or has left, which it refutes with a new
+        incarnation.
         """
         # Ping the two groups separately, so that many departures do not delay finding the dead.
         for gone in (self.dead_members, self.named(Status.LEFT)):

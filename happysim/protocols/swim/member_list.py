@@ -121,24 +121,24 @@ class MemberList(Node, TellsStatus):
         return self.named(Status.DEAD)
 
     def others(self) -> list[str]:
-        """Return the other members and monitored nodes that are alive or suspected."""
+        """Return the names of the others that are alive or suspected, including non-SWIM nodes."""
         here = self.named(Status.ALIVE, Status.SUSPECT)
         return [name for name in here if name != self.name]
 
     def members_of(self, names: Iterable[str]) -> list[str]:
-        """Return `names` without the monitored nodes, which do not speak this protocol."""
+        """Return `names` without the nodes that are only probed, and do not run SWIM themselves."""
         return [name for name in names if name not in self.watched]
 
     def bits(self) -> int:
-        """Return 1 + floor(log2 n) for n present members, about the rounds that gossip takes."""
+        """Return 1 + floor(log2 n) for a group of n: about the periods that gossip takes."""
         return (1 + len(self.others())).bit_length()
 
     def status(self) -> ServerStatus:
-        """Return the live members, and no leader."""
+        """Return a `ServerStatus` with no leader, and the members believed to be alive."""
         return ServerStatus(None, self.alive_members)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
-        """Return a message if no ack can arrive within a protocol period, or else ""."""
+        """Return an error message if no ack can arrive within a protocol period, or else ""."""
         probed = (*(peers if self.peers is None else self.peers), *self.watched)
         return timeout_problem(
             self.name, "period_seconds", self.period_seconds, map(round_trip, probed)
@@ -162,7 +162,7 @@ class MemberList(Node, TellsStatus):
                 self.learn(host, Update(name, self.claims[name].incarnation, Status.DEAD))
 
     def learn(self, host: Host, update: Update) -> None:
-        """Adopt and gossip `update` if it overrides the known claim."""
+        """Adopt and gossip `update` if it overrides what is known about its member's status."""
         name = update.member
         known = self.claims.get(name)
         if name == self.name:
@@ -234,7 +234,7 @@ class MemberList(Node, TellsStatus):
     # -- section 4.1: piggybacked updates ----------------------------------------------------------
 
     def update(self, name: str) -> Update:
-        """Return the current claim about `name` as an update."""
+        """Return the believed status and incarnation of the member `name`, as an `Update`."""
         return Update(name, *self.claims[name])
 
     def spread(self, name: str) -> None:
@@ -244,7 +244,7 @@ class MemberList(Node, TellsStatus):
         self.gossip = dict(sorted({**self.gossip, name: 0}.items()))
 
     def updates_for(self, to: str) -> tuple[Update, ...]:
-        """Return the least-sent updates for a message to `to`, and count them as sent."""
+        """Return the least-sent updates to piggyback on a message to `to`; count them as sent."""
         chosen = sorted(self.gossip, key=lambda name: (self.gossip[name], name))[: self.updates_max]
         sends = self.gossip_factor * self.bits() if chosen else 0
         for name in chosen:
@@ -258,7 +258,7 @@ class MemberList(Node, TellsStatus):
         return tuple(self.update(name) for name in chosen)
 
     def take(self, host: Host, sender: str, updates: tuple[Update, ...]) -> bool:
-        """Merge the `updates` of a message. Return False instead if this member has left."""
+        """Merge a message's `updates` and return True, or return False if this member has left."""
         if self.has_left:
             return False
         # The message proves the weakest claim about its sender: alive in incarnation 0.
