@@ -69,8 +69,9 @@ def native_part(name: str) -> Any:
 def native_codec(shape: Callable[[type], str], describe: Callable[[Any], str]) -> Any:
     """Return the native codec, or None if the native library is missing or disabled.
 
-    `shape(kind)` returns "dataclass", "enum", "named tuple" or "hooked" for a plain class of that
-    category, and another string for any other class.
+    The codec is a faster `freeze`, `thaw` and `describe`. `shape(kind)` returns "dataclass",
+    "enum", "named tuple" or "hooked" (it has `__freeze__`) for a plain class of that category, and
+    another string for any other class.
     """
     codec = native_part("Codec")
     if codec is None:

@@ -49,7 +49,10 @@ class Edit(NamedTuple):
     position: int | None = None
 
     def text(self, becomes: str = "->", dots: str = "...") -> str:
-        """Return the edit as `primary[2]: False -> True` or `log: + [3]`."""
+        """Return the edit as `primary[2]: False -> True` or `log: + [3]`.
+
+        `becomes` is the arrow, and `dots` marks where a long value is shortened.
+        """
         before, after = (_cut(each, dots) for each in _differing(self.before, self.after, dots))
         if self.how is How.ASSIGNED:
             return f"{self.path} = {after}"

@@ -26,7 +26,10 @@ class Unfreezable(Exception):
 
 
 def freeze_in_python(value: Any, entered: set[int]) -> Hashable:
-    """Return the frozen form of `value`. Raises `Unfreezable`, also for a part in `entered`."""
+    """Return the frozen (canonical, hashable) form of `value`, or raise `Unfreezable`.
+
+    `entered` has the ids of the mutable objects seen so far. Reaching one again also raises.
+    """
     kind = type(value)
     if kind in EXACT_ATOMS:
         return value  # type: ignore[no-any-return]
@@ -212,7 +215,10 @@ def _make_freezer(kind: type) -> Callable[[Any, set[int]], Hashable]:
 
 
 def category_of(kind: type) -> str:
-    """Classify `kind` for the native codec: dataclass, enum, named tuple, hooked or unknown."""
+    """Classify `kind` for the native `freeze`: dataclass, enum, named tuple, hooked or unknown.
+
+    "hooked" means that it defines `__freeze__` and `__thaw__`.
+    """
     freezer = freezer_for(kind)
     if freezer is _freeze_enum:
         return "unknown" if issubclass(kind, enum.Flag) else "enum"

@@ -15,7 +15,7 @@ Span = tuple[str, str]  # a text and its style ("": none)
 
 
 def painted(rows: Sequence[Sequence[Span]], width: int, *, color: bool, ascii: bool) -> str:
-    """Render `rows` as lines of at most `width` characters."""
+    """Render `rows` of (text, style) pairs as lines of at most `width` characters."""
     if ascii:
         rows = [[(in_ascii(text), style) for text, style in row] for row in rows]
     return "\n".join(_render(row, width, color, "..." if ascii else "…") for row in rows)
@@ -29,7 +29,7 @@ def cells(text: str) -> int:
 
 
 def clip(text: str, room: int, dots: str) -> str:
-    """Shorten `text` to at most `room` cells, ending it with `dots` if anything was cut off."""
+    """Shorten `text` to at most `room` terminal columns, ending in `dots` if anything was cut."""
     if cells(text) <= room:
         return text
     return text[: _fitting(text, room - len(dots))] + dots[: max(room, 0)]
@@ -55,7 +55,7 @@ def in_ascii(text: str) -> str:
 
 
 def _fitting(text: str, room: int) -> int:
-    """Return how many characters of `text` fit into `room` cells."""
+    """Return how many characters of `text` fit into `room` terminal columns."""
     return sum(each <= room for each in accumulate(map(cells, text[: max(room, 0)])))
 
 

@@ -47,7 +47,7 @@ class _Ordering:
 
 @contextmanager
 def sorting_with(sort: Callable[[Iterable[Any]], list[Any]]) -> Iterator[None]:
-    """Make `StableSet` iterate by `sort` in the block, a faster `elements_in_order`."""
+    """Make `StableSet` sort with `sort` inside the block. It must give the canonical order."""
     _Ordering.faster.append(sort)
     try:
         yield

@@ -20,7 +20,8 @@ from happysim.content.standard_values import standard_name
 def is_constant(frozen: Frozen) -> bool:
     """Return whether `frozen` is deeply immutable, so that one thawed copy can be shared.
 
-    A value that holds a `Name` does not count, because dicts are reordered by such keys.
+    A value that holds the `Name` of a symmetric node is excluded, because dicts are reordered by
+    such keys.
     """
     if type(frozen) is not tuple:
         return True
@@ -69,10 +70,11 @@ class ValueTable:
         reads: dict[int, int],
         beside: Any = None,
     ) -> list[int]:
-        """Intern `fields`, and return those that changed as a flat list of column, number, ...
+        """Give each value in `fields` a number, and return those that differ from the old numbers.
 
-        `columns` maps each field name to its column, and `reads` maps columns to their old numbers.
-        Raises `FreezeError` if two fields share a mutable part, or if a field holds the container
+        The result is flat: column, number, column, number. `columns` maps each field name to its
+        column (its position in a state), and `reads` maps columns to their old numbers. Raises
+        `FreezeError` if two fields share a mutable part, or if a field holds the container
         `beside`. Raises `KeyError` for a name that has no column.
         """
         frozen: Any = freeze((beside, *fields.values()))
@@ -84,7 +86,7 @@ class ValueTable:
         return found
 
     def distinct(self, options: Iterable[Any]) -> list[int]:
-        """Return the index of the first occurrence of each distinct option, in descending order."""
+        """Return the index at which each distinct value first occurs in `options`, descending."""
         first: dict[Frozen, int] = {}
         for at, option in enumerate(options):
             first.setdefault(freeze(option), at)

@@ -104,7 +104,7 @@ class FileHistory:
             return in_lanes([*map(TimedCall._make, self._rows(self.recording))])
 
     def places(self, events: Events) -> list[int]:
-        """Return, for each row of the `events` of `history`, the index of its call in `calls`."""
+        """Return the index in `calls` of each call in `events`, which is `history` as columns."""
         lanes = defaultdict(list)
         for at in sorted(range(len(self.calls)), key=lambda at: self.calls[at].invoked):
             lanes[self.calls[at].client].append(at)
@@ -229,7 +229,8 @@ def contents_of(table: Table, reading: Reading, limits: Limits) -> Contents:
 def _standardize(records: Records, reading: Reading) -> tuple[tuple[str, ...], str]:
     """Rewrite client libraries' terms in `records`, such as `incr` or `KeyError`, in place.
 
-    Returns the fields `maybe_absent` and `reads_from` of `Contents`.
+    Returns the texts that may also mean "not found" but were left alone, and the result of
+    `find_read_results`: the column with the results of reads, or "".
     """
     if reading.operations is None:
         use_synonyms(records)
@@ -284,7 +285,7 @@ def _check_values(records: Records, found: Recording) -> None:
 
 
 def _check_events(records: Records) -> None:
-    """Raise `FileError` unless `records` have the client and type columns that events need."""
+    """Raise `FileError` unless `records`, one event per row, have a client and a type column."""
     names, line = records.columns.keys(), records.lines[0]
     if {"kind", "client"} <= names:
         return

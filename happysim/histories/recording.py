@@ -189,7 +189,10 @@ class Recording:
         return tuple(float(time) * self.scale for time in self._latest)
 
     def elapsed(self, place: int) -> float:
-        """Return the time from the first event to event `place`, more exactly than `clock`."""
+        """Return the time from the first event to event number `place`.
+
+        This rounds less than subtracting two values of `clock`.
+        """
         return float(self._latest[place] - self._latest[0]) * self.scale
 
     @cached_property

@@ -142,9 +142,9 @@ class _InductionProver:
     # -- proof obligations -----------------------------------------------------------------------
 
     def _prove(self, closure: Closure, prop: Property) -> None:
-        """Prove initiation, consecution and implication for one initial state.
+        """Prove that the invariants hold initially, are preserved by each step, and imply `prop`.
 
-        Raises `_NotProvedError`.
+        `closure` has the local state graphs from one initial state. Raises `_NotProvedError`.
         """
         made = [Property(Sort.ALWAYS, self.scenario, each) for each in self.policy.invariants]
         if not made and prop.sort is Sort.ALWAYS:
@@ -220,7 +220,7 @@ class _InductionProver:
 
 
 def _changes(closure: Closure, found: InductionCounterexample) -> list[str]:
-    """Describe each field that the step changes, with its old and new value."""
+    """Describe each field that the step of the counterexample `found` changes, old and new."""
     assert found.after is not None
     before = dict(closure.tables.state_text(found.slot, found.states[found.slot]))
     after = dict(closure.tables.state_text(found.slot, found.after))

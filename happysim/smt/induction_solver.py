@@ -100,10 +100,10 @@ class InductionSolver:
             self.solver.add(z3.Or([z3.Not(each) for each in self._conditions(box)]))
 
     def _vertices_after_send(self, envelope: int) -> frozenset[int] | None:
-        """Return the sender's vertices that are reachable from a step that sends `envelope`.
+        """Return the vertices that the sender of message number `envelope` can reach after sending.
 
-        The set is closed under the sender's steps. The result is None if the message is in flight
-        in the initial state.
+        They are vertices of its local state graph, and the set is closed under its steps. The
+        result is None if the message is in flight in the initial state.
         """
         if envelope not in self._sent:
             closure = self.closure
@@ -123,7 +123,7 @@ class InductionSolver:
         return self._sent[envelope]
 
     def _enabled(self, slot: int, edge: Edge) -> Any:
-        """Return the condition under which `edge` is enabled, or None if it never is."""
+        """Return the z3 condition for process `slot` to take step `edge`; None if it never can."""
         z3, here = self.z3, self.at[slot][edge.source]
         if edge.receives < 0:
             return here
@@ -141,13 +141,16 @@ class InductionSolver:
     # -- queries ---------------------------------------------------------------------------------
 
     def world_in(self, boxes: Sequence[Box]) -> InductionCounterexample | None:
-        """Find a global state in one of `boxes` that `exclude` has not ruled out."""
+        """Find a global state that is in one of the sets `boxes` and not excluded; or None."""
         z3 = self.z3
         model = self._solve([z3.And(self._conditions(box)) for box in boxes])
         return None if model is None else InductionCounterexample(self._states(model))
 
     def step_into(self, boxes: Sequence[Box]) -> InductionCounterexample | None:
-        """Find a step from a state that `exclude` has not ruled out into the excluded `boxes`."""
+        """Find a step from a global state that is not excluded into one of `boxes`, or return None.
+
+        `boxes` are sets of global states that have been passed to `exclude`.
+        """
         ways = []
         for slot, graph in enumerate(self.closure.graphs):
             states = [vertex.state for vertex in graph.vertices]

@@ -227,7 +227,11 @@ class _MarginFinder:
     def _add_run(
         self, name: str, start: World, encoding: TimedEncoding, steps: list[ModelStep]
     ) -> None:
-        """Replay the solver's `steps`, and record the extreme parameter value that allows them."""
+        """Replay the solver's `steps`, and record the threshold of the timing parameter for them.
+
+        If they are not a real run or do not improve on the best threshold, refine `encoding`
+        instead. `name` is the name of the initial state `start`.
+        """
         choices = schedule_of(encoding.closure, steps)
         if isinstance(choices, SpuriousModel):
             if not sum(encoding.count_copies(envelope) for envelope in choices.missing_copies):
@@ -251,7 +255,10 @@ class _MarginFinder:
         self.best = value, broken
 
     def _extreme_value(self, start: World, run: Run) -> Fraction | float | None:
-        """Return the minimum (or maximum) value at which `run` can happen, or None if it cannot."""
+        """Return the timing parameter's least value at which `run` can happen; None if it cannot.
+
+        If larger values are safer, return the greatest value instead.
+        """
         z3 = self.z3
         schedule: tuple[Choice, ...] = run.schedule
         terms = TimingTerms(z3, node_names(start), self.timing, self.parameter)
@@ -276,7 +283,7 @@ class _MarginFinder:
         return math.inf if "oo" in value else Fraction(value)
 
     def _check_parameter(self, closure: Closure) -> None:
-        """Reject a timer parameter if its node has other timers and a clock that drifts."""
+        """Reject a timer's delay as the parameter if its node has other timers and clock drift."""
         if self.parameter.kind != "timer":
             return
         for slot, graph in enumerate(closure.graphs):

@@ -48,7 +48,7 @@ __all__ = [
 
 
 class _SetSolver:
-    """Encodes sets of nodes with one 0/1 integer per node and per part of a quorum system.
+    """Encodes sets of nodes for z3, with one 0/1 integer per node and per nested quorum system.
 
     With sums, the intersection of two majorities follows by addition. With clauses it is the
     pigeonhole principle, which takes exponential time.
@@ -67,7 +67,7 @@ class _SetSolver:
         return made
 
     def of(self, nodes: Sequence[str]) -> dict[str, Any]:
-        """Return variables for an arbitrary subset of `nodes`."""
+        """Return an unknown subset of `nodes`, as a 0/1 z3 variable for each name."""
         return {name: self.number() for name in nodes}
 
     def is_quorum(self, system: Quorums, members: Mapping[str, Any]) -> None:

@@ -186,7 +186,11 @@ class _Realiser:
         return self.run()
 
     def _widest_order(self, at: Sequence[Any], pairs: Sequence[tuple[int, int]]) -> list[int]:
-        """Return the order of steps that maximizes the smallest gap between the ordered `pairs`."""
+        """Return the step numbers in an order that satisfies the timing bounds with the most slack.
+
+        `at` has the z3 variables of the steps' times. `pairs` must stay in order, and the smallest
+        gap between them is maximized.
+        """
         optimize, gap = self.z3.Optimize(), self.z3.Real("gap")
         formula = self._formula(at, gap, pairs)
         optimize.add(*formula.order, *(rule for rule, _ in formula.rules))
@@ -256,7 +260,7 @@ class _Realiser:
         return tuple(text for _, _, text in kept)
 
     def _exact_clocks(self, formula: ScheduleFormula) -> list[tuple[str, Fraction]]:
-        """Greedily choose the nodes whose clocks need no drift for the run to be possible."""
+        """Greedily choose nodes whose clocks need not drift. Return (node, rate 1) pairs."""
         solver = self.z3.Solver()
         solver.add(*formula.order, *(rule for rule, _ in formula.rules))
         exact_clocks = []
@@ -278,7 +282,10 @@ class _Realiser:
     def _widest_gap(
         self, at: Sequence[Any], exact_clocks: Sequence[tuple[str, Fraction]]
     ) -> Fraction:
-        """Maximize the smallest gap between steps, up to `_GAP_MAX`. Return it in seconds."""
+        """Return the largest gap in seconds, up to `_GAP_MAX`, that fits between any two steps.
+
+        `at` has the z3 variables of the steps' times. The clocks in `exact_clocks` do not drift.
+        """
         optimize = self.z3.Optimize()
         gap = self.z3.Real("gap")
         formula = self._formula(at, gap)
@@ -298,7 +305,10 @@ class _Realiser:
     def _in_nanoseconds(
         self, exact_clocks: Sequence[tuple[str, Fraction]], gap: Fraction
     ) -> Realisation:
-        """Assign each step the earliest possible time in whole nanoseconds."""
+        """Assign each step the earliest possible time in whole nanoseconds.
+
+        Steps stay half of `gap` seconds apart, and the clocks in `exact_clocks` do not drift.
+        """
         z3 = self.z3
         whole = [z3.Int(f"ns{number}") for number in range(len(self.steps) + 1)]
         # Use half of the gap, to leave room for rounding.

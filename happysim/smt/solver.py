@@ -119,9 +119,10 @@ class Effort:
             self._whole.spend(work)
 
     def check(self, solver: Any, seconds: float, *assumed: Any) -> bool | str:
-        """Return whether `solver` is satisfiable given `assumed`, or the reason if unknown.
+        """Run `solver` within this budget and `seconds`; return whether it is satisfiable.
 
-        z3 catches Ctrl-C while it solves, so this raises `KeyboardInterrupt` on its behalf.
+        `assumed` are additional assumptions. If z3 cannot decide, the result is the reason, as a
+        string. z3 catches Ctrl-C while it solves, so this raises `KeyboardInterrupt` on its behalf.
         """
         if seconds <= 0:
             return LATE

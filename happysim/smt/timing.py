@@ -112,7 +112,10 @@ def _latencies(link: Link | None) -> Range:
 
 
 def exact(value: Seconds, where: str) -> Fraction:
-    """Convert `value` to a `Fraction` as written. Raises `ScenarioError` if it is not a number."""
+    """Convert `value` to a `Fraction`, reading a float as the decimal that it prints as.
+
+    Raises `ScenarioError`, which names the setting `where`, if it is not a number.
+    """
     try:
         if isinstance(value, bool):
             raise ValueError

@@ -69,7 +69,8 @@ def report_of(
 ) -> Report:
     """Check `properties` with `prover`, and return the report of the strategy `name`.
 
-    `last` is checked afterwards, if at least one property holds and none is `Unknown`.
+    `last` is an extra property, such as that no handler raises. It is checked afterwards, if at
+    least one property holds and none is `Unknown`.
     """
     began = time.perf_counter()
     tables = next(iter(scenario.worlds.values())).tables

@@ -38,9 +38,10 @@ def tables_of(
     allows: str | Iterable[str] = (),
     form: str = SEARCHED,
 ) -> Tables:
-    """Build the tables for the arguments of `World.of`, which documents them.
+    """Build the state numberings and transition caches (`Tables`) for the arguments of `World.of`.
 
-    Raises `ScenarioError` if an argument is invalid.
+    `form` says whether programs are set up for a search or for a simulation. Raises `ScenarioError`
+    if an argument is invalid.
     """
     faults = _NO_FAULTS if faults is None else faults
     delivery = unordered() if network is None else network
@@ -79,9 +80,10 @@ def _processes_of(
     symmetric: tuple[tuple[str, ...], ...],
     allows: frozenset[str],
 ) -> list[Process]:
-    """Return a process for each of `given`, in order. Raises `ScenarioError` for invalid names.
+    """Wrap each node and client script of `given` in a `Process`, in order.
 
-    The names in `symmetric` become instances of `Name`.
+    The names in `symmetric` become instances of `Name`, which symmetry reduction renames. Raises
+    `ScenarioError` for invalid names.
     """
     receivers: dict[str, Any] = {}
     for each in given:
@@ -180,7 +182,10 @@ def _symmetric_sets(
 def _check_symmetric(
     sets: tuple[tuple[str, ...], ...], given: tuple[Node | Script, ...], faults: Faults
 ) -> None:
-    """Raise `ScenarioError` for an asymmetry that rerunning the handlers would not show."""
+    """Raise `ScenarioError` if the `sets` of symmetric nodes are asymmetric outside the handlers.
+
+    That is so if the world has an external node, or if only some members may lose messages.
+    """
     if sets and any(getattr(each, "happysim_external", None) for each in given):
         raise ScenarioError(
             "World.of(symmetric=...): names cannot be swapped inside an external node; leave "
@@ -195,7 +200,7 @@ def _check_symmetric(
 
 
 def _with_names(script: Script, names: set[str]) -> Script:
-    """Return `script`, keeping only `names` as instances of `Name` in its arguments."""
+    """Return `script` with each `Name` in its arguments, other than `names`, as a plain string."""
     arguments = keep_names(script.arguments, names)
     if arguments is script.arguments:
         return script

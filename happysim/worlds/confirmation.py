@@ -17,8 +17,8 @@ def confirm(
 ) -> None:
     """Repeat `schedule` on new instances of the programs and external nodes, without caches.
 
-    `before_replay` is called first, with the states around the last step.
-    Raises `WrongMerge` or `DeterminismError` if they behave differently.
+    If there are programs, `before_replay` is called with the worlds before and after the last step.
+    Raises `WrongMerge` or `DeterminismError` if the new instances behave differently.
     """
     schedule = tuple(schedule)
     if world.tables.externals:

@@ -29,9 +29,9 @@ _RUN_PROGRAMS = (Kind.FIRE, Kind.DELIVER, Kind.RESTART)
 
 
 def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] | None:
-    """For the engine: return the entry of `World.enabled` for `choice`, or None.
+    """For the engine: return `choice` as `World.enabled` lists it, or None if it is not enabled.
 
-    Only the moves of the node that `choice` names are computed.
+    Only the steps of the node that `choice` names are computed.
     """
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is None:
@@ -47,7 +47,10 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
 
 
 def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
-    """Like `find`, but run a program's step again, with only the random picks in `wanted`."""
+    """Return `wanted` as `World.enabled` lists it, or None, bypassing the cache of program steps.
+
+    The program runs the step again, with only the nondeterministic picks that `wanted` records.
+    """
     tables: Any = world.tables
     slot = tables.slot_of.get(wanted.node, -1)
     kind = tables.fixed_kinds[slot] if slot >= 0 else None
@@ -150,7 +153,10 @@ def not_enabled(choice: Choice | str, world: World) -> str:
 
 
 def _moves_wanted(tables: Tables, slot: int, cell: int, wanted: Choice) -> Sequence[Move]:
-    """Return the moves from `cell` that could match `wanted`."""
+    """Return the steps of process `slot` that could be the choice `wanted`.
+
+    `cell` is the number of the process's local state and inbox.
+    """
     try:
         return tuple(_steps(tables, slot, cell, wanted))
     except NoClock:
@@ -159,7 +165,10 @@ def _moves_wanted(tables: Tables, slot: int, cell: int, wanted: Choice) -> Seque
 
 
 def _steps(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator[Move]:
-    """Yield the moves that could match `wanted`, using the clock readings in its text."""
+    """Yield the steps of process `slot` that could be `wanted`, using the clock readings in it.
+
+    `cell` is the number of the process's local state and inbox.
+    """
     state, inbox = tables.cells[slot].values[cell]
     if wanted.kind is Kind.CRASH:
         crashes = tables.crash_effects(slot, state, wanted.what)
@@ -176,7 +185,10 @@ def _steps(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator[Mov
 
 
 def _message(tables: Tables, slot: int, inbox: Inbox, wanted: Choice) -> tuple[int, ...]:
-    """Return the message that `wanted` names, in a tuple, or () if it cannot arrive next."""
+    """Return the number of the message that the choice `wanted` names, in a tuple.
+
+    Returns () if it cannot be the next to leave the `inbox` of process `slot`.
+    """
     source = tables.slot_of.get(wanted.source, NOWHERE)
     number = tables.message_named(source, slot, wanted.what, inbox)
     return (number,) if number in tables.network.heads(inbox) else ()
@@ -185,7 +197,11 @@ def _message(tables: Tables, slot: int, inbox: Inbox, wanted: Choice) -> tuple[i
 def _effects(
     tables: Tables, slot: int, state: int, inbox: Inbox, wanted: Choice, uncached: bool = False
 ) -> Iterator[tuple[list[Effect], Inbox, int]]:
-    """Yield the possible effects of `wanted`, with the remaining inbox and the sender's slot."""
+    """Yield what the choice `wanted` can do to process `slot` in the local `state`.
+
+    Each item has the handler's effects, the remaining inbox, and the sender's index (`NOWHERE`
+    unless it is a delivery). With `uncached`, the handler runs again.
+    """
     process, value = tables.processes[slot], tables.states[slot].values[state]
     if wanted.kind is Kind.DELIVER and tables.receives(slot, state):
         for number in _message(tables, slot, inbox, wanted):
@@ -217,7 +233,7 @@ def _effects(
 
 
 def _bare(choice: Choice) -> Choice:
-    """Return `choice` without its handler's picks and readings, and without its time."""
+    """Return `choice` without its time, its random picks, and its clock or disk readings."""
     return replace(choice, choosing="", reading="", at=None)
 
 

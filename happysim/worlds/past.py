@@ -84,7 +84,10 @@ class Past(Generic[_T]):
         return issubclass(kind, self._of) if isinstance(self._of, type) else self._of(kind)
 
     def after(self, value: Frozen, node: Any) -> Frozen:
-        """For the engine: return the frozen value that follows `value` in the state `node`."""
+        """For the engine: return `update(value, node)`, with both values in frozen form.
+
+        Raises `ScenarioError` if the update is not idempotent.
+        """
         made = self._call(value, node)
         if made != value and self._call(made, node) != made:
             raise ScenarioError(

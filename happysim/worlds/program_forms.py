@@ -33,7 +33,10 @@ def in_form(world: World, form: str = TIMED) -> World:
 
 
 def deadlock_in(world: World) -> str | None:
-    """Describe the deadlock if a program is blocked and no step, restart or heal is enabled."""
+    """Describe the deadlock if a program is blocked and no step, restart or heal is enabled.
+
+    Returns None if there is no deadlock.
+    """
     nodes = world.own_nodes() if world.tables.has_programs else ()
     found = (each.happysim_deadlock() for each in nodes if isinstance(each, ProgramNode))
     wrong = next(filter(None, found), None)

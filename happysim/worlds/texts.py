@@ -60,7 +60,10 @@ def _bad_text(bad_records: tuple[BadRecord, ...]) -> str:
 
 
 def _images_text(images: tuple[Image, ...], left: Collection[int]) -> str:
-    """Format disk `images`: the values at the indexes `left`, and the damaged records."""
+    """Format the `images` (saved versions) of a node's durable fields, and their damaged records.
+
+    Only the fields at the indexes `left` are shown.
+    """
     shown = [
         describe((tuple, *(image.values[at] for at in left)))
         + (f" with {_bad_text(image.bad_records)}" if image.bad_records else "")

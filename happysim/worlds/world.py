@@ -213,9 +213,10 @@ class World(WorldParts, NodesByName):
                 yield choice, self.take(choice, slot, move)
 
     def enabled(self) -> Iterator[tuple[Choice, int, Move | int]]:
-        """For the engine: yield each enabled choice, its process's slot, and its `Move`.
+        """For the engine: yield each enabled choice, the index of its process, and its `Move`.
 
-        A partition or a heal has the slot -1, and the next fault state in place of a move.
+        A partition or a heal has the index -1, and the number of the next fault state in place of a
+        move.
         """
         self._read_all()
         tables = self.tables
@@ -258,7 +259,7 @@ class World(WorldParts, NodesByName):
         return self._cell(slot).state
 
     def take(self, choice: Choice, slot: int, move: Move | int) -> World:
-        """For the engine: return the state after an entry of `enabled`."""
+        """For the engine: return the next world, given one of the triples that `enabled` yields."""
         tables = self.tables
         if not isinstance(move, Move):
             return World(tables, self.cells, move, self.history_number)
@@ -479,7 +480,11 @@ class World(WorldParts, NodesByName):
 
     @property
     def numbers(self) -> tuple[int, ...]:
-        """For the engine: this world as a kernel sees it: cells, then fault state, then history."""
+        """For the engine: this world as integers, the form in which a search stores it.
+
+        There is one for each process's local state and inbox, then one for the fault state, and one
+        for the history.
+        """
         self._read_all()
         return (*self.cells, self.ledger, self.history_number)
 

@@ -26,7 +26,11 @@ class Fact(NamedTuple):
 
 
 def lines_of(tables: Tables, cell_numbers: Sequence[int], fault_state_number: int) -> list[str]:
-    """Return the lines of the world with these numbers: fields, messages in flight, then faults."""
+    """Return a world as lines of text: fields, messages in flight, then faults.
+
+    The world is given by numbers in `tables`: one for each process's local state and inbox, and one
+    for the fault state.
+    """
     cells: list[Cell] = [
         each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)
     ]
@@ -47,7 +51,10 @@ def lines_of(tables: Tables, cell_numbers: Sequence[int], fault_state_number: in
 def facts_of(
     tables: Tables, cell_numbers: Sequence[int], fault_state_number: int
 ) -> Iterator[Fact]:
-    """Yield the parts of each line of `lines_of`, which is faster because it caches whole lines."""
+    """Yield each line of a world's text as a `Fact`. The arguments are those of `lines_of`.
+
+    For plain text, `lines_of` is faster because it caches whole lines.
+    """
     cells = [each.values[at] for each, at in zip(tables.cells, cell_numbers, strict=True)]
     for slot, name in enumerate(tables.names):
         yield from (Fact(name, *each) for each in tables.state_text(slot, cells[slot].state))
@@ -62,7 +69,10 @@ def facts_of(
 
 
 def _budgets_text(declared: Sequence[float], left: Sequence[float]) -> str:
-    """List the budgets in order. Those in `NAMED_BUDGETS` are named, and only if declared."""
+    """Format the fault budgets that are `left`, in a fixed order.
+
+    Those in `NAMED_BUDGETS` appear with their names, and only if their `declared` budget is not 0.
+    """
     shown = [
         f"{name} {budget}" if name in NAMED_BUDGETS else str(budget)
         for name, budget, at_first in zip(BUDGETS, left, declared, strict=True)

@@ -16,7 +16,7 @@ from happysim.worlds.tables.tables import Tables
 
 
 class IgnoredNotUsedUp(BaseException):
-    """For the engine: a result depends on whether ignored messages are consumed.
+    """For the engine: a result depends on deliveries that only consume a message.
 
     The current search omits those steps, so it restarts and includes them.
     """
@@ -48,7 +48,11 @@ class WorldParts:
         history_number: int = 0,
         reads: Log | None = None,
     ) -> None:
-        """For the engine: a world by its numbers in `tables`."""
+        """For the engine: create a world from the numbers that its parts have in `tables`.
+
+        `cells` has one per process, for its local state and inbox, and `ledger` is that of the
+        fault state. `reads` logs which parts are read.
+        """
         self.tables = tables
         self.cells = cells
         self.ledger = ledger
@@ -86,10 +90,11 @@ class WorldParts:
         return state.timers if what == "timers" else state.status
 
     def mark(self, key: Sequence[Any]) -> Hashable:
-        """For the engine: return a cache key for the part `key`: its value, or a number for it.
+        """For the engine: return a hashable proxy for the part of the world that `key` names.
 
-        Besides the keys of `read`, this takes `("state", slot)` for a whole local state, and
-        `("all",)` for everything but the history.
+        It is the part's value or number, for use in cache keys. Besides the keys of `read`, this
+        takes `("state", slot)` for a whole local state, and `("all",)` for everything but the
+        history.
         """
         what = key[0]
         if what == "field":
@@ -121,7 +126,7 @@ class WorldParts:
         return updater.started(slot, tables.states[slot].values[self._read_state(slot)]).past[0]
 
     def end_watch(self, log: Log) -> None:
-        """For the engine: end an evaluation on this world, and send any further reads to `log`."""
+        """For the engine: end a property's evaluation on this world; log later reads in `log`."""
         # Dropping the views breaks a reference cycle, so the world is freed at once.
         self._log, self._views = log, None
 

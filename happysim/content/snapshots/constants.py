@@ -18,15 +18,19 @@ _DATA = (int, float, str, bytes, bytearray, tuple, list, dict, set, frozenset, d
 
 
 def constants_near(kind: type) -> dict[int, Constant]:
-    """Map `id` to `Constant` for the global objects in the modules of `kind` and its bases."""
+    """Find the global objects in the modules of `kind` and its bases, which snapshots do not copy.
+
+    The result maps the `id` of each to its `Constant`.
+    """
     return _constants_near(kind, len(getattr(sys.modules.get(kind.__module__), "__dict__", ())))
 
 
 @lru_cache(maxsize=1024)
 def _constants_near(kind: type, names: int) -> dict[int, Constant]:
-    """Compute `constants_near(kind)`.
+    """Find the global objects in the modules of `kind` and its bases, for `constants_near`.
 
-    `names` is the module's size. It is part of the cache key because a module grows during import.
+    `names` is how many names the module of `kind` has. It is part of the cache key because a module
+    grows during import.
     """
     named: list[tuple[str, Any]] = []
     for base in kind.__mro__:

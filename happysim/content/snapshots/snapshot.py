@@ -47,8 +47,9 @@ class Snapshot:
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
-        `leaves` are immutable classes that compare by value; copies share their instances. Raises
-        `FreezeError` if `value` holds an external resource, such as a socket.
+        `history` records how `value` was produced, in case a part cannot be copied. `leaves` are
+        immutable classes that compare by value; copies share their instances. Raises `FreezeError`
+        if `value` holds an external resource, such as a socket.
         """
         walk, name = TreeBuilder(value if is_own else None, leaves), type(value).__name__
         try:

@@ -47,7 +47,7 @@ def value_of(text: str) -> Any:
 
 
 def has_lookalikes(found: Recording) -> bool:
-    """Return whether `--values loose` could make distinct keys or values of `found` equal.
+    """Return whether `--values loose` could make distinct keys or values in these calls equal.
 
     That option treats `"4"`, `4.0` and `4` as one value, and likewise `:a` and `"a"`.
     """
@@ -57,7 +57,7 @@ def has_lookalikes(found: Recording) -> bool:
 
 
 def with_types(found: Recording, records: Records, numbers: Numbers) -> Recording:
-    """Return `found`, read from a text table, with its keys, arguments and results parsed."""
+    """Return the calls `found` of a text table, with their keys, arguments and results parsed."""
     lines, limits = found.lines, records.limits
     keys = found.keys
     if keys is not None:
@@ -90,7 +90,7 @@ def _pair(value: Any) -> Any:
 
 
 def _are_lists(found: Recording) -> bool:
-    """Return whether the appends build lists rather than strings.
+    """Return whether the append calls in `found` build lists rather than strings.
 
     They do if every read result is in brackets and no appended value contains an opening bracket.
     """
@@ -102,7 +102,7 @@ def _are_lists(found: Recording) -> bool:
 
 
 def _texts(found: Recording) -> Sequence[Any]:
-    """Return the results, without the `.0` that a spreadsheet adds to strings of digits.
+    """Return the results of the calls `found`, without the `.0` a spreadsheet adds to digits.
 
     Raises `FileError` if the spreadsheet may also have removed leading zeros.
     """
@@ -123,7 +123,7 @@ def _texts(found: Recording) -> Sequence[Any]:
 
 
 def simplified(found: Recording, reading: Reading) -> Recording:
-    """Return `found` with EDN types replaced by plain Python values, if `reading` asks for that.
+    """Return the calls `found` with plain Python values for EDN types, if the options ask for it.
 
     User code expects strings for keywords and tuples for sets. If the replacement would make two
     values of the file equal, `found` is returned unchanged, unless `reading.loose` is set.

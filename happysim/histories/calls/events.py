@@ -79,8 +79,9 @@ def _pair(
 ) -> tuple[list[int], list[int], list[int]]:
     """Match each invocation with the next completion of the same client.
 
-    Returns three lists of rows: the invocation of each call, its last event (the invocation again
-    if it never completes), and the events of non-clients such as the nemesis.
+    `types` has each row's event type, such as `invoke` or `ok`. Returns three lists of rows: the
+    invocation of each call, its last event (the invocation again if it never completes), and the
+    events of non-clients such as the nemesis.
     """
     begins, ends, aside = list[int](), list[int](), list[int]()
     # The index of each client's pending call, or -1. Processes that are not clients have no entry.
@@ -136,7 +137,10 @@ def _overlap(records: Records, client: str, first: int, second: int) -> FileErro
 def _check_same(
     records: Records, clients: Sequence[str], begins: Sequence[int], ends: Sequence[int]
 ) -> None:
-    """Raise if a completion names another operation or key than its invocation."""
+    """Raise if a completion names another operation or key than its invocation.
+
+    `begins` and `ends` have the rows of each call's invocation and completion.
+    """
     for field in ("op", "key"):
         column = records.columns.get(field)
         if column is None or picked(column, begins) == picked(column, ends):
@@ -220,7 +224,7 @@ def _clock(records: Records, numbers: Numbers, is_ordered: bool) -> Clock | None
 
 
 def _check_times(records: Records, times: Sequence[Any], types: Sequence[str]) -> None:
-    """Raise if times and lines disagree about the order of a completion and an invocation.
+    """Raise if timestamps and line order disagree on which came first: a return or an invocation.
 
     The order of two invocations, or of two completions, has no effect.
     """

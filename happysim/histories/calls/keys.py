@@ -12,7 +12,7 @@ _BARE = ("read", "dequeue", "acquire", "release", "delete", "generate")
 
 
 def with_keys(found: Recording, reading: Reading) -> Recording:
-    """Return `found` with a key for every call or for none, splitting `[key value]` pairs.
+    """Return the calls `found` with a key for all or for none, splitting `[key value]` pairs.
 
     Raises `FileError` if only some calls have a key.
     """

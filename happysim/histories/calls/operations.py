@@ -39,7 +39,7 @@ class TimedCall(NamedTuple):
 
 @dataclass(frozen=True)
 class WorkloadOperation:
-    """An operation, such as a bank transfer, whose workload has its own checker and no model."""
+    """An operation, such as a bank transfer, checked by an invariant and not by linearizability."""
 
     name: str
     key: Any
@@ -83,7 +83,10 @@ def in_lanes(calls: Sequence[TimedCall]) -> list[TimedCall]:
 
 
 def check_operations(found: Recording, also: Sequence[str] = ()) -> None:
-    """Raise `FileError` for an unknown operation, or one that lacks its argument."""
+    """Raise `FileError` if a call in `found` has an unknown operation, or lacks its argument.
+
+    `also` has the names of user-defined operations, to list in the message.
+    """
     kinds = set(found.kinds)
     if unknown := kinds.difference(STANDARD):
         row = min(map(found.kinds.index, unknown))
@@ -173,7 +176,11 @@ def _for_appends(found: Recording, results: list[Any]) -> list[Any]:
 
 
 def _succeeded(found: Recording, row: int, has_flags: bool) -> bool:
-    """Return whether a compare-and-set, acquire or release that returned had its effect."""
+    """Return whether the compare-and-set, acquire or release in `row`, which returned, succeeded.
+
+    With `has_flags`, a result of 1 or 0 means yes or no. Raises `NoAnswer` if the result does not
+    say.
+    """
     result, is_ok = found.results[row], found.outcomes[row] == OK
     is_echo, word = freeze(result) == freeze(found.values[row]), word_of(result)
     if type(result) is int:

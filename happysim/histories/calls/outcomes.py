@@ -47,7 +47,7 @@ _NO_RESULT = ("", "nil", "null", "none", "nan", "n/a", "_")
 def with_outcomes(
     found: Recording, records: Records, rows: Sequence[int], reading: Reading
 ) -> Recording:
-    """Return `found` with each call's outcome (ok, fail or info) derived from its cells.
+    """Return the calls `found` with each outcome (ok, fail or info) derived from the file's cells.
 
     `rows` has the row of `records` in which each call ends. An error that does not say whether the
     call took effect gets the outcome `reading.errors`. If that is None, the call is indeterminate
@@ -80,7 +80,7 @@ def with_outcomes(
 def _with_missing_keys(
     found: Recording, records: Records, rows: Sequence[int], reading: Reading
 ) -> Recording:
-    """Like `with_outcomes`, but treat a delete's "not found" as the result False, not a failure."""
+    """Derive outcomes as `with_outcomes` does, but read a delete's "not found" as result False."""
     made = with_outcomes(found, records, rows, replace(reading, deletes_answer=False))
     deletes = [row for row, kind in enumerate(found.kinds) if kind == "delete"]
     absent = {row for row, status in _statuses(records, rows) if status == ABSENT}
@@ -101,7 +101,8 @@ def _with_missing_keys(
 def _is_answer(found: Recording, row: int, status: str | None, errors: str | None) -> bool:
     """Return whether the error `status` of call `row` is a valid result rather than a failure.
 
-    That is "not found" for a read or dequeue, and a mismatch or conflict for a compare-and-set.
+    That is "not found" for a read or dequeue, and a mismatch or conflict for a compare-and-set. A
+    conflict is a failure if the user's option `errors` is `FAIL`.
     """
     if found.kinds[row] == "cas":
         return status == MISMATCH or (status == CONFLICT and errors != FAIL)
@@ -109,9 +110,10 @@ def _is_answer(found: Recording, row: int, status: str | None, errors: str | Non
 
 
 def _with_ends(found: Recording, outcomes: list[str], errors: str | None) -> Recording:
-    """Return `found` with `outcomes`, and with no return time for calls that did not succeed.
+    """Return the calls `found` with `outcomes`, and no return time for those that did not succeed.
 
-    An `UNCLEAR` outcome becomes `errors`, or indeterminate if that is None.
+    An `UNCLEAR` outcome (an error that may have had an effect) becomes the user's option `errors`,
+    or indeterminate if that is None.
     """
     returned, unclear_line = [*found.returned], 0
     for row, outcome in enumerate(outcomes):
@@ -153,8 +155,9 @@ def _of_responses(found: Recording) -> Iterator[tuple[int, str]]:
 def _of_results(found: Recording, results: list[Any], is_whole: bool) -> Iterator[tuple[int, str]]:
     """Yield (row, outcome) for each result that is a status word such as `ok` or `timeout`.
 
-    If a read's result is only such a word, its entry in `results` is replaced in place by the value
-    read. `is_whole` means that the file has one row per call.
+    `results` is a copy of the results of the calls `found`. If a read's result is only such a word,
+    its entry is replaced in place by the value read. `is_whole` means that the file has one row per
+    call, not one per event.
     """
     texts = {x for x in filter(None, results) if isinstance(x, str) and not x.isdecimal()}
     meanings = {text: outcome_of_result(text) for text in texts}

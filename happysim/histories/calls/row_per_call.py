@@ -82,7 +82,10 @@ def calls_of_rows(records: Records, numbers: Numbers) -> tuple[Recording, Sequen
 
 
 def _outcomes(records: Records, rows: Sequence[int], ends: Sequence[Any]) -> list[str]:
-    """Return the outcome that each row's status cell names, or `RETURNED` if it has none."""
+    """Return the outcome (ok, fail or info) that each row's status cell names.
+
+    It is `RETURNED` for a row without a status, or one that is not among the calls `rows`.
+    """
     outcomes = [RETURNED] * len(ends)
     if "kind" in records.columns:
         cells = records.columns["kind"]

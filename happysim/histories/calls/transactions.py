@@ -54,7 +54,7 @@ def has_transactions(records: Records) -> bool:
 
 
 def with_operations(found: Recording, limits: Limits) -> Recording:
-    """Return `found` with each text cell parsed into the operations of its transaction."""
+    """Return the calls `found` with their text cells parsed into lists like `[[:append x 1]]`."""
 
     def parsed(column: Sequence[Any]) -> list[Any]:
         cells = limits.each(zip(column, found.lines, strict=True))

@@ -21,7 +21,10 @@ class Remove(Delete):
 
 @dataclass(frozen=True)
 class RemovingStore(SequentialObject):
-    """A `store` that also tracks which keys exist, because a key may hold the default value."""
+    """A key-value model that wraps `store` and also tracks which keys exist.
+
+    The values do not show that, because a key may hold the default value.
+    """
 
     store: KeyValue
     initial = ((), ())
@@ -63,7 +66,7 @@ def delete_results(found: Recording) -> dict[int, bool]:
 
 
 def with_removals(found: FileHistory, store: KeyValue) -> tuple[FileHistory, SequentialObject]:
-    """Return `found` and `store`, adapted so that the results of deletes are checked too."""
+    """Return the history `found` and the model `store`, adapted to check what deletes return."""
     operations, results = [*found.operations], [*found.results]
     existed = delete_results(found.unplaced)
     for row, result in existed.items():

@@ -48,7 +48,7 @@ def has_add_results(found: Recording) -> bool:
 
 
 def adds_of(found: Recording) -> FileHistory:
-    """Return the history of the adds in `found` that did not fail, for `FetchingCounter`."""
+    """Return the history of the counter increments in `found` that did not fail, with results."""
     adds = found.only([row for row, x in enumerate(found.kinds) if x == "add"]).without_failed()
     ends = zip(adds.results, adds.returned, strict=True)
     results = [x if type(x) is int and end is not None else None for x, end in ends]

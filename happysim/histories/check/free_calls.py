@@ -130,7 +130,7 @@ class FreeCalls:
         return returned is not None and returned < self.calls[other].invoked
 
     def _gives_recorded_results(self, order: Sequence[int]) -> bool:
-        """Return whether each call gives its recorded result if they run in `order`."""
+        """Return whether the calls at the indexes `order`, run in turn, give their results."""
         state = freeze(self.object.initial)
         for at in order:
             call = self.calls[at]
@@ -141,7 +141,7 @@ class FreeCalls:
         return True
 
     def _useful_free_calls(self, held: Collection[int]) -> Iterator[int]:
-        """Yield the calls outside `held` that may write a value which a call in `held` needs."""
+        """Yield the indexes of other calls that may write a value which the calls `held` read."""
         if self._writers is None or any(self.calls[at].result is False for at in held):
             read = [self.calls[at].result for at in held if self.calls[at].returned is not None]
             others = (at for at in self._effective if at not in held)

@@ -47,13 +47,16 @@ class OwnedLock(SequentialObject):
 
 
 def _owners(found: Recording) -> list[Any]:
-    """Return the lock owner of each call: its argument if all calls have one, else its client."""
+    """Return on whose behalf each lock call acts: its argument if all have one, else its client."""
     are_named = all(each is not None and type(each) is not bool for each in found.values)
     return [*(found.values if are_named else found.clients)]
 
 
 def with_owners(found: FileHistory) -> FileHistory:
-    """Return the calls on a lock as operations of `OwnedLock`. Raises `FileError`."""
+    """Return the history `found` with each acquire and release naming its owner, for `OwnedLock`.
+
+    Raises `FileError` if a call has no client to be the owner.
+    """
     calls = found.unplaced
     if calls.anonymous_line and None in calls.values:
         raise FileError.at(
@@ -65,7 +68,7 @@ def with_owners(found: FileHistory) -> FileHistory:
 
 
 def without_releases_by_others(found: FileHistory) -> FileHistory:
-    """Return `found` without the failed releases by clients that did not hold the lock.
+    """Return the history `found` without failed releases by clients that did not hold the lock.
 
     Such a release fails whether the lock is free or taken, so it constrains nothing.
     """

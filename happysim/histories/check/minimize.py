@@ -52,7 +52,10 @@ def minimize_violation(
     found: Linearization,
     limits: Limits | None = None,
 ) -> MinimalViolation:
-    """Minimize `calls`, which `found` shows to be non-linearizable. Raises `LimitReached`."""
+    """Return a few of `calls` that prove they are not linearizable for the model `object`.
+
+    `found` is the failed result of `linearize` on all of them. Raises `LimitReached`.
+    """
     object, limits = as_object(object), limits or Limits()
     numbers, cut = _shortest_failing_prefix(calls, object, found, limits)
     _, last = max((each.returned, at) for at, each in enumerate(cut) if each.returned is not None)
@@ -82,7 +85,10 @@ def minimize_violation(
 def _grow_until_failing(
     free: FreeCalls, last: int, limits: Limits
 ) -> tuple[set[int], tuple[int, ...]]:
-    """Add calls to `{last}` until the set is not linearizable; return it and its longest order."""
+    """Grow a set of calls, starting with index `last`, until it is not linearizable.
+
+    Returns the set and its longest partial linearization. Raises `BudgetExceeded`.
+    """
     held = {last}
     while len(held) < _CALLS_MAX:
         limits.check()
@@ -94,7 +100,10 @@ def _grow_until_failing(
 
 
 def _next_call_to_add(free: FreeCalls, held: set[int], order: Sequence[int]) -> int:
-    """Choose the next call to add to `held`: one that contradicts their linearization `order`."""
+    """Choose a call to add to the subset `held`, if possible one that rules out `order`.
+
+    `order` is a linearization of that subset. Calls are indexes into `free.calls`.
+    """
     for number, at in enumerate(order):
         for later in order[number + 1 :]:
             if free.is_before(later, at):
@@ -118,7 +127,8 @@ def _shortest_failing_prefix(
 ) -> tuple[list[int], list[TimedCall]]:
     """Return the shortest non-linearizable prefix of the calls on one key of `object`.
 
-    The result is the indexes of those calls in `calls`, and the calls themselves.
+    `found` is the failed result of `linearize` on all `calls`. The result is the indexes of those
+    calls in `calls`, and the calls themselves.
     """
     numbers = _calls_on_failing_key(calls, object, found, limits)
     part = [calls[at] for at in numbers]
@@ -161,7 +171,7 @@ def _is_broken(calls: Sequence[TimedCall], object: SequentialObject, limits: Lim
 
 
 def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:
-    """Return the prefix of `calls` up to position `end`. Calls that return later stay open."""
+    """Return the history `calls` as it was at time `end`. Calls that return later stay open."""
     return [
         call if call.returned is None or call.returned <= end else call._replace(returned=None)
         for call in calls
@@ -170,7 +180,7 @@ def _until(calls: Sequence[TimedCall], end: int) -> list[TimedCall]:
 
 
 def _first_missing_return(calls: Sequence[TimedCall], found: Linearization) -> int:
-    """Return the earliest return time of the `calls` missing from the partial order `found.order`.
+    """Return the earliest return time of the `calls` that the failed check `found` did not place.
 
     The violation is often at that return, so the search for the shortest failing prefix starts
     there.

@@ -37,7 +37,8 @@ MODELS = tuple(_TAKES)
 def model_name(name: str | None, found: FileHistory) -> str:
     """Return the model `name` or, if None, the first model that supports all calls in `found`.
 
-    Raises `FileError` if the model lacks one of the operations.
+    A model is a sequential specification, such as "register". Raises `FileError` if it lacks one of
+    the operations.
     """
     kinds = set(map(type, found.operations))
     fitting = [each for each, takes in _TAKES.items() if kinds <= set(takes)]

@@ -44,7 +44,11 @@ class Registers(SequentialObject):
         return all(kind == READ for kind, _, _ in operation.operations)
 
     def unreachable(self, state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
-        """Return whether a value that was read is in no register, and no call writes it."""
+        """Return whether the transaction `operation` can never read the values in `result`.
+
+        That is so if one is not the default, not in `state`, and written neither by it nor by
+        `others`.
+        """
         written = {
             freeze(each[1:])
             for other in (operation, *others)
@@ -62,7 +66,7 @@ class Registers(SequentialObject):
 
 
 def calls_of_registers(recording: Recording, limits: Limits) -> FileHistory:
-    """Convert each transaction in `recording` to one `Transact` call on the `Registers` model.
+    """Convert each transaction in `recording` to one call on a model of all registers together.
 
     Raises `FileError` if a transaction has an append or no start time.
     """

@@ -46,7 +46,10 @@ def check_linearizability(
 def limits_for(
     found: FileHistory, budget: int | None, seconds: float | None, memory_mib: float | None
 ) -> dict[str, Any]:
-    """Return keyword arguments for `linearize`: the given limits, or else a default budget."""
+    """Return keyword arguments for `linearize`: the given limits, or else a default budget.
+
+    The default grows with the number of calls in the history `found`.
+    """
     if budget is None and seconds is None and memory_mib is None:
         budget = max(_BUDGET_LEAST, _BUDGET_A_CALL * len(found.operations))
     return {"budget": budget, "seconds": seconds, "memory_mib": memory_mib}

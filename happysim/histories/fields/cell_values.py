@@ -43,7 +43,10 @@ class Values:
         self.long_numbers: list[tuple[int, str]] = []
 
     def read_all(self, lines: Sequence[int], columns: Sequence[Sequence[Any]]) -> list[list[Any]]:
-        """Parse `columns` whose values are compared with each other, as writes and reads are."""
+        """Parse the text cells of `columns` together, because writes and reads must compare equal.
+
+        `lines` has each row's line in the file, for errors.
+        """
         if all(map(_are_integers, columns)):
             return [[int(cell) if cell else None for cell in column] for column in columns]
         made: list[list[Any]] = [[] for _ in columns]

@@ -64,8 +64,9 @@ def use_synonyms(records: Records) -> None:
 def find_read_results(records: Records, reading: Reading, kinds: list[str]) -> str:
     """Decide which column has the result of reads whose `value` is filled but `result` is empty.
 
-    Returns "value" or "result", or "" if there is no such read. It is "value" if `reading` says so
-    or no read has data in `result`; the values are then copied to the `result` column of `records`.
+    Returns "value" or "result", or "" if there is no such read. It is "value" if the user's options
+    `reading` say so or no read has data in `result`; the values are then copied to the `result`
+    column of `records`.
     """
     missing = (None, "") if records.table.is_text else (None,)
     values, results = records.columns["value"], [*records.columns["result"]]

@@ -67,7 +67,10 @@ UNITS = {name: unit for unit, names in _UNITS.items() for name in names.split()}
 
 
 class KeptColumns:
-    """Chooses the columns that a parser stores: known and `named` ones, and the first 16 others."""
+    """Chooses which columns of a file a parser stores.
+
+    They are those with a known heading, those that the user has `named`, and the first 16 others.
+    """
 
     def __init__(self, named: Collection[str]) -> None:
         self._named, self._room = named, _UNKNOWN_KEPT
@@ -128,7 +131,7 @@ def _lookup(name: str) -> tuple[str, int] | None:
 
 
 def _in_context(headings: Sequence[str]) -> dict[str, str]:
-    """Return the fields of those `headings` whose meaning depends on the other headings."""
+    """Map the `headings` whose meaning depends on the others, like `type`, to a call's fields."""
     found = [(each, field_of(each)) for each in headings]
     fields = Counter(each[0] for _, each in found if each is not None)
     made = {}
@@ -175,7 +178,11 @@ def fields_of(headings: Iterable[str], line: int, without: Collection[str] = ())
 
 
 def _settle(found: dict[str, str], line: int, without: Collection[str]) -> None:
-    """Reassign the `response_time` and `update` fields in `found`, given the other fields."""
+    """Resolve the ambiguous fields `response_time` and `update` in `found`, in place.
+
+    `found` maps a call's fields to headings, and the user has assigned the fields `without`. Raises
+    `FileError` at `line` if a response time could be a moment or a duration.
+    """
     fields = {*found, *without}
     heading = found.pop("response_time", None)
     if heading is not None and fields.isdisjoint(("returned", "duration")):

@@ -100,7 +100,10 @@ def _read(
 
 
 def _seconds(match: re.Match[str], day_first: bool) -> Decimal:
-    """Return a date and time of day in seconds. Raises ValueError if it is invalid."""
+    """Convert the date and time in the regex `match` to seconds. Raises ValueError if invalid.
+
+    `day_first` says whether `01/02` is the first of February.
+    """
     whole = Decimal(_days(match, day_first) * _DAY)
     if match["hour"] is None:
         return whole

@@ -23,7 +23,7 @@ _NUMBERS = frozenset({int, float, bool, type(None)})
 
 
 def too_deep(line: int) -> Exception:
-    """Return the error for a value beyond `NESTING_MAX`."""
+    """Return the error for a value on `line` that is nested more than `NESTING_MAX` levels deep."""
     return TooLarge.at(line, f"a value is nested more than {NESTING_MAX} levels deep")
 
 

@@ -87,7 +87,7 @@ class Numbers:
                 yield line, text
 
     def _infer_decimal_mark(self, line: int, text: str) -> bool:
-        """Learn the decimal mark from `text`. Return whether `text` is ambiguous."""
+        """Learn the file's decimal mark from `text`. Return whether it is ambiguous: `1,200`."""
         if len(text) > _LENGTH_MAX or text.isdecimal() or (self.decimal == "." and "," not in text):
             return False
         match = _WITH_UNIT.fullmatch(text)

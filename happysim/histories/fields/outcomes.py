@@ -55,7 +55,10 @@ def outcomes_of(cells: Sequence[Any], lines: Sequence[int], blank: str | None = 
 
 
 def outcome_of_error(cell: Any) -> str | None:
-    """Return `INFO`, `FAIL` or `UNCLEAR` for a cell of an `error` column; None for no error."""
+    """Return the outcome that a cell of an `error` column implies, or None if it shows no error.
+
+    That is `INFO` (indeterminate), `FAIL` (no effect), or `UNCLEAR` if it could be either.
+    """
     word = word_of(cell)
     if word in _NO_ERROR or OUTCOMES.get(word) == OK:
         return None
@@ -65,7 +68,7 @@ def outcome_of_error(cell: Any) -> str | None:
 
 
 def outcome_of_flag(cell: Any) -> str | None:
-    """Return the outcome for a cell of an `ok` column; None for an empty cell."""
+    """Return the outcome (ok, fail, info, unclear) for a cell of an `ok` column; None if empty."""
     word = word_of(cell)
     if word in YES or STATUSES.get(word) == OK or re.fullmatch(r"2\d\d", word):
         return OK
@@ -73,7 +76,7 @@ def outcome_of_flag(cell: Any) -> str | None:
 
 
 def outcome_of_result(text: str) -> str | None:
-    """Return the outcome that a result names, or None if it looks like data."""
+    """Return the outcome that a call's result, such as "timeout", names; None if it is data."""
     word = word_of(text)
     if OUTCOMES.get(word, INVOKE) != INVOKE:
         return OUTCOMES[word]

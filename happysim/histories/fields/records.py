@@ -78,7 +78,10 @@ def _jepsen_fields(table: Table, headings: list[str]) -> dict[str, str]:
 
 
 def _reconsider_kind(records: Records) -> None:
-    """Treat the `type` or `status` column as `ok` if it has booleans, or as `op` if operations."""
+    """Reassign a `type` or `status` column whose cells are not event types such as `invoke`.
+
+    It becomes the field `ok` if it has booleans, or `op` if it seems to have operation names.
+    """
     words = set(map(word_of, set(records.columns["kind"]))) - {""}
     if words and words <= {"true", "false", "yes", "no"}:
         records.rename("kind", "ok")

@@ -125,7 +125,8 @@ def _meaning(cell: Any, is_grpc: bool) -> str | None:
 def possible_outcomes(records: Records) -> dict[str, str | None]:
     """Find the ignored columns of `records` that may say whether calls succeeded.
 
-    Maps each such heading to the field to suggest for it, to `LOG_LEVEL`, or to None.
+    Maps each such heading to the field to suggest for it, such as `error`; to `LOG_LEVEL` if it
+    holds log levels; or to None if there is no suggestion.
     """
     table, found = records.table, dict[str, str | None]()
     if "" in map(records.named.get, ("code", "grpc", "ok", "error")):
@@ -162,7 +163,10 @@ def possible_outcomes(records: Records) -> dict[str, str | None]:
 
 
 def ignored_outcome(heading: str, field: str | None) -> str:
-    """Return the warning that the ignored column `heading` may hold outcomes, as `field`."""
+    """Return the warning that the ignored column `heading` may say whether calls succeeded.
+
+    `field` is what `possible_outcomes` suggests to read it as.
+    """
     if field == LOG_LEVEL:
         return (
             f"the column {heading!r} is ignored as a log level, but has warnings or errors; if "

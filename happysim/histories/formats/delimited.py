@@ -29,7 +29,10 @@ _RULE = re.compile(r"[\s:=_-]*")
 
 
 def read_table(text: str, named: Collection[str], limits: Limits) -> Table | None:
-    """Return the rows of a table, or None if no row names the columns of a history."""
+    """Parse CSV or other delimited `text`; return None if no row has the headings of a history.
+
+    `named` has the headings that the user chose, which count as known.
+    """
     beginning = "\n".join(text[:_BEGINNING].split("\n")[:_LOOKED_AT])
     found = {separator: _header(beginning, separator, named) for separator in _FORMATS}
     separator = max(found, key=lambda each: found[each][0])
@@ -147,7 +150,8 @@ class _DelimitedReader:
     ) -> bool:
         """Add a block of rows, given as the columns `raw`, if each is an ordinary call (fast path).
 
-        Returns False, and adds nothing, if the rows must be examined one by one.
+        `is_clean` means that the cells need no trimming. Returns False, and adds nothing, if the
+        rows must be examined one by one.
         """
         if self._op is None:
             return False

@@ -85,7 +85,7 @@ class Edn(Syntax):
         return self.value(text, at, as_entry=True)
 
     def value(self, text: str, at: int, *, as_entry: bool = False) -> tuple[Any, int]:
-        """Return the value that starts at `at`, and its end.
+        """Parse the EDN value at offset `at` of `text`. Return it and the offset after it.
 
         With `as_entry`, an outermost map is a dict by the names of its keys, without any tag.
         """
@@ -119,7 +119,11 @@ class Edn(Syntax):
     def _compound(
         self, text: str, start: int, kind: str, token: str, stack: list[Any], as_entry: bool
     ) -> Any:
-        """Return the string, character or collection that `token` completes."""
+        """Return the string, character or collection that `token`, at offset `start`, completes.
+
+        `kind` is the token's class, and `stack` has the open collections. `as_entry` is as in
+        `value`.
+        """
         try:
             if kind == "string":
                 return _string(token[1:-1])

@@ -30,7 +30,7 @@ _STRING = r'"(?:[^"\\\n]++|\\.)*+"'
 
 
 def _nested(depth: int) -> str:
-    """Return a pattern for balanced brackets on one line."""
+    """Return a regular expression for balanced brackets on one line, nested up to `depth` deep."""
     inner = f"|{_nested(depth - 1)}" if depth > 1 else ""
     return rf"""[\[{{(](?:[^\[\]{{}}()"\n;\\]++|{_STRING}{inner})*+[\]}})]"""
 
@@ -131,7 +131,7 @@ class EntryReader:
         return self.table
 
     def read(self, at: int) -> int:
-        """Read the entries or the list of entries at `at`, and return the position after them."""
+        """Read the maps, or list of maps, at offset `at` into `table`. Return the next offset."""
         text, opened = self._text, []
         while text[at : at + 1] in _CLOSES:
             opened.append(at)
@@ -165,7 +165,10 @@ class EntryReader:
         return at
 
     def _entries(self, text: str, at: int, end: int, line: int) -> tuple[list[Any], list[int], int]:
-        """Parse the entries that start before `end`. Return them, their lines, and the position."""
+        """Parse the maps that start between the offsets `at`, which is on `line`, and `end`.
+
+        Returns them, their line numbers, and the offset at which parsing stopped.
+        """
         entries, lines, counted = [], [], at
         while (at := self._syntax.skip(text, at)) < min(end, len(text)) and text[at] not in "])":
             line, counted = line + text.count("\n", counted, at), at

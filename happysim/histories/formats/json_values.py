@@ -103,7 +103,10 @@ def read_json(text: str) -> list[Any]:
 
 
 def json_table(text: str, named: Collection[str], limits: Limits) -> Table:
-    """Parse `text` as JSON lines, an array of entries, or an object with one such array."""
+    """Parse `text` as JSON lines, an array of objects, or an object with one such array.
+
+    Each object becomes a row. The columns with the `named` keys are always kept.
+    """
     syntax = Json(limits)
     at, tables = syntax.skip(text, 0), list[Table]()
     while key := _KEY.match(text, at):

@@ -17,7 +17,10 @@ MARKS = (b"PK\3\4", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1")
 
 
 def text_of_workbook(data: bytes, named: Collection[str]) -> str:
-    """Return the only sheet with a history as CSV. Raises `FileError` for none or several."""
+    """Return, as CSV, the one sheet of the workbook `data` that holds a history.
+
+    `named` has the headings that the user chose. Raises `FileError` if no sheet or several do.
+    """
     try:
         import python_calamine  # noqa: PLC0415 - optional
     except ImportError:

@@ -45,7 +45,10 @@ def lanes(
     color: bool = False,
     ascii: bool = False,
 ) -> str:
-    """Draw the violation `part`, followed by a line for each of its calls."""
+    """Draw the calls `part` of the history `found` as a text timeline with a row per client.
+
+    `part` proves a violation. A line for each of its calls follows the timeline.
+    """
     return painted(
         _Lanes(found, part, width, _ASCII if ascii else _UNICODE).rows(),
         width,
@@ -57,7 +60,8 @@ def lanes(
 def marks(part: MinimalViolation, wrong: str) -> dict[int, str]:
     """Return the label of each call in the counterexample `part`, by index.
 
-    That is its position in the partial linearization, or `wrong` if it does not fit, or a dot.
+    That is its position in the partial linearization, the symbol `wrong` if it fits no order, or a
+    dot if it is only shown as context.
     """
     if not part.is_smallest:
         return {at: wrong if at == part.last else "·" for at in part.calls}

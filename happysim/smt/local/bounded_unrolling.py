@@ -22,10 +22,10 @@ from happysim.smt.local.unrolling import Arc, UnrolledGraph
 
 
 class _ArcWithinReach(NamedTuple):
-    """An arc that survived pruning, with lower bounds on the length of any run that takes it.
+    """An unpruned local step (`arc`), with lower bounds on the length of any run that takes it.
 
-    `rest` counts all steps of the run except those of the arc's process up to and including the
-    arc. `floor` is the minimum total number of steps of each process.
+    `rest` counts all steps of the run except those of its process up to and including this one.
+    `floor` is the minimum total number of steps of each process.
     """
 
     arc: Arc
@@ -36,16 +36,20 @@ class _ArcWithinReach(NamedTuple):
 def edges_within_reach(
     closure: Closure, ends: Sequence[EndVertices], steps_max: int
 ) -> list[list[Edge]] | None:
-    """Return each process's edges that a run to one of `ends` can take in `steps_max` steps.
+    """Return, for each process, the local steps that a run of at most `steps_max` steps can take.
 
-    Each of `ends` gives the allowed final vertices per process. Returns None if there is no run.
+    The run must stop in one of `ends`, each of which gives every process's allowed final vertices
+    in the local state graphs `closure`. Returns None if there is no such run.
     """
     kept = _arcs_within_reach(closure.in_flight, _arcs_of(closure), ends, steps_max)
     return None if kept is None else [[each.arc.edge for each in own] for own in kept]
 
 
 def steps_min(closure: Closure, ends: Sequence[EndVertices]) -> float:
-    """Return a lower bound on the length of a run to one of `ends`, or infinity if none."""
+    """Return a lower bound on the length of a run that stops in one of `ends`; infinity if none.
+
+    Each of `ends` gives every process's allowed final vertices in the local state graphs `closure`.
+    """
     bounds = StepBounds(closure.in_flight, _arcs_of(closure), math.inf)
     return min((sum(each) for end in ends for each in bounds.steps_to_end(end)), default=math.inf)
 
@@ -53,9 +57,10 @@ def steps_min(closure: Closure, ends: Sequence[EndVertices]) -> float:
 def unroll_bounded(
     closure: Closure, ends: Sequence[EndVertices], steps_max: int
 ) -> list[UnrolledGraph] | None:
-    """Return acyclic graphs of all runs that reach one of `ends` within `steps_max` steps.
+    """Unroll the local state graphs `closure` into acyclic ones, for runs of `steps_max` steps.
 
-    Return None if there is no such run.
+    They hold all runs of up to that length that stop in one of `ends`, each of which gives every
+    process's allowed final vertices. Returns None if there is no such run.
     """
     kept = _arcs_within_reach(closure.in_flight, _arcs_of(closure), ends, steps_max)
     if kept is None:
@@ -85,7 +90,10 @@ def _copies_of(unrolled: list[UnrolledGraph], ends: EndVertices) -> EndVertices:
 
 
 def _by_depth(kept: list[_ArcWithinReach], steps_max: int) -> UnrolledGraph:
-    """Build a graph with one copy of each vertex for each depth at which it can be reached."""
+    """Unroll one process's steps `kept` into an acyclic graph, for runs of `steps_max` steps.
+
+    Each vertex gets one copy for each number of steps in which the process can reach it.
+    """
     leaving: dict[int, list[_ArcWithinReach]] = {}
     for each in kept:
         leaving.setdefault(each.arc.source, []).append(each)
@@ -111,7 +119,7 @@ def _by_depth(kept: list[_ArcWithinReach], steps_max: int) -> UnrolledGraph:
 
 
 def _part_of(unrolled: UnrolledGraph, kept: list[_ArcWithinReach]) -> UnrolledGraph:
-    """Return the subgraph of `unrolled` that has the arcs in `kept`, with its copies renumbered."""
+    """Return the subgraph of `unrolled` with only the edges `kept`, and vertices renumbered."""
     made = UnrolledGraph(vertex=[unrolled.vertex[0]])
     number = {0: 0, RAISED: RAISED}
     for arc, _, floor in kept:
@@ -128,9 +136,10 @@ def _part_of(unrolled: UnrolledGraph, kept: list[_ArcWithinReach]) -> UnrolledGr
 def _arcs_within_reach(
     in_flight: dict[int, int], arcs: list[list[Arc]], ends: Sequence[EndVertices], steps_max: int
 ) -> list[list[_ArcWithinReach]] | None:
-    """Repeatedly remove the `arcs` that no run of `steps_max` steps to one of `ends` can take.
+    """Prune each process's local steps (`arcs`) to those that a run of `steps_max` steps can take.
 
-    Returns None if none of `ends` is reachable in that many steps.
+    The run starts with the messages `in_flight` and must stop in one of `ends`, each of which gives
+    every process's allowed final vertices. Returns None if there is no such run.
     """
     while True:
         bounds = StepBounds(in_flight, arcs, steps_max)
@@ -146,7 +155,11 @@ def _arcs_within_reach(
 def _arcs_within_bounds(
     bounds: StepBounds, ends: Sequence[EndVertices]
 ) -> list[list[_ArcWithinReach]] | None:
-    """Return the arcs that the step `bounds` allow, or None if none of `ends` is reachable."""
+    """Return each process's local steps that a run to one of `ends` can take, given `bounds`.
+
+    `bounds` has lower bounds on step counts, and the limit on a run's length. Each of `ends` gives
+    every process's allowed final vertices. Returns None if none is reachable within the limit.
+    """
     # For each process and each set of its end vertices: the step counts needed to end there.
     groups: list[dict[frozenset[int] | None, list[StepCounts]]] = [{} for _ in bounds.arcs]
     for end in ends:

@@ -8,7 +8,7 @@ Box = tuple[tuple[int, ...], ...]
 
 
 def with_states(box: Box, slot: int, states: tuple[int, ...]) -> Box:
-    """Return `box` with the set of process `slot` replaced by `states`."""
+    """Return `box`, one set of local states per process, with `states` at index `slot`."""
     return (*box[:slot], states, *box[slot + 1 :])
 
 

@@ -1,4 +1,4 @@
-"""The closure: an over-approximation of each process's local states and steps.
+"""The closure: a graph for each process that over-approximates its local states and steps.
 
 The network is abstracted away: any message that can ever be sent may reach its receiver at any
 time, any number of times. Each process is explored separately against that set of messages, which
@@ -43,15 +43,15 @@ COUNTED_FAULTS = CRASHES | {COSTS["fills"]}
 
 
 def counted_faults_max(ledger: FaultState) -> float:
-    """Return the total budget in `ledger` for the faults in `COUNTED_FAULTS`."""
+    """Return how many more crashes and full disks, in total, the fault state `ledger` allows."""
     return ledger.budgets[COSTS["crashes"] - 1] + ledger.budgets[COSTS["fills"] - 1]
 
 
 class Vertex(NamedTuple):
-    """The number of a local state, and counters of the events on the way to it.
+    """A vertex of a local state graph: a local state's number, and counts of events on the way.
 
     `faults` counts crashes and full disks, which can return a process to an earlier state.
-    `received` holds `(envelope, copies)` pairs, if copies are counted.
+    `received` holds (message number, copies received) pairs, if copies are counted.
     """
 
     state: int
@@ -59,22 +59,22 @@ class Vertex(NamedTuple):
     received: tuple[tuple[int, int], ...] = ()
 
     def copies_received(self, envelope: int) -> int:
-        """Return how many copies of `envelope` the process has received."""
+        """Return how many copies of message number `envelope` the process has received."""
         return dict(self.received).get(envelope, 0)
 
     def received_with(self, envelope: int) -> tuple[tuple[int, int], ...]:
-        """Return `received` with one more copy of `envelope`."""
+        """Return the counts in `received`, with one more copy of message number `envelope`."""
         copies = self.copies_received(envelope) + 1
         return tuple(sorted({**dict(self.received), envelope: copies}.items()))
 
 
 class Edge(NamedTuple):
-    """A local step between two vertices, given by index. `target` may be `RAISED`.
+    """A step of one process between two vertices of its local state graph, given by index.
 
-    `receives` is the envelope received (-1 for none). `sends` lists the envelopes sent, once per
-    copy. `cost` identifies the fault budget that the step uses (0 for none). If `error` is set,
-    running the handler raised that error, and the edge represents all steps that are therefore
-    unknown.
+    `target` is `RAISED` if the handler raises. `receives` is the number of the message received (-1
+    for none), and `sends` has those of the messages sent, once per copy. `cost` identifies the
+    fault budget that the step uses (0 for none). If `error` is set, happysim could not run the
+    handler for that reason, and the edge represents all steps that are therefore unknown.
     """
 
     source: int
@@ -109,12 +109,12 @@ class Closure:
     """The local state graphs of all processes, from one initial state.
 
     Attributes:
-        in_flight: The number of copies of each envelope in flight in the initial state.
-        is_cut: Whether the bound `within` excluded a step.
+        in_flight: The copies of each message in flight in the initial state, by its number.
+        is_cut: Whether the state constraint `within` excluded a step.
         is_separable: Whether every combination of the local states satisfies `within`.
         rounds: Infinite for a complete closure. Otherwise the closure contains every run of up to
             this many steps, and may lack longer ones.
-        copies_max: Gives how many copies of an envelope may be received, if copies are counted.
+        copies_max: Gives how many copies of a message may be received, if copies are counted.
     """
 
     start: World
@@ -132,9 +132,11 @@ class Closure:
         return self.start.tables
 
     def only_errors(self) -> Closure | None:
-        """Return a copy whose only raising edges are those with a happysim `error`; None if none.
+        """Return a copy without the edges on which a handler raises its own exception.
 
-        The steps after such an edge are unknown, so a proof must show that no run reaches one.
+        Edges on which happysim itself reported an `error` stay; the result is None if there are
+        none. The steps after such an edge are unknown, so a proof must show that no run reaches
+        one.
         """
         if not any(edge.error for graph in self.graphs for edge in graph.edges):
             return None
@@ -146,7 +148,7 @@ class Closure:
 
     @property
     def space(self) -> Box:
-        """The local states of every process."""
+        """The numbers of all local states in the graphs, as one tuple for each process."""
         return tuple(graph.states() for graph in self.graphs)
 
     def initial_down_vertices(self, slot: int) -> frozenset[int]:
@@ -257,7 +259,7 @@ class _ClosureBuilder:
         return known
 
     def _add_message(self, envelope: int) -> None:
-        """Queue the delivery of a new `envelope` to each state of its receiver."""
+        """Queue the delivery of message number `envelope`, if new, in each receiver state."""
         slot = self.tables.envelopes.values[envelope].target
         if envelope not in self.envelopes[slot]:
             self.envelopes[slot][envelope] = None
@@ -265,7 +267,10 @@ class _ClosureBuilder:
             self.todo += [(slot, vertex, envelope) for vertex in known]
 
     def _expand(self, slot: int, source: int, envelope: int) -> None:
-        """Add the edges from vertex `source` that receive `envelope`, or no message if it is -1."""
+        """Add the steps of process `slot` from vertex `source` that receive message `envelope`.
+
+        If `envelope` is -1, add those that receive no message.
+        """
         vertex = self.graphs[slot].vertices[source]
         received = vertex.received
         if self.copies_max is not None and envelope >= 0:
@@ -302,9 +307,10 @@ class _ClosureBuilder:
         return Edge(source, RAISED, envelope, tuple(sends), effect.cost, effect.choice)
 
     def _effects(self, slot: int, state: int, envelope: int) -> Iterator[Effect | Edge]:
-        """Yield the steps of process `slot` from `state` that receive `envelope` (-1: none).
+        """Yield the steps of process `slot` from `state` that receive message number `envelope`.
 
-        A `HappysimError` from a handler becomes an edge to `RAISED`.
+        If that is -1, yield those that receive no message. A `HappysimError` from a handler becomes
+        an edge to `RAISED`.
         """
         tables = self.tables
         try:
@@ -345,10 +351,11 @@ class _ClosureBuilder:
     # -- the bound -------------------------------------------------------------------------------
 
     def _is_inside(self, slot: int, state: int) -> bool:
-        """Return whether `state` satisfies `within` together with some known states of the others.
+        """Return whether process `slot` can be in `state` under the state constraint `within`.
 
-        This excludes no local state that a bounded search would visit. By induction along the run,
-        the other local states of the visited global state are already known.
+        The other processes may be in any of their local states found so far. This excludes no local
+        state that a bounded search would visit. By induction along the run, the other local states
+        of the visited global state are already known.
         """
         if state in self.inside[slot]:
             return True
@@ -378,7 +385,11 @@ class _ClosureBuilder:
                 self._add_edge(slot, edge, target)
 
     def _is_separable(self) -> bool:
-        """Return whether every combination of the retained local states satisfies `within`."""
+        """Return whether every combination of the graphs' local states satisfies `within`.
+
+        That is the user's state constraint. The result is also False if there are too many to
+        evaluate.
+        """
         assert self.within is not None
         for at, result in enumerate(self.within.boxes(self.closure.space)):
             if result.wrong is not None or at > _WITHIN_EVALUATIONS_MAX:

@@ -15,8 +15,8 @@ from happysim.worlds.world import World
 class ClosureCache:
     """Caches the local state graphs (`Closure`) by the name of their initial state.
 
-    The graphs are bounded by `within` and `max_depth`. `too_large` maps a name to the reason why
-    its graphs could not be computed.
+    The graphs are bounded by the state constraint `within`, and to runs of `max_depth` steps.
+    `too_large` maps a name to the reason why its graphs could not be computed.
     """
 
     def __init__(self, within: Callable[[World], str | None] | None, max_depth: int | None) -> None:

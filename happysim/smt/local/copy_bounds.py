@@ -39,9 +39,10 @@ def build_closure_with_copy_bounds(
     effects_max: int = 200_000,
     deadline: float = math.inf,
 ) -> Closure:
-    """Like `build_closure`, but receive no message more often than it can be sent.
+    """Build the local state graphs, receiving no message more often than it can be sent.
 
-    Requires `are_copies_bounded(start)`. Also raises `TooLargeError` if the limits keep growing.
+    The arguments and errors are those of `build_closure`. Requires `are_copies_bounded(start)`.
+    Also raises `TooLargeError` if the limits on copies keep growing.
     """
     duplicates: float = start.tables.fault_budgets.values[start.ledger].budgets[DUPLICATE - 1]
     found: dict[int, float] = {}
@@ -79,7 +80,7 @@ def _received(closure: Closure) -> list[int]:
 
 
 def received_max(closure: Closure) -> dict[int, float]:
-    """Return an upper bound, possibly infinite, on how often a run receives each envelope.
+    """Map each message's number to an upper bound, possibly infinite, on its receipts in a run.
 
     A message is received at most as often as it is sent or duplicated. If it is only sent in
     response to other messages, their bounds limit it too. The bounds are tightened to a fixed point
@@ -119,7 +120,10 @@ def _causes(graph: Graph, envelope: int) -> dict[int, int]:
 
 
 def _sent_max(graph: Graph, envelope: int, component: list[int]) -> float:
-    """Return the most copies of `envelope` sent on any path, or infinity if a cycle sends it."""
+    """Return the most copies of message `envelope` that a path of the local state `graph` sends.
+
+    It is infinite if a cycle sends it. `component` has each vertex's strongly connected component.
+    """
     # Tarjan's algorithm numbers components in reverse topological order.
     best: dict[int, float] = {}
     leaving: dict[int, list[tuple[int, int]]] = {}

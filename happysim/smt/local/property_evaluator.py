@@ -90,10 +90,11 @@ class PropertyEvaluator:
         return wrong, raised, list(dict.fromkeys(reads))
 
     def boxes(self, space: Box, before: tuple[int, int] | None = None) -> Iterator[BoxResult]:
-        """Partition `space` into boxes, and yield the property's result for each.
+        """Partition the global states `space` into boxes; yield the property's result for each.
 
-        For a step property, `before` is `(slot, state)`. The property then gets two worlds, which
-        differ only in that process `slot` is in `state` in the first.
+        A box, like `space`, is a product of one set of local states per process. For a step
+        property, `before` is `(slot, state)`. The property then gets two worlds, which differ only
+        in that process `slot` is in `state` in the first.
         """
         waiting = [space]
         while waiting:
@@ -107,7 +108,8 @@ class PropertyEvaluator:
     def evaluate_around(self, space: Box, states: Sequence[int]) -> BoxResult:
         """Evaluate the property on the local `states`, one per process.
 
-        The result's box has all states in `space` that agree on the values that the property read.
+        The result's `box` is the subset of the global states `space` that agree on the values that
+        the property read.
         """
         first = [
             (state, *(other for other in every if other != state))
@@ -118,9 +120,10 @@ class PropertyEvaluator:
     def _evaluate_first(
         self, box: Box, before: tuple[int, int] | None
     ) -> tuple[BoxResult, list[Box]]:
-        """Evaluate the property on the first global state in `box`.
+        """Evaluate the property on the first global state of the state set `box`.
 
-        Returns the result with the part of `box` that it applies to, and the rest as boxes.
+        Returns the result with the subset of `box` that it applies to, and the remaining subsets.
+        `before` is as in `boxes`.
         """
         states = [each[0] for each in box]
         combinations = [states]
@@ -137,7 +140,7 @@ class PropertyEvaluator:
         return BoxResult(box, wrong, raised), others
 
     def _cut(self, box: Box, key: tuple[Any, ...]) -> tuple[Box, list[Box]]:
-        """Split `box` into the states that agree with its first state on `key`, and the rest.
+        """Split the global states `box` into those that agree with the first on `key`, and others.
 
         `key` identifies a value that the property read, such as one field of one node.
         """

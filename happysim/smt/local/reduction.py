@@ -48,10 +48,10 @@ class ReducedClosure:
     def restricted_to(
         self, kept: Sequence[list[Edge]], predicates: Predicates, *, raising: bool = False
     ) -> ReducedClosure:
-        """Keep only the edges in `kept`, and reduce again for the same `predicates`.
+        """Keep only the edges in `kept`, and apply `reduce_closure` again with these arguments.
 
-        Paths can still be lifted: merged vertices take the same retained steps, and each such step
-        exists at every full vertex that they represent.
+        Paths still map to paths of the full graphs: merged vertices take the same retained steps,
+        and each such step exists at every full vertex that they represent.
         """
         graphs = [
             replace(graph, edges=edges)
@@ -66,7 +66,10 @@ class ReducedClosure:
         return ReducedClosure(again.closure, self.full, classes)
 
     def lift(self, slot: int, at: int, edge: Edge) -> Edge:
-        """Return the full graph's edge from vertex `at` that corresponds to the reduced `edge`."""
+        """Return the unreduced graph's edge from vertex `at` that the reduced `edge` stands for.
+
+        Both graphs are those of process `slot`.
+        """
         classes = self.classes[slot]
         for full in self._leaving[slot].get(at, ()):
             target = full.target if full.target == RAISED else classes[full.target]
@@ -81,8 +84,8 @@ def reduce_closure(
 ) -> ReducedClosure:
     """Shrink the local state graphs in `closure` by slicing and bisimulation.
 
-    This preserves whether a run can satisfy the `predicates` and, with `raising`, whether a handler
-    can raise.
+    `predicates` has, for each process, the sets of local states that the query mentions. This
+    preserves whether a run can end in them and, with `raising`, whether a handler can raise.
     """
     kept = [list(graph.edges) for graph in closure.graphs]
     before = -1
@@ -110,10 +113,11 @@ def _pruned(
     raising: bool,
     is_down: bool,
 ) -> list[Edge]:
-    """Slice `edges`: keep those that lead to a `useful` send or to a state in `predicates`.
+    """Return the `edges` of one process that matter to a query (slicing).
 
-    A message is useful if some step receives it. If the process is crashed initially (`is_down`),
-    its restart is kept too, because it may allow others to crash.
+    An edge matters if it leads to the send of a `useful` message (one that some step receives), to
+    one of the local state sets `predicates` or, with `raising`, to an exception. If the process is
+    crashed initially (`is_down`), its restart is kept too, because it may allow others to crash.
     """
     into: dict[int, list[int]] = {}
     for edge in edges:
@@ -151,7 +155,11 @@ def _quotient(
     useful: set[int],
     predicates: Sequence[frozenset[int]],
 ) -> tuple[Graph, list[int]]:
-    """Merge bisimilar vertices. The first vertex of each class represents it."""
+    """Merge the bisimilar vertices of `graph`. Return the new graph and each vertex's class.
+
+    Only `edges`, the sends of `useful` messages, being crashed, and membership in the local state
+    sets `predicates` distinguish vertices. The first vertex of each class represents it.
+    """
     steps: list[list[tuple[int, tuple[int, ...], int, int]]] = [[] for _ in graph.vertices]
     for edge in edges:
         sends = tuple(sorted(e for e in edge.sends if e in useful))

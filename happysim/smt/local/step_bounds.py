@@ -64,13 +64,14 @@ class LowerBound:
 
 
 class StepBounds:
-    """Lower bounds on the steps needed to reach each vertex, take each arc and send each message.
+    """Lower bounds on the steps needed to reach a local state, take a step or send a message.
 
-    They are sound by induction along a run. All counts start at zero. Before a step, the run has
-    reached its source vertex and sent its message, so its counts are at least one vector of each of
-    those bounds, and hence their componentwise maximum. A vertex is reached, and a message is sent,
-    by one of its arcs. Vectors that total more than `steps_max` are dropped, because no run of
-    interest is that long.
+    A bound is a set of vectors with one step count per process, and an arc is an edge of a local
+    state graph. The bounds are sound by induction along a run. All counts start at zero. Before a
+    step, the run has reached its source vertex and sent its message, so its counts are at least one
+    vector of each of those bounds, and hence their componentwise maximum. A vertex is reached, and
+    a message is sent, by one of its arcs. Vectors that total more than `steps_max` are dropped,
+    because no run of interest is that long.
     """
 
     def __init__(self, in_flight: Iterable[int], arcs: list[list[Arc]], steps_max: float) -> None:
@@ -90,7 +91,10 @@ class StepBounds:
         )
 
     def _propagate(self, begin: list[tuple[int, int]]) -> None:
-        """Propagate bounds from `begin`, smallest total first, so that few are superseded later."""
+        """Propagate lower bounds on step counts from the initial vertices and messages `begin`.
+
+        The smallest total goes first, so that few bounds are superseded later.
+        """
         waiting = [(0, self.zeros, place) for place in begin]
         while waiting:
             _, vector, place = heappop(waiting)
@@ -111,9 +115,10 @@ class StepBounds:
     def _needed(
         self, slot: int, arc: Arc, place: tuple[int, int], new: StepCounts
     ) -> Iterator[StepCounts]:
-        """Yield the step counts after taking `arc`, given a `new` lower bound for `place`.
+        """Yield lower bounds on each process's step count once process `slot` has taken step `arc`.
 
-        `place` is the arc's source vertex, or the message that it receives.
+        `new` is a new lower bound for `place`, which is the step's source vertex or the message
+        that it receives.
         """
         others = [new]
         if arc.edge.receives >= 0:
@@ -126,7 +131,11 @@ class StepBounds:
                 yield needed
 
     def steps_to_end(self, ends: EndVertices) -> list[StepCounts]:
-        """Return lower bounds on each process's steps to reach `ends`; [] if unreachable."""
+        """Return lower bounds on each process's step count in a run that stops in `ends`.
+
+        `ends` has the allowed final vertices of each process. The result is [] if they are
+        unreachable.
+        """
         needed = [self.zeros]
         for slot, own in enumerate(ends):
             if own is None:
@@ -145,11 +154,12 @@ class StepBounds:
     def floors(
         self, slot: int, own: frozenset[int] | None, ends: list[StepCounts]
     ) -> Iterator[tuple[int, int, StepCounts]]:
-        """Yield lower bounds on the length of runs in which process `slot` ends in `own`.
+        """Yield lower bounds on the length of runs in which process `slot` stops in vertices `own`.
 
-        There is an `(arc index, rest, floor)` for each arc on a path to a vertex in `own`. `floor`
-        is the minimum step count of each process in a run that takes the arc and ends there. `rest`
-        is its total without the process's own steps up to and including the arc.
+        `ends` holds results of `steps_to_end`. There is an `(arc index, rest, floor)` for each arc
+        (local step) on a path to a vertex in `own`. `floor` is the minimum step count of each
+        process in a run that takes the arc and ends there. `rest` is its total without the
+        process's own steps up to and including the arc.
 
         For the other processes, `floor` is the maximum of three bounds: the steps before the arc,
         those for the messages received after it, and those for `ends`. The last also bounds the
@@ -169,9 +179,10 @@ class StepBounds:
                             yield at, sum(floor) - floor[slot] + to_come[slot], floor
 
     def _bounds_after(self, slot: int, own: frozenset[int] | None) -> dict[int, LowerBound]:
-        """Bound the steps from each vertex to one in `own`, by a backward pass.
+        """Map each vertex of process `slot` to a lower bound on the steps to a vertex in `own`.
 
-        A vector counts the process's remaining steps, and the steps that the others need for them.
+        If `own` is None, any final vertex will do. Each vector of a bound counts the process's
+        remaining steps, and the steps that the others need for them.
         """
         into: dict[int, list[int]] = {}
         for at in sorted(self.arc_bounds[slot]):

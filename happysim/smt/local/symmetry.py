@@ -60,7 +60,10 @@ def _is_contained(box: Box, image: list[set[int]]) -> bool:
 
 
 def _images(box: Box, swapping: Sequence[Swap]) -> list[Box]:
-    """Return the orbit of `box` under `swapping`, up to about `_IMAGES_MAX` boxes."""
+    """Return the sets of global states that sequences of the node swaps `swapping` map `box` to.
+
+    This orbit is cut off at about `_IMAGES_MAX` sets.
+    """
     seen = {box: None}
     waiting = [box]
     while waiting and len(seen) < _IMAGES_MAX:
@@ -77,7 +80,10 @@ def _images(box: Box, swapping: Sequence[Swap]) -> list[Box]:
 
 
 def _swap(closure: Closure, one: int, other: int) -> Swap | None:
-    """Return the swap of processes `one` and `other`, or None if it is not a symmetry."""
+    """Return how swapping processes `one` and `other` maps process indexes and local states.
+
+    Returns None if that swap is not a symmetry of the local state graphs in `closure`.
+    """
     tables = closure.tables
     names = {tables.names[one]: tables.names[other], tables.names[other]: tables.names[one]}
     places = list(range(len(tables.names)))
@@ -143,7 +149,7 @@ def _states(
 
 
 def _envelopes(closure: Closure, places: list[int], names: dict[str, str]) -> dict[int, int] | None:
-    """Map each message to the one with node `names` swapped; None if not a bijection."""
+    """Map each message's number to that with node `names` swapped; None if not a bijection."""
     values = closure.tables.envelopes.values
     used = dict.fromkeys(closure.in_flight)
     for graph in closure.graphs:

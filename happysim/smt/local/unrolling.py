@@ -31,9 +31,9 @@ _BEFORE = -1
 
 
 class Arc(NamedTuple):
-    """An edge of an unrolled graph: a copy of `edge` between two copies of vertices.
+    """A local step in an unrolled graph: a copy of `edge` between two copies of its vertices.
 
-    `target` may be `RAISED`, or equal `source` in a self-loop.
+    `target` is `RAISED` if the handler raises, and equals `source` in a self-loop.
     """
 
     edge: Edge
@@ -47,11 +47,11 @@ class Arc(NamedTuple):
 
 @dataclass
 class UnrolledGraph:
-    """One process's graph, unrolled into layers.
+    """One process's local state graph, with its cycles unrolled by copying vertices.
 
     `vertex[copy]` is the original vertex, and `component[copy]` its strongly connected component.
-    `is_complete` means that no walk was lost. `repeatable` holds the envelopes that a cycle or a
-    loop can send any number of times.
+    `is_complete` means that the unrolling lost no walk. `repeatable` holds the numbers of the
+    messages that a cycle or a self-loop can send any number of times.
     """
 
     vertex: list[int] = field(default_factory=list)

@@ -12,8 +12,8 @@ class Answer:
     """The result of searching for a run: the `run`, or why the result is `unknown`.
 
     If neither is set, it is proved that no such run exists. `shortest` means that the run is proved
-    minimal. `faults` says whether fewer faults could be enough, and `start` names the run's initial
-    state.
+    minimal. `faults` is a note on whether fewer faults could be enough, and `start` names the run's
+    initial state.
     """
 
     run: Run | None = None

@@ -26,7 +26,7 @@ FEW_WORLDS, MANY_WORLDS, _WORLDS_MAX = 30_000, 1_000_000, 16_000_000
 
 
 class BoundedSearch:
-    """A search for one property, repeated with growing state budgets until `deadline`.
+    """A breadth-first search for one property, repeated with more states until `deadline`.
 
     No run of at most `excluded` steps violates (or reaches) the property. `verdict` is set if the
     search visited every state without finding such a run.
@@ -47,7 +47,8 @@ class BoundedSearch:
     def find(self, worlds: int) -> Answer | None:
         """Search up to `worlds` states for the shortest run that violates or reaches the property.
 
-        Raises `KeyboardInterrupt` if the search was interrupted: like z3, it catches Ctrl-C itself.
+        Returns None if it has found none. Raises `KeyboardInterrupt` if the search was interrupted:
+        like z3, it catches Ctrl-C itself.
         """
         worlds = min(worlds, _WORLDS_MAX)
         seconds = self.deadline - time.perf_counter()

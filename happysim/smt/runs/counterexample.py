@@ -27,8 +27,8 @@ def find_counterexample(
 ) -> Answer:
     """Look for a run that violates or reaches an `always`, `step_always` or `reachable` property.
 
-    `best` holds a known such run, which may not be the shortest. Raises `NotCoveredError` if `prop`
-    reads more than local states.
+    `closure` has the local state graphs. `best` holds a known such run, which may not be the
+    shortest. Raises `NotCoveredError` if `prop` reads more than local states.
     """
     evaluator = PropertyEvaluator(closure.tables, prop.judge, limits.deadline)
     if prop.sort is Sort.STEP_ALWAYS:
@@ -51,7 +51,10 @@ def find_counterexample(
 def find_raising_run(
     closure: Closure, prop: Property, limits: Limits, best: Answer | None = None
 ) -> Answer:
-    """Look for a run in which a handler raises."""
+    """Look for a run of the local state graphs `closure` in which a handler raises.
+
+    `best` holds a known such run, which may not be the shortest.
+    """
     if not any(edge.target == RAISED for graph in closure.graphs for edge in graph.edges):
         return Answer(note="no handler raises in any local state")
     predicates: Predicates = [[] for _ in closure.graphs]
@@ -74,7 +77,10 @@ def _find_run_into(
 
 
 def _predicates(closure: Closure, boxes: list[Box]) -> list[list[frozenset[int]]]:
-    """Return, for each process, the proper subsets of its local states that occur in `boxes`."""
+    """Return, for each process, the sets of its local states that the state sets `boxes` mention.
+
+    A set of all its local states is left out, because it distinguishes nothing.
+    """
     predicates = []
     for slot, every in enumerate(closure.space):
         sets = dict.fromkeys(frozenset(box[slot]) for box in boxes)
@@ -107,7 +113,7 @@ def _find_run_by_steps(
 
 
 def _query_of_steps(closure: Closure, wrong: list[ViolatingStep]) -> Query:
-    """Build the query for a run whose last step is one of `wrong`."""
+    """Build the query for a run whose last step is one of the property-violating steps `wrong`."""
     boxes = [step.box for step in wrong]
     predicates = _predicates(closure, boxes)
     for step in wrong:
@@ -127,11 +133,11 @@ def _query_of_steps(closure: Closure, wrong: list[ViolatingStep]) -> Query:
 
 
 def _with_ends(closure: Closure, wrong: list[ViolatingStep]) -> Closure:
-    """Return a copy of the graphs in which a walk can end by repeating a step of `wrong`.
+    """Return the local state graphs, extended so that a walk can end with any step of `wrong`.
 
-    Unrolling only preserves the final state and the messages of a walk, which never requires
-    returning to a vertex. So each violating step on a cycle gets an extra edge, to a copy of its
-    target that has no outgoing edges.
+    `wrong` has the steps that violate the property. Unrolling only preserves the final state and
+    the messages of a walk, which never requires returning to a vertex. So each violating step on a
+    cycle gets an extra edge, to a copy of its target that has no outgoing edges.
     """
     graphs = []
     for slot, graph in enumerate(closure.graphs):
@@ -159,7 +165,7 @@ def _find_run_by_proposals(
     """Check `prop` lazily: z3 proposes a run to a new global state, where `prop` is evaluated.
 
     Each evaluation excludes every state that agrees on the values read. This needs a formula in
-    which each process ends in exactly one state, so the relaxed formula cannot be used. After the
+    which each process ends in exactly one state, so cycles cannot be over-approximated. After the
     first counterexample, only shorter runs are proposed.
     """
     if (searched := limits.search.find(MANY_WORLDS)) is not None:

@@ -60,7 +60,10 @@ class PossibleStep(NamedTuple):
 
 
 def pairs_to_count(arcs: Iterable[Arc], envelope: int) -> int:
-    """Estimate the cost of `count_copies(envelope)`: the pairs of `arcs` that it constrains."""
+    """Estimate the size of the constraints that count the copies of message number `envelope`.
+
+    They relate each of the local steps `arcs` that receives it to each that sends or receives it.
+    """
     receivers = senders = 0
     for arc in arcs:
         receivers += arc.edge.receives == envelope
@@ -132,7 +135,7 @@ class Encoding:
         return self._solver
 
     def _drop_query(self) -> None:
-        """Drop the suspended query, and the clauses that the solver learned from it."""
+        """Drop any query that ran out of budget, and the clauses that z3 learned from it."""
         if self._query is not None:
             self._solver.pop()
             self._query = None
@@ -159,16 +162,20 @@ class Encoding:
         return self.z3.ULE(one, other) if self.clock == "bits" else one <= other
 
     def was_before(self, one: Any, other: Any) -> Any:
-        """Like `before`, but safe to negate: the negation means "at the same time or later"."""
+        """Return the constraint that time `one` is earlier than `other`, in a form safe to negate.
+
+        Its negation means "at the same time or later", which that of `before` need not.
+        """
         return self.before(one, other)
 
     # -- paths -----------------------------------------------------------------------------------
 
     def _path(self, slot: int, graph: UnrolledGraph) -> None:
-        """Encode the path of process `slot` from copy 0, with increasing times.
+        """Encode the path of process `slot` through its unrolled `graph`, with increasing times.
 
-        A process is in one *place* at a time. A place is a vertex copy or, in a relaxed formula, a
-        strongly connected component, whose arcs may be taken once their source has been visited.
+        A process is in one *place* at a time. A place is a vertex or, if cycles are
+        over-approximated (`relaxed`), a strongly connected component, whose edges may be taken once
+        their source has been visited.
         """
         z3, add = self.z3, self.solver.add
         copies = range(len(graph.vertex))
@@ -257,7 +264,7 @@ class Encoding:
     # -- numbers of copies -----------------------------------------------------------------------
 
     def count_copies(self, envelope: int) -> bool:
-        """Add constraints that the message `envelope` is received at most as often as it is sent.
+        """Constrain message number `envelope` to be received at most as often as it is sent.
 
         Returns False if the formula already ensures that. A duplicating network does not need this.
         The count is exact unless a step on a cycle sends the message.
@@ -295,13 +302,16 @@ class Encoding:
 
     @property
     def counts_exactly(self) -> bool:
-        """Whether `count_copies` lost no runs: no step on a cycle sends a counted message."""
+        """Whether limiting receipts to the copies sent (`count_copies`) has excluded no real run.
+
+        That is so unless a step on a cycle sends one of the limited messages.
+        """
         return not self._counted & self.repeatable
 
     # -- queries ---------------------------------------------------------------------------------
 
     def ends_in(self, box: Box) -> Any:
-        """Return the constraint that each process ends in one of its local states in `box`."""
+        """Return the constraint that each process i ends in one of the local states `box[i]`."""
         return self.z3.And([self._end(slot, states) for slot, states in enumerate(box)])
 
     def _end(self, slot: int, states: tuple[int, ...]) -> Any:
@@ -326,7 +336,10 @@ class Encoding:
         return self.z3.Or([t.taken for t in self.steps if t.arc.target == RAISED])
 
     def last_step(self, slot: int, source: int, target: int) -> Any:
-        """Return the constraint that the last step moves `slot` from state `source` to `target`."""
+        """Return the constraint that the run ends with a step of process `slot`.
+
+        That step leads from the local state `source` to `target`.
+        """
         z3 = self.z3
         vertices, copies = self.closure.graphs[slot].vertices, self.graphs[slot].vertex
         ways = []
@@ -347,7 +360,7 @@ class Encoding:
         return self.z3.And([self.before(end, last.at) for end in ends])
 
     def _end_of(self, slot: int, *, loops: bool) -> Any:
-        """Return a time after the last step of process `slot`; with `loops`, its last self-loop."""
+        """Return a z3 time after all steps of process `slot`; with `loops`, only its self-loops."""
         if (slot, loops) not in self._latest:
             latest = self._latest[slot, loops] = self._variable(f"z{slot}.{int(loops)}")
             for step in self.steps:
@@ -360,7 +373,7 @@ class Encoding:
         return self._at_most(self._counters or [t.taken for t in self.steps], most)
 
     def faults_at_most(self, most: int) -> Any:
-        """Return the constraint of at most `most` crashes, restarts and duplicates."""
+        """Return the constraint that the run has at most `most` faults, duplicates included."""
         return self._at_most([t.taken for t in self.steps if t.arc.edge.cost], most)
 
     def _at_most(self, literals: list[Any], most: int) -> Any:
@@ -375,10 +388,11 @@ class Encoding:
     def solve(
         self, query: Iterable[Any], seconds: float, effort: Effort | None = None
     ) -> list[ModelStep] | str | None:
-        """Return a model's steps in time order, None if unsatisfiable, or the reason if unknown.
+        """Find a run that satisfies the z3 terms `query`, and return its steps in time order.
 
-        If `effort` runs out, the solver keeps its state, and resumes if the next call has the same
-        `query`.
+        Returns None if there is none, and the reason as a string if z3 could not decide. If the
+        work budget `effort` runs out, the solver keeps its state, and resumes if the next call has
+        the same `query`.
         """
         query = list(query)
         if self._query is None or not _are_same(self._query, query):

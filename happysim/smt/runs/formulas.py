@@ -1,7 +1,7 @@
-"""Builds the formulas for one query: for all runs, and for runs of bounded length.
+"""Builds the z3 formulas for one query: for all runs, and for runs of bounded length.
 
-Building a formula is charged to the effort budget like solving it, and is skipped if too little of
-the budget is left.
+Building a formula is charged to the solver's work budget like solving it, and is skipped if too
+little of the budget is left.
 """
 
 from __future__ import annotations
@@ -65,9 +65,10 @@ class Formulas:
         return sum(len(graph.edges) for graph in self.reduced.closure.graphs)
 
     def of_all_runs(self, layers: int) -> Formula:
-        """Return the formula of all runs within the step limit, with cycles unrolled to `layers`.
+        """Return the z3 formula of all runs within the step limit, with cycles unrolled.
 
-        With `layers=0`, cycles are over-approximated instead.
+        Each vertex on a cycle gets at most `layers` copies. With `layers=0`, cycles are
+        over-approximated instead.
         """
         known = self._in_layers
         if known is not None and known.encoding.layers == layers:
@@ -81,7 +82,8 @@ class Formulas:
     def of_short_runs(self, steps_max: int, effort: Effort) -> Formula | str | None:
         """Return the formula of runs of at most `steps_max` steps, or None if there is no such run.
 
-        If the formula would exceed the effort, time or size limit, return the reason instead.
+        If building it would exceed the solver's work budget `effort`, or the time or size limit,
+        return the reason as a string instead.
         """
         if self._short is not None and self._short[0] == steps_max:
             return self._short[1]
@@ -123,8 +125,9 @@ class Formulas:
     ) -> str:
         """Refine `encoding` so that no message in `envelopes` is received more often than sent.
 
-        Returns "" on success, `known` if the constraints were all present already, or the reason
-        why `effort` or the time does not allow adding them.
+        `envelopes` are message numbers. Returns "" on success, and otherwise a reason: the caller's
+        text `known` if the constraints were all present already, or that the work budget `effort`
+        or the time does not allow adding them.
         """
         counted = False
         arcs = [step.arc for step in encoding.steps]
@@ -136,7 +139,10 @@ class Formulas:
         return "" if counted else known
 
     def _spend(self, work: int, effort: Effort) -> str:
-        """Charge `work` to `effort`. Return the reason if it is unaffordable, or else ""."""
+        """Charge `work`, in z3's resource units, to the budget `effort`.
+
+        Returns "" if the budget and the time left allow that much, and otherwise the reason.
+        """
         effort.spend(work)
         if effort.is_spent:
             return SPENT

@@ -23,7 +23,10 @@ from happysim.spec.property import Property
 
 @dataclass(frozen=True)
 class SpuriousModel:
-    """A model that is not a real run. `missing_copies` lists any messages received too often."""
+    """A z3 model that is not a real run.
+
+    `missing_copies` has the numbers of any messages that it receives more often than they are sent.
+    """
 
     missing_copies: tuple[int, ...] = ()
 
@@ -42,7 +45,8 @@ def lifted(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> list[ModelSte
 def is_walk(reduced: ReducedClosure, steps: Sequence[ModelStep]) -> bool:
     """Return whether each process's `steps` form a connected path from its initial vertex.
 
-    A model of the relaxed formula, which over-approximates cycles, may not.
+    The paths are in the `reduced` local state graphs. The steps of a z3 model may fail this if the
+    formula over-approximates cycles.
     """
     at = [0] * len(reduced.classes)
     for step in steps:
@@ -82,7 +86,7 @@ def schedule_of(closure: Closure, steps: Sequence[ModelStep]) -> list[Choice] | 
 
 
 def _is_received_again(steps: Sequence[ModelStep], envelope: int) -> bool:
-    """Return whether `steps` receive `envelope` before they send it again."""
+    """Return whether `steps` receive message number `envelope` before they send it again."""
     for step in steps:
         if step.edge.receives == envelope:
             return True

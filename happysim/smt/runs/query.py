@@ -20,8 +20,9 @@ class Limits(NamedTuple):
     """The limits of a search for a run.
 
     `least` is the quantity to minimize: "steps", "faults" or "". `steps_max` limits the length of
-    runs, and every state of a replay must satisfy `within`. `effort` is the solver's remaining
-    budget, and `search` is the explicit search that alternates with the solver.
+    runs, and every state of a replay must satisfy the state constraint `within`. `effort` is the
+    solver's remaining budget of work, and `search` is the explicit search that alternates with the
+    solver.
     """
 
     deadline: float
@@ -44,10 +45,11 @@ Goal = Callable[[Encoding], Any]
 
 
 class Query(NamedTuple):
-    """A query: can a run reach `goal`, which depends only on `predicates` of local states?
+    """A question for z3: can a run satisfy the constraint that `goal` builds?
 
-    The run must end in one of the boxes in `ends`, or anywhere if that is empty. With `raising`, it
-    must instead end with a step that raises.
+    `predicates` has, for each process, the sets of local states that the goal depends on. The run
+    must end in one of the global state sets `ends`, or anywhere if that is empty. With `raising`,
+    it must instead end with a step that raises.
     """
 
     goal: Goal
@@ -56,7 +58,10 @@ class Query(NamedTuple):
     raising: bool = False
 
     def ends_of(self, closure: Closure) -> list[EndVertices]:
-        """Translate `ends` to the allowed final vertices of each graph in `closure`."""
+        """Translate the global state sets `ends` to allowed final vertices of the graphs `closure`.
+
+        Each result has one set of vertices per process, or None if that process may end anywhere.
+        """
         if self.raising:
             slots = range(len(closure.graphs))
             raised = frozenset({RAISED})

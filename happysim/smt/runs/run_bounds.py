@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def bound_faults(encoding: Encoding) -> None:
-    """Constrain `encoding` to the fault budgets and to `down_max`."""
+    """Constrain the runs of `encoding` to the fault budgets and to the limit on nodes down."""
     z3, closure = encoding.z3, encoding.closure
     for name, budget in zip(BUDGETS, closure.ledger.budgets, strict=True):
         paid = [step.taken for step in encoding.steps if name in PAID.get(step.arc.edge.cost, ())]
@@ -68,10 +68,10 @@ def _outages(encoding: Encoding, slot: int) -> list[tuple[Any, Any, list[Possibl
 
 
 def step_counters(encoding: Encoding) -> list[Any]:
-    """Return unary step counters: for each process and n, whether it takes at least n steps.
+    """Return z3 booleans that say, for each process and n, whether it takes at least n steps.
 
-    Taking an arc implies its minimum counts in `floors`: the steps on its own process's path, and
-    the steps that it requires of the other processes.
+    Taking a step implies its lower bounds in `UnrolledGraph.floors`: the steps on its own process's
+    path, and the steps that it requires of the other processes.
     """
     z3, add = encoding.z3, encoding.solver.add
     floors = [floor for graph in encoding.graphs for floor in graph.floors]

@@ -101,7 +101,7 @@ class RunFinder:
     def solve_all_runs(self, effort: Effort) -> Answer:
         """Query z3 about runs of any length, unrolling cycles further until it is decided.
 
-        If `effort` runs out, the next call resumes the query.
+        If the work budget `effort` runs out, the next call resumes the query.
         """
         for layers in list(self.layers):
             formula = self.formulas.of_all_runs(layers)
@@ -122,7 +122,7 @@ class RunFinder:
         )
 
     def deepen_iteratively(self, effort: Effort) -> Answer:
-        """Find a shortest run by iterative deepening."""
+        """Find a shortest run by iterative deepening, within the solver's work budget `effort`."""
         if self.excluded < 0:
             closure = self.reduced.closure
             self.excluded = steps_min(closure, self.query.ends_of(closure)) - 1
@@ -142,7 +142,10 @@ class RunFinder:
         return Answer(note=self.note)
 
     def solve_short_runs(self, steps_max: int, effort: Effort) -> Answer:
-        """Find a run of at most `steps_max` steps, or prove that none exists."""
+        """Find a run of at most `steps_max` steps, or prove that none exists.
+
+        `effort` is the solver's work budget.
+        """
         if self.limits.seconds <= 0:
             return Answer(unknown=LATE, note=self.note)
         effort.spend(_EFFORT_EDGE * self.formulas.edges)
@@ -168,6 +171,8 @@ class RunFinder:
         Each refinement counts the copies of a message that the model received too often. If
         `measure` is given, the run may have at most `most` steps or faults. A duplicate counts as
         both. `more` holds additional constraints.
+
+        `effort` is the solver's work budget.
         """
         encoding = formula.encoding
         measures = [(measure, most)] if measure is not None else []
@@ -218,7 +223,7 @@ class RunFinder:
         return f"a run of a duplicating network could not be replayed on an {kind} one"
 
     def _duplicated(self, encoding: Encoding, run: Run) -> tuple[int, ...]:
-        """Return the envelopes that the network duplicates in `run`."""
+        """Return the numbers of the messages that the network duplicates in `run`."""
         tables = self.reduced.full.tables
         duplicated = {str(choice) for choice in run.schedule if choice.kind is Kind.DUPLICATE}
         found = []
@@ -268,7 +273,10 @@ class RunFinder:
     def _minimise(
         self, formula: Formula, best: Answer, measure: Callable[[Run], int], *more: Any
     ) -> tuple[Answer, bool]:
-        """Minimize `measure` while time remains. Return the run and whether that is proved."""
+        """Look for runs with fewer steps or faults (`measure`) than `best`, while time remains.
+
+        Returns the best run, and whether it is proved minimal. `more` holds additional constraints.
+        """
         while best.run is not None:
             most = measure(best.run) - 1
             other = self.solve(formula, self.limits.effort, measure, most, *more)

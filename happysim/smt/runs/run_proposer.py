@@ -29,7 +29,10 @@ class RunProposer:
         self.all_shortest = True
 
     def propose(self) -> list[ModelStep] | str | None:
-        """Return a run shorter than the best, None if there is none, or the reason if unknown."""
+        """Return the steps of a run to an unevaluated state, shorter than the best counterexample.
+
+        Returns None if there is none, and the reason as a string if z3 could not decide.
+        """
         found = self._solve()
         if found is not None or self.is_complete or self.best is None or self.best.run is None:
             return found

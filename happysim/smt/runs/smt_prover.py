@@ -107,8 +107,8 @@ class SmtProver:
     def _answer(self, name: str, start: World, prop: Property, limits: Limits) -> Answer:
         """Check `prop` from `start`: first nearby states, then short runs, then all runs.
 
-        Short runs are only tried separately if there are many local states. A run that is not
-        proved minimal is kept as a fallback.
+        `name` is the name of the initial state `start`. Short runs are only tried separately if
+        there are many local states. A run that is not proved minimal is kept as a fallback.
         """
         search = limits.search
         short = search.find(FEW_WORLDS) or Answer()
@@ -193,7 +193,7 @@ class SmtProver:
     def _answer_of_rounds(
         self, start: World, prop: Property, limits: Limits, rounds: int
     ) -> Answer | None:
-        """Search the local state graphs cut off at depth `rounds`; None if they are too large."""
+        """Check `prop` on local state graphs cut off at depth `rounds`; None if too large."""
         most = min(_PARTIAL_EFFECTS_MAX, self.policy.steps_max)
         try:
             closure = build_closure(
@@ -206,7 +206,10 @@ class SmtProver:
     def _shortened(
         self, start: World, prop: Property, limits: Limits, found: Answer, rounds: int
     ) -> Answer:
-        """Minimize the run `found`, if the graphs of all shorter runs are small enough to build."""
+        """Minimize the run `found`, if the graphs of all shorter runs are small enough to build.
+
+        It was found in local state graphs that were cut off at depth `rounds`.
+        """
         assert found.run is not None
         steps = len(found.run.schedule) - 1
         if steps <= rounds:

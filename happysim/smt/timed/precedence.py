@@ -23,7 +23,7 @@ _OF_PROCESSES = frozenset({Kind.CRASH, Kind.RESTART, Kind.FILL, Kind.FREE})
 
 
 def total_order(count: int) -> list[tuple[int, int]]:
-    """Return the pairs that keep all `count` steps in order. Step 0 is the start."""
+    """Return the pairs (n - 1, n) that keep steps 1 to `count` in order. Step 0 is the start."""
     return [(number - 1, number) for number in range(1, count + 1)]
 
 

@@ -54,7 +54,7 @@ class TimerRun(NamedTuple):
 
 
 class ScheduleFormula:
-    """The constraints on `at`, which has one time per step. `at[0]` is the start, at time 0.
+    """The timing constraints of a schedule, on the z3 times `at` of its steps. `at[0]` is time 0.
 
     `pairs` lists the steps that must stay in order; by default all do. A timer that does not fire
     must still have at least `spare` seconds left at the step that ends it.

@@ -92,7 +92,10 @@ def schedule_start(world: World) -> ScheduleStart:
 def _at_start(
     world: World, name: str, timers: dict[str, tuple[Any, Any] | None]
 ) -> dict[str, tuple[Any, Any] | None]:
-    """Return the delays with which `on_start` of node `name` set `timers`."""
+    """Map each of `timers` to the range of seconds that `on_start` of node `name` set it to.
+
+    The range is None if it is unknown. For a client script, `timers` is returned unchanged.
+    """
     process = world.tables.processes[world.tables.slot_of[name]]
     if isinstance(process, ScriptProcess):
         return timers
@@ -162,7 +165,10 @@ def hidden_timer_resets(
 def timers_reset_by(
     tables: Tables, slot: int, state: int, envelope: int
 ) -> Iterator[tuple[str, str]]:
-    """Yield each `(node, timer)` that delivering `envelope` resets without any other effect."""
+    """Yield each `(node, timer)` that a delivery resets without any other effect.
+
+    It delivers message number `envelope` to process `slot` in the local state numbered `state`.
+    """
     value = tables.states[slot].values[state]
     if not isinstance(value, NodeState) or value.status != UP or not value.timers:
         return
@@ -210,7 +216,7 @@ def _schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sch
 
 
 def script_delays(process: ScriptProcess, state: ScriptState) -> dict[str, tuple[Any, Any]]:
-    """Return the delay that a client script is waiting on: a call's timeout, or a sleep."""
+    """Return the range of seconds that a client script waits, under "timeout" or "sleep"; or {}."""
     waits = process.waits_ns(state)
     if waits is None:
         return {}
@@ -219,7 +225,7 @@ def script_delays(process: ScriptProcess, state: ScriptState) -> dict[str, tuple
 
 
 def outcome_of(outcomes: list[Outcome], choice: Choice) -> Outcome:
-    """Return the one of a handler's possible `outcomes` that `choice` selects."""
+    """Return the one of a handler's `outcomes` that made the nondeterministic picks in `choice`."""
     return next(each for each in outcomes if each.choosing == choice.choosing)
 
 

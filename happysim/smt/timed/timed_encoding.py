@@ -41,7 +41,10 @@ class NotTimedError(Exception):
 
 
 class _Moment(NamedTuple):
-    """A logical position in the order of steps, and a real time that never decreases along it."""
+    """When a step happens, as z3 terms: its position in the order of steps, and its real time.
+
+    The time never decreases along that order.
+    """
 
     order: Any
     time: Any
@@ -103,7 +106,11 @@ class TimedEncoding(Encoding):
                 self.solver.add(self.z3.Implies(step.taken, self.z3.Or(ways)))
 
     def _copies(self, step: PossibleStep) -> Iterator[tuple[int, float, Any]]:
-        """Yield `(sending step or -1, copies, condition)` for each source of `step`'s message."""
+        """Yield `(sender, copies, condition)` for each possible send of what `step` receives.
+
+        `sender` is an index in `steps`, or -1 for a message in flight initially. `condition` says
+        that it sent the message at a time that fits the latency.
+        """
         z3, names, number = self.z3, self.closure.tables.names, step.arc.edge.receives
         envelope = self.closure.tables.envelopes.values[number]
         low, high, _ = self.terms.latency(names[envelope.source], names[envelope.target])
@@ -124,9 +131,10 @@ class TimedEncoding(Encoding):
             yield -1, self.closure.in_flight[number], z3.And(way)
 
     def pair_copies(self, envelope: int) -> bool:
-        """Match each receipt of `envelope` with a distinct copy. Return whether that is new.
+        """Require each receipt of message number `envelope` to use a distinct sent copy.
 
-        Without this, two receipts may both use the later of two steps that sent one copy each.
+        Returns whether that added constraints. Without this, two receipts may both use the later of
+        two steps that sent one copy each.
         """
         copies_are_free = self.closure.tables.network.kind == "duplicating"
         if envelope in self._paired or envelope in self._received_once or copies_are_free:
@@ -284,7 +292,7 @@ def _state(closure: Closure, slot: int, vertex: int) -> Any:
 
 
 def _delays(closure: Closure, slot: int, edge: Edge) -> Delays:
-    """Return the timers that `edge` sets, each with its range of seconds."""
+    """Return the timers that step `edge` of process `slot` sets, with their ranges of seconds."""
     tables, process = closure.tables, closure.tables.processes[slot]
     if edge.target == RAISED or edge.choice.is_crash:
         return {}

@@ -18,7 +18,10 @@ _NS = 10**9
 
 @dataclass(frozen=True)
 class Travel:
-    """A message's trip from the step `sent_by` to the step `taken_by`, which is None if lost."""
+    """A message's trip from step number `sent_by` to step `taken_by`, in `ns` nanoseconds.
+
+    `taken_by` and `ns` are None if the message was lost.
+    """
 
     source: str
     target: str
@@ -34,7 +37,10 @@ class Travel:
 
 @dataclass(frozen=True)
 class Delay:
-    """A timer and its delay on its node's clock. `fired_by` is None if it did not fire."""
+    """A timer and its delay `ns` in nanoseconds on its node's clock.
+
+    `set_by` and `fired_by` are step numbers. `fired_by` is None if it did not fire.
+    """
 
     node: str
     timer: str

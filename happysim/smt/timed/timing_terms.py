@@ -36,7 +36,7 @@ class Parameter:
 
 
 class TimingTerms:
-    """Timing bounds as z3 terms. `rules` holds the constraints on their variables, with texts.
+    """Timing bounds as z3 terms. `rules` has each constraint on their variables, with its text.
 
     If `parameter` is given, the variable `open` replaces that bound of `timing`. Processes that are
     not in `nodes` are clients, whose clocks are exact.
@@ -84,7 +84,11 @@ class TimingTerms:
         return self.number(low), None if high is None else self.number(high), _range_text(low, high)
 
     def timer(self, node: str, timer: str, seconds: tuple[Any, Any]) -> tuple[Any, Any | None, str]:
-        """Return a timer's minimum and maximum real duration, and the text of its nominal range."""
+        """Return the least and greatest real duration of a timer that `node` set to `seconds`.
+
+        Both are z3 terms; the greatest is None if unbounded. A third value describes the range on
+        the node's own clock.
+        """
         if (
             self._kind("timer")
             and self.parameter is not None
@@ -98,10 +102,10 @@ class TimingTerms:
         return self.number(low) * second, most, _range_text(low, high)
 
     def _open_timer(self, node: str) -> Any:
-        """Return a variable for the real duration of the timer parameter on the clock of `node`.
+        """Return a z3 variable for the real duration, at `node`, of the timer being solved for.
 
-        This avoids multiplying the variable `open` by the clock's variable rate. It is exact if no
-        other timer of the node depends on the clock, and an over-approximation otherwise.
+        This avoids multiplying its unknown delay (`open`) by the clock's unknown rate. It is exact
+        if no other timer of the node depends on the clock, and an over-approximation otherwise.
         """
         if node not in self._open_timers:
             lasting = self._open_timers[node] = self.z3.Real(f"timer of {node}")

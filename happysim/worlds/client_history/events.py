@@ -123,7 +123,10 @@ def _is_call(row: Any) -> bool:
 
 
 def lanes_of(clients: Sequence[str], invoked: Any, returned: Any) -> list[str]:
-    """Return each call's lane: its client `c`, or `c/2` and so on if calls of `c` overlap."""
+    """Return a name for each call's client, such that no two calls under one name overlap.
+
+    It is the client's own name `c`, or `c/2` and so on if calls of `c` overlap.
+    """
     busy: dict[str, Any] = {}
     # For each client with open calls: its first lane that no open call occupies forever.
     first: dict[str, int] = {}
@@ -145,7 +148,11 @@ def lanes_of(clients: Sequence[str], invoked: Any, returned: Any) -> list[str]:
 def _numbered(
     lanes: list[str], invoked: Any, returned: Any
 ) -> tuple[list[int], list[int], list[int | None]]:
-    """Return the calls in order of invocation, with their invocation and return event numbers."""
+    """Number all invocations and returns in time order. `lanes` has each call's client.
+
+    Returns the indexes of the calls in order of invocation, and in that order the numbers of their
+    invocations and of their returns (None for an open call).
+    """
     count, lane_of = len(lanes), lanes.__getitem__
     rank = {lane: at for at, lane in enumerate(sorted({*lanes}), 1)}
     width = len(rank) + 1
@@ -178,7 +185,7 @@ def _contents(values: Sequence[Any]) -> list[Frozen]:
 
 
 def _raise_invalid_value(lanes: list[str], columns: Any) -> None:
-    """Raise the error of `check_value` for the first event that has an invalid value."""
+    """Raise the error for the earliest operation or result that cannot be hashed or frozen."""
     operations, invoked, returned, results = columns
     events = [(start, False, at) for at, start in enumerate(invoked)]
     events += [(end, True, at) for at, end in enumerate(returned) if end is not None]

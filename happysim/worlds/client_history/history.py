@@ -91,7 +91,7 @@ Record = tuple[str, str, Frozen]
 
 
 class SharedRecord:
-    """A record shared by many histories. It is compared by identity, which makes it a cheap key."""
+    """A client event shared by many histories. It is compared by identity, so is a cheap key."""
 
     __slots__ = ("record",)
 
@@ -120,7 +120,7 @@ class Span:
 
 
 class _WithOrigin(_CachedHash):
-    """Slots for the source of a history: its predecessor in a search, or its recorded events."""
+    """`__slots__` for a history's source: an earlier history of a search, or recorded events."""
 
     __slots__ = ("_events", "_origin")
     _origin: tuple[History, tuple[SharedRecord, ...]]
@@ -212,7 +212,10 @@ class History(_WithOrigin):
         return self._with(client, (*calls, Call(client, operation, self._returned_to(client))))
 
     def _returned_to(self, client: str) -> tuple[tuple[str, int], ...]:
-        """Return `Call.after` for a call that `client` invokes now."""
+        """Return the name and last completed call's index of each client but `client` that has one.
+
+        That is `Call.after` for a call that `client` invokes now.
+        """
         return tuple(
             [
                 (other, len(theirs) - (1 if theirs[-1].done else 2))
@@ -265,7 +268,10 @@ class History(_WithOrigin):
         return history, client if what == "complete" else ""
 
     def grown(self, lanes: tuple[Lane, ...], records: tuple[SharedRecord, ...]) -> History:
-        """For the engine: return the history with `lanes`, which is this one plus `records`."""
+        """For the engine: return a history with the calls `lanes`, noting that it follows this one.
+
+        `records` are the invocations and completions that lead from this history to it.
+        """
         first, before = self.origin
         made = object.__new__(History)
         _set_lanes(made, lanes)
@@ -274,7 +280,7 @@ class History(_WithOrigin):
 
     @property
     def origin(self) -> tuple[History, tuple[SharedRecord, ...]]:
-        """For the engine: an earlier history (or this one), and the records added since."""
+        """For the engine: an earlier history (or this one), and the clients' events since then."""
         return getattr(self, "_origin", None) or (self, ())
 
     def abandon(self, client: str) -> History:

@@ -32,7 +32,7 @@ class _LaneKey(tuple[Any, ...]):
 class HistoryTable:
     """Gives each distinct client history a number, in order of discovery; 0 is the empty one.
 
-    `batches` numbers the lists of events (records) that a step appends to a history.
+    `batches` numbers the lists of invocations and completions that a step appends to a history.
     """
 
     def __init__(self, batches: Numbering) -> None:
@@ -56,7 +56,11 @@ class HistoryTable:
         return number
 
     def after(self, history: int, batch: int) -> int:
-        """Return `history` after the records of `batch`. Raises the errors of `History`."""
+        """Return the number of the history that follows number `history` by the events `batch`.
+
+        `batch` is the number of a list of invocations and completions. Raises the errors of
+        `History`.
+        """
         records = self._records.get(batch)
         if records is None:
             records = self._records[batch] = tuple(map(SharedRecord, self._batches.values[batch]))

@@ -9,7 +9,10 @@ from happysim.worlds.client_history.events import Events, HistoryError
 
 
 def events_of(lanes: tuple[tuple[str, tuple[Any, ...]], ...]) -> Events:
-    """Return the events of `lanes`. Raises `HistoryError` if no order of events fits them."""
+    """Put the invocations and returns of a history in one order. `lanes` has each client's calls.
+
+    Raises `HistoryError` if no order of events fits them.
+    """
     # The set of completed calls only grows, so its size orders the invocations.
     ranked = [
         (index + len(call.after) + sum([last for _, last in call.after]), client, index, call)
@@ -59,7 +62,10 @@ class _Timing:
         self.events = self.returns = 0
 
     def return_up_to(self, client: str, last: int) -> None:
-        """Number the returns of the invoked, completed calls of `client` up to index `last`."""
+        """Give event numbers to the returns of the calls of `client`, up to its call index `last`.
+
+        This stops at a call that is open, or whose invocation has no number yet.
+        """
         returned = self.returned.get(client, [])
         while len(returned) <= last:
             index = len(returned)

@@ -179,12 +179,15 @@ class Symmetry:
     # -- images ----------------------------------------------------------------------------------
 
     def slot(self, swap: int, slot: int) -> int:
-        """Return the slot (the index of a process) that `swap` moves process `slot` to."""
+        """Return the index of process `slot` after exchanging the processes `swaps[swap]`."""
         one, other = self.swaps[swap]
         return other if slot == one else one if slot == other else slot
 
     def state(self, swap: int, slot: int, state: int) -> int:
-        """Return the number that the local `state` of `slot` has in its new slot after `swap`."""
+        """Return the number of the local `state` of process `slot` after exchanging two processes.
+
+        They are `swaps[swap]`. The result is in the numbering of the process that `slot` becomes.
+        """
         known = self._known[swap].get(("state", slot, state))
         if known is None:
             tables = self.tables
@@ -194,7 +197,7 @@ class Symmetry:
         return known
 
     def envelope(self, swap: int, number: int) -> int:
-        """Return the number of the message that `swap` maps the message `number` to."""
+        """Return the number of message `number` after exchanging the processes `swaps[swap]`."""
         known = self._known[swap].get(("envelope", number))
         if known is None:
             names, each = self._names[swap], self.tables.envelopes.values[number]
@@ -208,7 +211,7 @@ class Symmetry:
         return known
 
     def cell(self, swap: int, slot: int, cell: int) -> int:
-        """Return the number that `cell` of `slot` has in its new slot after `swap`."""
+        """Like `state`, for `cell`: the number of a local state and an inbox of process `slot`."""
         known = self._known[swap].get(("cell", slot, cell))
         if known is None:
             at = self.tables.cells[slot].values[cell]
@@ -227,14 +230,18 @@ class Symmetry:
         return made
 
     def batch(self, swap: int, number: int) -> tuple[Any, ...]:
-        """Return the messages, or the link cut, of batch `number` after `swap`, as a value."""
+        """Return the message numbers in list `number` after exchanging the processes `swaps[swap]`.
+
+        If the list is `("cut", slot)`, which empties the link from a crashed process, so is the
+        result.
+        """
         batch = self.tables.batches.values[number]
         if batch and batch[0] == "cut":
             return ("cut", self.slot(swap, batch[1]))
         return tuple(self.envelope(swap, each) for each in batch)
 
     def records(self, swap: int, number: int) -> tuple[Any, ...]:
-        """Return the history records of batch `number` after `swap`, as a value."""
+        """Return the client events in list `number` after exchanging processes `swaps[swap]`."""
         names = self._names[swap]
         return tuple(
             (what, names.get(client, client), rename(frozen, names))
@@ -242,7 +249,7 @@ class Symmetry:
         )
 
     def history(self, swap: int, history: int) -> int:
-        """Return the number of the client history that `swap` maps `history` to."""
+        """Return the number of the client `history` after exchanging processes `swaps[swap]`."""
         known = self._known[swap].get(("history", history))
         if known is None:
             value = rename_history(self.tables.histories.values[history], self._names[swap])
@@ -250,9 +257,9 @@ class Symmetry:
         return known
 
     def ledger(self, swap: int, fault_state: int) -> int:
-        """Return the number of the fault state that `swap` maps `fault_state` to.
+        """Return the number of `fault_state` after exchanging the processes `swaps[swap]`.
 
-        Raises `ScenarioError` if its partition is not declared.
+        Only its partition changes. Raises `ScenarioError` if the new partition is not declared.
         """
         known = self._known[swap].get(("ledger", fault_state))
         if known is None:
@@ -264,7 +271,7 @@ class Symmetry:
         return known
 
     def world(self, swap: int, numbers: tuple[int, ...]) -> tuple[int, ...]:
-        """Return the world `numbers` with the two processes of `swap` exchanged.
+        """Return the world with these `World.numbers`, with the processes `swaps[swap]` exchanged.
 
         A history of -1 (not tracked) stays -1.
         """
@@ -278,10 +285,10 @@ class Symmetry:
     # -- signatures ------------------------------------------------------------------------------
 
     def state_signature(self, slot: int, state: int, sought: int) -> int:
-        """Return a number for how `state` refers to the symmetric process `sought`.
+        """Return a number for how the local `state` of process `slot` refers to process `sought`.
 
-        `sought` may be `slot` itself. If a permutation maps one pair of a state and a process to
-        another, both pairs have the same number. The converse need not be true.
+        `sought` is symmetric, and may be `slot` itself. If a permutation maps one pair of a state
+        and a process to another, both pairs have the same number. The converse need not be true.
         """
         known = self._seen.get(("state", slot, state, sought))
         if known is None:
@@ -291,7 +298,10 @@ class Symmetry:
         return known
 
     def envelope_signature(self, number: int, sought: int) -> int:
-        """Like `state_signature`, for the message `number` and its receiver."""
+        """Return a number for how message `number` refers to the symmetric process `sought`.
+
+        Like `state_signature`, it is unchanged if the symmetric processes are permuted.
+        """
         known = self._seen.get(("envelope", number, sought))
         if known is None:
             each: Envelope = self.tables.envelopes.values[number]
@@ -308,7 +318,11 @@ class Symmetry:
         return known
 
     def signature(self, slot: int, cell: int, sought: int) -> int:
-        """Like `state_signature`, for a cell: a local state and its inbox."""
+        """Return a number for how process `slot` refers to the symmetric process `sought`.
+
+        `cell` is the number of its local state and inbox. Like `state_signature`, the result is
+        unchanged if the symmetric processes are permuted.
+        """
         known = self._seen.get(("cell", slot, cell, sought))
         if known is None:
             at: Cell = self.tables.cells[slot].values[cell]
@@ -327,7 +341,11 @@ class Symmetry:
         return tuple(sorted(waiting))
 
     def _view(self, slot: int, sought: int) -> Names:
-        """Map each symmetric name to a placeholder, relative to `slot` and `sought`."""
+        """Map each symmetric name to a placeholder that permuting the processes does not change.
+
+        The processes `slot` and `sought` each get their own. The others get that of their symmetric
+        set.
+        """
         names = self.tables.names
         view = {names[other]: f"set {at}" for other, at in self._set_of.items()}
         view[names[sought]] = _SOUGHT
@@ -338,7 +356,10 @@ class Symmetry:
     # -- symmetry of initial states --------------------------------------------------------------
 
     def check_first(self, numbers: tuple[int, ...]) -> None:
-        """Raise `ScenarioError` unless every swap leaves the initial state `numbers` unchanged."""
+        """Raise `ScenarioError` if exchanging two symmetric processes changes the initial state.
+
+        `numbers` is that state's `World.numbers`.
+        """
         for swap in range(len(self.swaps)):
             image = self.world(swap, numbers)
             if image != numbers:
@@ -351,7 +372,7 @@ class Symmetry:
                 )
 
     def is_closed(self, worlds: Collection[tuple[int, ...]]) -> bool:
-        """Return whether the set `worlds` is closed under all swaps."""
+        """Return whether `worlds` is closed under exchanging any two symmetric processes."""
         swaps = range(len(self.swaps))
         return all(self.world(swap, world) in worlds for world in worlds for swap in swaps)
 

@@ -36,9 +36,10 @@ class SymmetryCheck:
         self._at_once = self._running = False
 
     def note(self, slot: int, state: int, envelope: int | None) -> None:
-        """Queue a new step: the delivery of `envelope`, or spontaneous steps if that is None.
+        """Queue newly computed steps of process `slot` from `state`, to check them for symmetry.
 
-        Inside `at_once`, this raises the errors of `_compare_all`.
+        They deliver message number `envelope`, or no message if that is None. Inside `at_once`,
+        they are checked now, and an asymmetry raises `ScenarioError`.
         """
         self._waiting.append((slot, state, envelope))
         # The step of an image is compared after the comparison that computed it has finished.
@@ -90,7 +91,10 @@ class SymmetryCheck:
         return [*own, *faults]
 
     def _content(self, effect: Effect, swap: int | None = None) -> _Content:
-        """Return `effect`, or its image under `swap`, as a comparable value."""
+        """Return a handler's `effect` as a comparable value.
+
+        If `swap` is given, that pair of symmetric processes is exchanged in it.
+        """
         if effect.raised is not None:
             return (-1, "raises", effect.cost)
         state, own = effect.state, effect.own
@@ -144,7 +148,11 @@ class SymmetryCheck:
         )
 
     def _difference(self, slot: int, before: int, wanted: _Content, found: _Content | None) -> str:
-        """Describe how the step `found` differs from the image `wanted`, for an error message."""
+        """Describe how the real step `found` differs from the step `wanted` that symmetry predicts.
+
+        Both are steps of process `slot` from the local state `before`. `found` is None if there is
+        no matching step.
+        """
         tables = self.tables
         node = tables.names[slot]
         if found is None:

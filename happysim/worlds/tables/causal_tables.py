@@ -69,7 +69,10 @@ class CausalTables(Tables):
         return [each if each.raised else self._stamped(slot, each, clock) for each in effects]
 
     def _stamped(self, slot: int, effect: Effect, clock: CausalClock) -> Effect:
-        """Return `effect` with `clock`, advanced by its sends, in its state and its messages."""
+        """Return `effect` with the matrix `clock` added to its local state and to its messages.
+
+        The clock is first advanced by the messages that process `slot` sends in `effect`.
+        """
         batches = {slot: effect.own} | {to: self.batches.values[it] for to, it in effect.sends}
         row, counts = slot * len(self.names), list(clock.sent)
         for target, batch in batches.items():
@@ -106,7 +109,7 @@ class CausalTables(Tables):
         return super().message_named(source, slot, text, inbox)
 
     def network_facts(self, cells: Sequence[Cell]) -> Iterator[tuple[str, str]]:
-        """Yield the clocks of the processes and of the messages in flight."""
+        """Yield a label and a text for the matrix clock of each process and message in flight."""
         for slot, (name, cell) in enumerate(zip(self.names, cells, strict=True)):
             if clock := self.states[slot].values[cell.state].clock:
                 received = ", ".join(

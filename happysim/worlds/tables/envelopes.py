@@ -26,9 +26,10 @@ class Envelopes(Numbering):
         self._by_text: dict[tuple[int, int, str], int] = {}
 
     def sent(self, source: int, target: int, message: Frozen, operation: Operation | None) -> int:
-        """Return the number of the envelope that carries `message` from `source` to `target`.
+        """Return the number for `message` on its way from process `source` to process `target`.
 
-        Raises `ProtocolError` if a message of another class has the same text.
+        `operation` is the client's call that it belongs to, if any. Raises `ProtocolError` if a
+        message of another class has the same text.
         """
         what, text = self._message(message, operation)
         known = self._sent.get((source, target, what))
@@ -45,14 +46,17 @@ class Envelopes(Numbering):
         return known
 
     def stamped(self, number: int, stamp: Stamp) -> int:
-        """Return the number of the message `number` with the stamp of a causal network."""
+        """Return the number for message `number` with a causal network's clock `stamp` added."""
         envelope: Envelope = self.values[number]._replace(stamp=stamp)
         made = self.number(envelope)
         self.rank[made] = envelope.source, f"{stamp.number:012} {stamp.sent} {envelope.text}"
         return made
 
     def with_text(self, source: int, target: int, text: str) -> int:
-        """Return the number of the unstamped message with `text`, or `NOWHERE` if none was sent."""
+        """Return the number of the message with `text` from process `source` to `target`.
+
+        It is the one without a causal clock. Returns `NOWHERE` if none was sent.
+        """
         return self._by_text.get((source, target, text), NOWHERE)
 
     def text(self, message: Frozen, operation: Operation | None) -> str:

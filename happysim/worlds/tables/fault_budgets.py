@@ -22,7 +22,7 @@ from happysim.worlds.tables.rows import (
 
 
 class FaultBudgets(Numbering):
-    """Numbers the fault states of one `Tables`, and computes the faults that lead between them.
+    """Numbers the fault states (budgets left, nodes down, partition), and computes their changes.
 
     In fault state 0, no budget has been used.
     """
@@ -38,7 +38,10 @@ class FaultBudgets(Numbering):
         self.known_moves: dict[int, tuple[int, ...]] = {}
 
     def pay(self, fault_state: int, cost: int) -> int:
-        """Return the fault state after a fault of this `cost`, or -1 if its budget is used up."""
+        """Return the number of the fault state after a fault, or -1 if its budget is used up.
+
+        `cost` identifies the budgets that the fault uses.
+        """
         known = self.paid.get((fault_state, cost))
         if known is None:
             known = self.paid[fault_state, cost] = self._pay(self.values[fault_state], cost)
@@ -108,9 +111,9 @@ class FaultBudgets(Numbering):
         return (source in cut) != (target in cut)
 
     def side_like(self, side: frozenset[int]) -> frozenset[int]:
-        """Return the side that represents the partition between `side` and the other nodes.
+        """Return the side, `side` or its complement, under which this partition is stored.
 
-        Raises `ScenarioError` if that partition is not declared.
+        A side is a set of node indexes. Raises `ScenarioError` if the partition is not declared.
         """
         if not side:
             return side

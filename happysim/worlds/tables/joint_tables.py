@@ -34,7 +34,7 @@ class _Waiting(NodeState):
 
 
 class _Moved(tuple[int, ...]):
-    """A batch without messages, which tells a program the new `joint_state` of all programs."""
+    """An empty list of messages that one program sends to tell another their new shared state."""
 
     joint_state: str
 
@@ -58,9 +58,10 @@ class _JointHost(Host):
 
 @dataclass
 class JointProcess(NodeProcess):
-    """A program as one process of a world that also has nodes or scripts.
+    """A program as one process of a world that also has nodes or client scripts.
 
-    `happysim.programs.schedulers.search.with_nodes` defines the hooks that it calls on `kind`.
+    `happysim.programs.schedulers.search.with_nodes` defines the hooks that it calls on its node
+    class `kind`.
     """
 
     kind: Any
@@ -70,7 +71,10 @@ class JointProcess(NodeProcess):
         self._known: dict[str, tuple[NodeState, set[str]]] = {}
 
     def local_state_at(self, joint_state: Any) -> tuple[NodeState, set[str]]:
-        """Return this program's local state in `joint_state`, and its kinds of enabled choices."""
+        """Return this program's local state, given the `joint_state` that all programs share.
+
+        Also returns a set of words for what it can do there, such as "fire", "waiting" or "down".
+        """
         if joint_state not in self._known:
             values, has = self.kind.happysim_at(joint_state)
             fields = tuple(freeze(values[name]) for name in self.kind.happysim_fields)
@@ -86,7 +90,11 @@ class JointProcess(NodeProcess):
         return [outcome for outcome, _, _ in self.steps(state, event)]
 
     def steps(self, state: NodeState, event: Event) -> list[tuple[Outcome, list[str], _JointHost]]:
-        """Return every outcome of `event` in `state`, with its injected faults and its host."""
+        """Run the program on `event` in `state`, once for each combination of random picks.
+
+        Returns each outcome, the fault budgets that it used, and the `Host` that collected its
+        sends.
+        """
         found, where = [], self._where("")
         pending: list[tuple[int, ...]] = [()]
         while pending:
@@ -112,7 +120,8 @@ class JointProcess(NodeProcess):
 class _JointBudgets(FaultBudgets):
     """Fault budgets for steps of programs, which may inject several faults at once.
 
-    Each cost above `IGNORED` stands for a pair of the budgets used and the partition afterwards.
+    A step's cost is the code for the budgets that it uses. Each one above `IGNORED` stands for a
+    pair of the budgets used and the partition afterwards.
     """
 
     def __init__(self, processes: Sequence[Process], faults: Faults, programs: _Side) -> None:

@@ -28,11 +28,11 @@ _DIGEST_BYTES = 8
 
 
 class HasCrashPoints(CheckpointError):
-    """A step differs from the journal, and its node can crash inside that step."""
+    """On resuming, a step differs from its checkpoint, and its node can crash inside that step."""
 
 
 def redo(tables: Tables, entries: Sequence[Entry], digests: Sequence[str]) -> None:
-    """Recompute the journal's `entries` in `tables`, and compare them with `digests`.
+    """Recompute the steps `entries` of a checkpoint in `tables`, and compare with their `digests`.
 
     Raises `CheckpointError` if a step now has other effects, or if `tables` have already been used
     for other steps.
@@ -76,7 +76,7 @@ def _compute(tables: Tables, entry: Entry) -> None:
 
 
 def digest_of(tables: Tables, entry: Entry) -> str:
-    """Return a short hash of the effects of `entry`, covering both values and numbers."""
+    """Return a short hash of what the recorded step `entry` does: its values and their numbers."""
     what, one, other, _ = entry
     made = blake2b(repr(entry).encode(), digest_size=_DIGEST_BYTES)
     if what == RECORD:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class KernelView:
-    """The local steps of one `Tables`; see `happysim.kernel.contract.KernelView`."""
+    """Gives a search kernel the cached steps of each process; see `kernel.contract.KernelView`."""
 
     # No message is omitted from an inbox.
     forgetful = False
@@ -26,7 +26,10 @@ class KernelView:
         self.tables = tables
 
     def network(self) -> tuple[str, int, int]:
-        """Return the network's kind, and the costs of a drop and a duplicate (`FREE` if off)."""
+        """Return the network's kind, and the codes of the budgets for a drop and for a duplicate.
+
+        A code is `FREE` if that fault is not injected.
+        """
         budgets, kind = self.tables.budgets, self.tables.network.kind
         return (
             "unordered" if kind == "causal" else kind,  # The local steps enforce causal order.
@@ -36,31 +39,31 @@ class KernelView:
 
     @property
     def spared(self) -> list[int]:
-        """The slots whose messages, sent or received, are never dropped."""
+        """The indexes of the processes whose messages, sent or received, are never dropped."""
         may_drop = self.tables.faults.may_drop
         return [slot for slot, name in enumerate(self.tables.names) if not may_drop(name, name)]
 
     def cell_content(self, slot: int, cell: int) -> Cell:
-        """Return the local state and the inbox of `cell`."""
+        """Return the local state and the inbox that have the number `cell` for process `slot`."""
         found: Cell = self.tables.cells[slot].values[cell]
         return found
 
     def cell_number(self, slot: int, state: int, inbox: Inbox) -> int:
-        """Return the number of the cell with `state` and `inbox`."""
+        """Return the number that stands for this local `state` and `inbox` of process `slot`."""
         return self.tables.cells[slot].number(tuple.__new__(Cell, (state, inbox)))
 
     def rank(self, envelope: int) -> tuple[int, str]:
-        """Return the sort key of `envelope` in an inbox: its sender's slot and its text."""
+        """Return the sort key of message number `envelope` in an inbox: sender's index and text."""
         return self.tables.envelopes.rank[envelope]
 
     def forgets(self, slot: int, state: int, envelope: int) -> bool:
-        """Return False, because this view omits no message from an inbox."""
+        """Return whether message `envelope` can be left out of an inbox as dead: here, never."""
         return False
 
     def batch(self, number: int) -> tuple[tuple[int, ...], int]:
-        """Return (its messages, -1) for batch `number`, or ((), slot) if it empties a link.
+        """Return what a step sends to one inbox, given its `number`: (message numbers, -1).
 
-        That is the link from the process `slot`, which has crashed.
+        If the step is a crash that empties the link from process `slot`, return ((), slot).
         """
         numbers = self.tables.batches.values[number]
         if numbers and numbers[0] == "cut":
@@ -68,9 +71,10 @@ class KernelView:
         return numbers, -1
 
     def delivery(self, slot: int, state: int, envelope: int) -> list[Effect]:
-        """Return the effects of delivering `envelope`, ending with those that ignore it.
+        """Return the effects of delivering message number `envelope` to process `slot` in `state`.
 
-        The list is empty if the delivery is not a step.
+        Those that only consume the message come last. The list is empty if the delivery is not a
+        step.
         """
         tables = self.tables
         effects = tables.delivery_effects(slot, state, envelope)
@@ -83,6 +87,9 @@ class KernelView:
         return self.tables.receives(slot, state)
 
     def own(self, slot: int, state: int) -> tuple[list[Effect], list[Effect], tuple[bool, ...]]:
-        """Return a process's spontaneous steps, its faults, and which faults break its links."""
+        """Return the steps of process `slot` from `state` that need no message, and its faults.
+
+        A third value says for each fault whether it is a crash, which breaks the process's links.
+        """
         own, faults = self.tables.own_effects(slot, state)
         return own, faults, tuple([effect.choice.is_crash for effect in faults])

@@ -98,7 +98,7 @@ class LocalSteps:
 
     @property
     def assumptions(self) -> tuple[str, ...]:
-        """The assumptions that the node classes and their adopted objects report."""
+        """The assumptions, for a verdict, of the node classes and the objects they adopt."""
         nodes = [each for each in self.processes if isinstance(each, NodeProcess)]
         adopted = sorted({text for each in nodes for text in each.assumed})
         return (*filter(None, (each.kind.happysim_assumption() for each in nodes)), *adopted)
@@ -116,14 +116,17 @@ class LocalSteps:
         return tuple(found)
 
     def _hides_crashes(self, slot: int) -> bool:
-        """Return whether `World.of` ran an `on_start` of this node that has crash points."""
+        """Return whether node `slot` could crash in its first `on_start`, which is not explored."""
         own, faults = self._own[slot].get(0, ([], []))
         starts = [each for each in faults if each.choice.kind is Kind.START]
         return len(own) == 1 and bool(starts) and not self.faults.partial_sends
 
     @property
     def gap(self) -> str:
-        """Why programs were explored incompletely, so that no property can hold; or empty."""
+        """The reason why the programs were explored incompletely, or "" if there is none.
+
+        If there is one, no property can be reported to hold.
+        """
         return joined(kind.happysim_gap() for kind in self._program_kinds())
 
     def _program_kinds(self) -> list[type[ProgramNode]]:
@@ -137,7 +140,7 @@ class LocalSteps:
 
     @contextmanager
     def using_up(self, uses_up: bool) -> Iterator[None]:
-        """Set, within a `with` block, whether consuming an ignored message is a step."""
+        """Set, within a `with` block, whether a delivery that changes nothing counts as a step."""
         before, self.uses_up = self.uses_up, uses_up
         try:
             yield
@@ -180,9 +183,10 @@ class LocalSteps:
                 yield event, choice, cost
 
     def ignored_effects(self, slot: int, state: int, number: int) -> list[Effect]:
-        """Return the effects that only consume the ignored message `number`, if these are steps.
+        """Return the effects of delivering message `number` in which its receiver ignores it.
 
-        Call `delivery_effects` first.
+        The list is empty unless such deliveries count as steps (`uses_up`). Call `delivery_effects`
+        first.
         """
         if not self.uses_up:
             return []
@@ -269,7 +273,7 @@ class LocalSteps:
         return faults
 
     def events(self, slot: int, state: int) -> tuple[Event, ...]:
-        """Return the spontaneous events that process `slot` has in `state`. They are cached."""
+        """Return the events of process `slot` in `state` that need no message, such as timers."""
         known = self._events[slot].get(state)
         if known is None:
             value = self.states[slot].values[state]
@@ -284,7 +288,10 @@ class LocalSteps:
         return known
 
     def event_effects(self, slot: int, state: int, event: Event) -> list[Effect]:
-        """Return the cached effects of one of `events`, without computing the others."""
+        """Return the cached effects of one `event` that needs no message, on process `slot`.
+
+        The other events that are enabled in `state` are not computed.
+        """
         key = state, event
         known = self._by_event[slot].get(key)
         if known is None:
@@ -296,10 +303,11 @@ class LocalSteps:
     def effects_of(
         self, slot: int, state: int, event: Event, choice: Choice, cost: int
     ) -> list[Effect]:
-        """Run process `slot` on `event`, and return its numbered effects.
+        """Run process `slot` on `event` in `state`, and return an `Effect` for each outcome.
 
-        Crashes inside the handler come last, and only those with a new outcome are included. If
-        `choice.crashing` is set, only that crash is returned.
+        Each is labelled with `choice`, and with the fault budget `cost`. Crashes inside the handler
+        come last, and only those with a new outcome are included. If `choice.crashing` is set, only
+        that crash is returned.
         """
         self.misses += 1
         if not self.misses % _MISSES_PER_CHECK:
@@ -330,7 +338,7 @@ class LocalSteps:
         return crashes if wanted else made
 
     def _cache_by_field(self) -> None:
-        """Put a `FieldCache` in front of each node that has at least `MANY_STATES` local states."""
+        """Cache handlers by the fields they read, in nodes with `MANY_STATES` states or more."""
         for slot, process in enumerate(self.processes):
             is_large = len(self.states[slot]) >= MANY_STATES
             if is_large and self._runners[slot] is process and can_cache(process):
@@ -354,12 +362,15 @@ class LocalSteps:
             yield effect
 
     def _cuts(self, slot: int) -> tuple[tuple[int, int], ...]:
-        """Return the sends that empty the links from `slot` on an ordered network."""
+        """Return the `Effect.sends` by which a crash of node `slot` empties its ordered links."""
         cut = self.batches.number(("cut", slot))
         return tuple([(other, cut) for other in range(len(self.names)) if other != slot])
 
     def _misused(self, error: ProtocolError) -> Outcome:
-        """Record `error` and return it as an outcome if `errors` is set. Otherwise raise it."""
+        """Return the protocol's `error` as a step's outcome, if this search collects `errors`.
+
+        Otherwise raise it.
+        """
         if self.errors is None or isinstance(error, NoClock | RunsDiffer):
             raise error
         self.errors[str(error)] = error
@@ -368,7 +379,10 @@ class LocalSteps:
     def _numbered(
         self, slot: int, before: int, outcome: Outcome, choice: Choice, cost: int
     ) -> Effect:
-        """Convert `outcome` to an `Effect`. `before` is the number of the preceding state."""
+        """Convert a handler's `outcome` to an `Effect`, numbering its local state and messages.
+
+        `before` is the number of the preceding local state of process `slot`.
+        """
         # Unpack and build the tuples in one operation each: for many steps that is the only cost.
         value, sent, records, _, raised, _, forged, _ = outcome
         if raised is not None:

@@ -10,7 +10,7 @@ from happysim.worlds.tables.rows import Envelope, Numbering
 
 
 class FieldsByCell(dict[int, tuple[Frozen, ...]]):
-    """Maps a cell of one node to the frozen values of its fields."""
+    """Maps the number of one node's local state and inbox (a cell) to its frozen field values."""
 
     def __init__(self, cells: Numbering, states: Numbering) -> None:
         super().__init__()
@@ -34,7 +34,7 @@ class InFlightLines(dict[tuple[int, int], str]):
         return line
 
     def text(self, waiting: tuple[int, int]) -> str:
-        """Return the route and the text of a message."""
+        """Return `sender -> receiver text` for `waiting`: a message's number and its count."""
         envelope: Envelope = self.envelopes.values[waiting[0]]
         times = f" ({waiting[1]} times)" if waiting[1] > 1 else ""
         return f"{self.names[envelope.source]} -> {self.target} {envelope.text}{times}"

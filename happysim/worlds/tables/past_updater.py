@@ -47,7 +47,10 @@ class PastUpdater:
         return state._replace(past=tuple(value for value, _ in values))
 
     def number_after(self, slot: int, before: int, state: Any) -> int:
-        """Return the number of `state`, which follows the state numbered `before`."""
+        """Update the history variables in the new `state` of process `slot`, and return its number.
+
+        `before` is the number of the preceding local state.
+        """
         states = self._states[slot]
         if not isinstance(state, NodeState):
             return states.number(state)

@@ -18,10 +18,10 @@ from happysim.worlds.world import World
 
 
 def renumber(world: World, tables: Tables, loose: bool = False) -> World:
-    """Return `world` in the numbering of `tables`, which must have the same shape.
+    """Return the same `world`, expressed in the state numbering of other `tables`.
 
-    With `loose`, `tables` are the world's own with other fault budgets. Raises `ScenarioError` if
-    the shapes differ.
+    They must have the same processes, network and faults, or `ScenarioError` is raised. With
+    `loose`, their fault budgets may differ, and the result has their full budgets.
     """
     own = world.tables
     if not loose and _shape(own) != _shape(tables):
@@ -61,7 +61,7 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
 
 
 def loosened(tables: Tables) -> Tables:
-    """Return tables of the same shape, but with unlimited budgets for the faults of single nodes.
+    """Return new tables for the same scenario, with unlimited budgets for faults of single nodes.
 
     Disk faults are enabled only if `tables` declare them, because tracking them takes memory.
     Partitions are not added, because their only effect is that messages are not delivered.
@@ -78,7 +78,7 @@ def loosened(tables: Tables) -> Tables:
 
 
 def with_faults(tables: Tables, faults: Faults) -> Tables:
-    """Return new tables of the same shape as `tables`, but with these `faults`."""
+    """Return new, empty tables for the processes and network of `tables`, with these `faults`."""
     processes = [
         replace(each, faults=faults) if isinstance(each, NodeProcess) else replace(each)
         for each in tables.processes
@@ -91,7 +91,7 @@ def with_faults(tables: Tables, faults: Faults) -> Tables:
 
 
 def with_pasts(tables: Tables, pasts: Sequence[Past[Any]]) -> Tables:
-    """Return `tables` if they keep all of `pasts`, or else new ones of the same shape that do."""
+    """Return `tables` if they track all the history variables `pasts`, or else new ones that do."""
     kept = tables.pasts.pasts if tables.pasts else ()
     if all(each in kept for each in pasts):
         return tables

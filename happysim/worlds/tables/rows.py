@@ -32,7 +32,7 @@ NOWHERE = -1
 
 
 def _budgets_by_cost() -> dict[int, tuple[str, ...]]:
-    """Map each cost to the budgets that it uses, as in `Choice.budgets`."""
+    """Map each code that a step can have as its `cost` to the fault budgets that it uses."""
     paid: dict[int, tuple[str, ...]] = {
         cost: (DISK_BUDGETS[name], name) if name in DISK_BUDGETS else (name,)
         for name, cost in COSTS.items()
@@ -55,7 +55,10 @@ CRASHES, RESTARTS = (
 
 
 class Envelope(NamedTuple):
-    """A message in flight. `source` and `target` are slots. A causal network adds a `stamp`."""
+    """A message in flight between the processes with the indexes `source` and `target`.
+
+    A causal network adds the sender's clock as `stamp`.
+    """
 
     source: int
     target: int
@@ -66,12 +69,12 @@ class Envelope(NamedTuple):
 
 
 class Move(NamedTuple):
-    """One step that a process can take from one cell.
+    """One step of a process from a given local state and inbox, with every part as a number.
 
-    `cell` is its next cell (-1 if the handler raised). `sends` has a (slot, batch) for each other
-    inbox. `record` is a batch of history records and `cost` the budget used (both 0 if there is
-    none). `source` is the sender's slot for a delivery, otherwise -1. The other fields are for
-    reports.
+    `cell` stands for its next local state and inbox (-1 if the handler raised). `sends` has a
+    (process, list of messages) for each other inbox. `record` is a list of events for the client
+    history and `cost` the fault budget used (both 0 if there is none). `source` is the sender for a
+    delivery, otherwise -1. The other fields are for reports.
     """
 
     cell: int
@@ -94,7 +97,7 @@ def is_ignored(move: Move | int) -> bool:
 
 
 class Effect(NamedTuple):
-    """The numbered result of one handler call, independent of the inbox.
+    """The result of one handler call, with every part as a number. It is independent of the inbox.
 
     `state` is the next local state (-1 if the handler raised), and `own` has the messages that the
     process sent to itself. `idle` is set if nothing changed and nothing was sent. The other fields

@@ -123,7 +123,7 @@ class Tables(LocalSteps):
         self.on_computed = self.symmetry_check.note if self.symmetry_check else None
 
     def __getstate__(self) -> dict[str, Any]:
-        """Leave out the caches by fields, whose classes and kernel cannot be pickled."""
+        """Leave out the caches of handlers by field, which hold objects that cannot be pickled."""
         return vars(self) | {"first_states": None, "_runners": list(self.processes)}
 
     @property
@@ -132,9 +132,9 @@ class Tables(LocalSteps):
         return KernelView(self)
 
     def checking_symmetry(self, symmetric: bool) -> AbstractContextManager[None]:
-        """Return a context that compares each local step with its images, if `symmetric` is set.
+        """Return a context that checks each new local step for symmetry, if `symmetric` is set.
 
-        Inside it, an asymmetric step raises `ScenarioError`.
+        Inside it, a step raises `ScenarioError` if it differs with two symmetric nodes exchanged.
         """
         if self.symmetry_check is None or not symmetric:
             return nullcontext()
@@ -149,7 +149,7 @@ class Tables(LocalSteps):
         return self.states[slot].values[:count]
 
     def slots_of(self, kind: type[Node]) -> tuple[int, ...] | None:
-        """Return the slots of the nodes that are a `kind`, or None if any node can be upgraded."""
+        """Return the indexes of the nodes of class `kind`, or None if any node can be upgraded."""
         known = self._slots_of.get(kind, ())
         if known == ():
             nodes = [(n, p) for n, p in enumerate(self.processes) if isinstance(p, NodeProcess)]
@@ -162,7 +162,10 @@ class Tables(LocalSteps):
     # -- moves of a cell -------------------------------------------------------------------------
 
     def moves(self, slot: int, cell: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
-        """Return the ordinary steps and the faults of `slot` from `cell`, in value order."""
+        """Return the ordinary steps and the faults of process `slot`, in a deterministic order.
+
+        `cell` is the number of its local state and inbox.
+        """
         moves = self._moves[self.uses_up][slot]
         known = moves.get(cell)
         if known is None:
@@ -208,7 +211,10 @@ class Tables(LocalSteps):
         return tuple(free), (*costly, *self.faults_of(slot, state, inbox, faults))
 
     def move(self, slot: int, inbox: Inbox, effect: Effect, source: int = NOWHERE) -> Move:
-        """Apply `effect` to a cell. `inbox` is the inbox without any message just delivered."""
+        """Combine a handler's `effect` with the `inbox` of process `slot` into a step.
+
+        For a delivery, `source` is the sender, and `inbox` no longer has the message.
+        """
         if effect.raised is not None:
             return Move(-1, (), 0, effect.cost, source, effect.choice, effect.raised)
         if effect.cost and effect.choice.is_crash:
@@ -226,9 +232,10 @@ class Tables(LocalSteps):
         own: list[Effect],
         messages: Iterable[int] | None = None,
     ) -> Iterator[Move]:
-        """Yield the drops and duplications of the messages in `inbox`, then the faults `own`.
+        """Yield the drops and duplications of the messages in `inbox`, then the steps for `own`.
 
-        If `messages` is given, only those messages are considered.
+        `own` has the faults of process `slot` itself, such as crashes. If `messages` is given, only
+        those messages are considered.
         """
         network, cells = self.network, self.cells[slot]
         drops, duplicates = self.budgets[DROP - 1], self.budgets[DUPLICATE - 1]
@@ -250,7 +257,11 @@ class Tables(LocalSteps):
     # -- the rest of a world ---------------------------------------------------------------------
 
     def put(self, slot: int, cell: int, batch: int) -> int:
-        """Return the cell that results if the messages of `batch` are added to its inbox."""
+        """Add the list of messages numbered `batch` to the inbox of process `slot`.
+
+        `cell` and the result each stand for a local state and an inbox. If the batch comes from a
+        crash, it empties the link from the crashed process instead.
+        """
         state, inbox = self.cells[slot].values[cell]
         numbers = self.batches.values[batch]
         if numbers and numbers[0] == "cut":
@@ -267,12 +278,12 @@ class Tables(LocalSteps):
         return not move.cost or self.pay(fault_state, move.cost) >= 0
 
     def state(self, slot: int, cell: int) -> int:
-        """Return the number of the local state in `cell`."""
+        """Return the number of a local state, from the number `cell` of that state and an inbox."""
         found: int = self.cells[slot].values[cell].state
         return found
 
     def record(self, history: int, batch: int) -> int:
-        """Return the history after the records of `batch` are appended to `history`."""
+        """Return the number of the client `history` after the list of events numbered `batch`."""
         known = self._recorded.get((history, batch))
         if known is None:
             known = self._recorded[history, batch] = self.histories.after(history, batch)

@@ -53,7 +53,7 @@ class Message:
 
 
 class _StateView(NodeView):
-    """A node in one immutable world. Its names are prefixed, so they hide none of the node's."""
+    """A read-only node in one world. Its private names are prefixed, to hide none of the node's."""
 
     __slots__ = ()
     # The world, the slot and the frozen fields, in one tuple because attributes are slow here.
@@ -101,7 +101,7 @@ class _StateView(NodeView):
 
 
 def _state_of(view: _StateView) -> NodeState:
-    """Return the local state, and log it as read."""
+    """Return the local state of the node that `view` shows, and log that a property has read it."""
     world, slot, _ = view._happysim_at
     state: NodeState = world.tables.states[slot].values[world._read_state(slot)]
     return state
@@ -111,7 +111,7 @@ _new, _set = object.__new__, object.__setattr__
 
 
 def views_of(world: World, slots: tuple[int, ...]) -> tuple[NodeView, ...]:
-    """Return the views of the nodes at `slots`. Each world caches one view per node."""
+    """Return read-only views of the nodes with the indexes `slots`. A world caches one per node."""
     views, tables = world._views, world.tables
     if views is None:
         views = world._views = {}
@@ -157,7 +157,7 @@ _make: Callable[..., tuple[NodeView, ...]] = native_part("make_views") or _make_
 
 @lru_cache(maxsize=64)
 def _view_classes(kinds: tuple[Any, ...]) -> tuple[tuple[Any, ...], tuple[int, ...]]:
-    """Return the view class of each slot, and the slots without a fixed class."""
+    """Return the view class for each node class in `kinds`, and the indexes that have None."""
     classes = tuple(None if kind is None else _view_class(kind) for kind in kinds)
     return classes, tuple(slot for slot, kind in enumerate(kinds) if kind is None)
 
@@ -182,7 +182,8 @@ def _view_class(kind: type[Node]) -> type[NodeView]:
 def view_class_with(kind: type[Node], fields: dict[str, Any]) -> type[NodeView]:
     """Return a view class for `kind` that reads its fields through the descriptors `fields`.
 
-    The caller must set `_happysim_at` on each view.
+    A view is a read-only node. The caller must set its `_happysim_at` to (world, node index, frozen
+    fields).
     """
     made: type[NodeView] = view_class(_StateView, kind, ("_happysim_at",), fields | NO_CONTENT)
     return made
@@ -195,7 +196,7 @@ def _field(index: int) -> object:
 
 @cache
 def _reader(index: int) -> Callable[[_StateView], Any]:
-    """Return the getter of field `index`. It is `World._read`, inlined for speed."""
+    """Return a view's getter for a node's field `index`. It is `World._read`, inlined for speed."""
 
     def read(view: _StateView) -> Any:
         world, slot, fields = view._happysim_at

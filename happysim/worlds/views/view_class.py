@@ -107,7 +107,11 @@ class ComparedByState:
 def view_class(
     base: type[NodeView], kind: type[Node], slots: tuple[str, ...], fields: Mapping[str, object]
 ) -> Any:
-    """Return a subclass of `base` and `kind` with these `slots`, and descriptors for `fields`."""
+    """Return the class of the read-only views of the node class `kind`.
+
+    It inherits from `base` and `kind`, has `slots` as its `__slots__`, and reads fields through the
+    descriptors `fields`.
+    """
     members = {name: each for of in kind.__mro__[-2::-1] for name, each in vars(of).items()}
     handlers = kind.happysim_handlers
     only_run = {*handlers.messages.values(), *handlers.timers.values(), *handlers.actions}

@@ -69,7 +69,7 @@ def workload_of(found: Recording) -> str | None:
 
 
 def check_workload(name: str, found: Recording, settings: Settings) -> Finding:
-    """Run the checker of workload `name` on each key of `found`, and return the worst result.
+    """Run the checker of Jepsen workload `name` on each key's calls; return the worst result.
 
     Raises `FileError` or `LimitReached`.
     """

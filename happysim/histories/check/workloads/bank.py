@@ -43,7 +43,10 @@ def check_bank(found: Recording, settings: Settings) -> Finding:
 
 
 def _balances(found: Recording, read: int) -> dict[str, Any]:
-    """Return the balances by account. Accounts are compared as text, because JSON keys are."""
+    """Return the balances that the call in row `read` returned, by account.
+
+    Accounts are compared as text, because JSON keys are.
+    """
     result = found.results[read]
     if result is not None and not isinstance(result, MapValue | tuple):
         raise FileError.at(

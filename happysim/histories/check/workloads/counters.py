@@ -25,7 +25,7 @@ _SUMS_MAX = 1_000_000
 
 
 def _adds(found: Recording) -> list[int]:
-    """Return the rows of the adds that may have had an effect."""
+    """Return the rows of the counter's add calls in `found` that may have had an effect."""
     rows = [row for row, kind in enumerate(found.kinds) if kind == "add"]
     for row in rows:
         if type(found.values[row]) is not int:
@@ -95,7 +95,7 @@ def check_bounds(found: Recording, settings: Settings) -> Finding:
 
 
 def check_final_reads(found: Recording, settings: Settings) -> Finding:
-    """Check that each final read is the sum of the acknowledged and some indeterminate adds.
+    """Check that each final read is the sum of all acknowledged adds and some indeterminate ones.
 
     If the file marks no read as final, each client's last read counts if it began after all adds.
     """

@@ -73,12 +73,18 @@ class _Set:
         return bool(self.found.returned[first] < self.found.invoked[second])
 
     def missing(self, read: int, present: set[Frozen]) -> list[Frozen]:
-        """Return the elements that were in the set before `read` began but are not `present`."""
+        """Return the elements missing from the read in row `read`, though in the set before it.
+
+        `present` has the elements that it returned.
+        """
         rows = self.known.items()
         return [each for each, row in rows if each not in present and self.is_before(row, read)]
 
     def absence(self, kind: str, read: int, missing: Sequence[Frozen]) -> Finding:
-        """Return the violation that `read` lacks the `missing` elements, `kind` lost or stale."""
+        """Return the violation that the read in row `read` lacks the `missing` elements.
+
+        `kind` is "lost" or "stale".
+        """
         lines, proof = self.found.lines, self.known[missing[0]]
         verb = "read" if self.found.kinds[proof] == "read" else "added"
         why = (
@@ -98,7 +104,10 @@ class _Set:
         return Finding(False, counted(len(extra), "unexpected element"), (read,), why)
 
     def failed_notes(self, present: set[Frozen]) -> tuple[str, ...]:
-        """Return a note on elements that were read although every add of them failed."""
+        """Return a note on the elements `present` in a read although all adds of them failed.
+
+        The result is a tuple, which is empty if there are none.
+        """
         found = self.found
         rows = (row for row, kind in enumerate(found.kinds) if kind != "read")
         possible = {content(found.values[row]) for row in rows if found.outcomes[row] != FAIL}
@@ -175,7 +184,10 @@ def _duplicates(found: Recording, read: int, elements: Sequence[Frozen]) -> Find
 
 
 def _note_known(calls: _Set, read: int, new: Sequence[Frozen]) -> None:
-    """Record `read` as the proof that each `new` element exists, unless an add returned first."""
+    """Note that the read in row `read` shows the `new` elements to be in the set.
+
+    An element keeps its earlier evidence if that call returned first.
+    """
     returned = calls.found.returned
     for each in filter(calls.attempted.__contains__, new):
         if each not in calls.known or returned[read] < returned[calls.known[each]]:
