@@ -205,7 +205,10 @@ class _DaskWorkers(Workers):
 
 
 def run_task(version: str, function: Callable[..., Any], *arguments: Any) -> Any:
-    """Call `function` on a worker, after checking that it has the caller's `version`."""
+    """Call `function` on a worker, if its Python and happysim match the caller's `version`.
+
+    Raises `ClusterError` if they do not.
+    """
     if version != _version():
         raise ClusterError(
             f"a worker has {_version()}, not {version}; install the same versions on every machine"

@@ -81,7 +81,10 @@ def _is_traced() -> bool:
 
 
 def _start_worker(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connection]:
-    """Start a worker for the runs `numbers`. It is forked, so `job` needs no pickling."""
+    """Fork a process that calls `job` on each of `numbers`. Return it and its pipe of results.
+
+    Because of the fork, `job` needs no pickling.
+    """
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe(duplex=False)
     process = fork.Process(target=_work, args=(job, numbers, there), daemon=True)

@@ -33,8 +33,8 @@ def results_on(
 ) -> Iterator[Iterator[_T]]:
     """Yield an iterator over `job(0)` to `job(count - 1)`, computed on `executor`.
 
-    A job's exception is raised by the iterator. Run 0 is also made locally, and `ClusterError` is
-    raised unless both results `agree`.
+    A job's exception is raised by the iterator. `job(0)` also runs in this process, and
+    `ClusterError` is raised unless `agree` accepts the two results as equal.
     """
     name = f"{os.getpid()} {os.urandom(16).hex()}"  # noqa: TID251
     data = packed(job, without=executor)

@@ -43,7 +43,7 @@ _Progress = Callable[[Exploration], None] | None
 
 @dataclass
 class ClusterKernel:
-    """A kernel that searches on `workers`, each limited to `worker_mib` of memory.
+    """A breadth-first search engine that runs on `workers`, each with `worker_mib` of memory.
 
     Paths to states are read from `folder`, so they are only available while it exists.
     """
@@ -62,7 +62,7 @@ class ClusterKernel:
         plan: Plan,
         progress: _Progress,
     ) -> Search:
-        """Run the whole search at once, because it cannot pause between rounds."""
+        """Run the whole search and return it finished: a distributed search cannot be paused."""
         return _Ended(self.explore(model, starts, judge, plan, progress))
 
     def explore(
@@ -188,7 +188,10 @@ class _Search:
             self.tick(worker_mib)
 
     def publish(self) -> int:
-        """Write newly cached transitions and checks for the workers; return the log's length."""
+        """Write the newly cached transitions and property results to the log that workers read.
+
+        Return the log's new length.
+        """
         length, news = self.coordinator.journal(self.published)
         if news:
             files.write(self.job.path("facts", self.published), [news])
@@ -211,7 +214,7 @@ class _Search:
             self.coordinator.supply(missing)
 
     def gather(self, chunks: list[Chunk]) -> list[Gathered]:
-        """Store and check the new states of `chunks` (phase 3 of a round).
+        """Store the new successors of the frontier slices `chunks`, and check their properties.
 
         Returns a result for each chunk, up to the one in which the search ends.
         """

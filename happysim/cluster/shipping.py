@@ -32,7 +32,7 @@ class _Source(NamedTuple):
 
 
 def packed(job: Any, without: Any) -> bytes:
-    """Pickle `job` with the source of the user's modules, replacing `without` by None.
+    """Pickle `job` with the source of the user's modules. The object `without` becomes None.
 
     `Shipment` loads the result. Raises `ClusterError` if `job` cannot be pickled.
     """

@@ -55,7 +55,7 @@ class Chunk:
     at_limit: bool = False
 
     def loaded(self, job: Job) -> dict[str, Any]:
-        """Read the chunk's states from disk, and return them as the native kernel's argument."""
+        """Read the chunk's states from disk. Return them with `job`'s settings, for Rust."""
         records = b"".join(files.read(job.path(name), at) for name, at in self.pieces)
         return {**vars(job), **vars(self), "records": records}
 
@@ -66,7 +66,7 @@ class Chunk:
 
 @dataclass(frozen=True)
 class Gathered:
-    """The counts from storing the new successors of one chunk, and the `file` that has them."""
+    """The `file` with the new successors of one frontier slice, and counts of states and steps."""
 
     file: str
     worlds: int
@@ -77,7 +77,7 @@ class Gathered:
 
     @classmethod
     def written(cls, job: Job, chunk: Chunk, attempt: str, made: dict[str, Any]) -> Gathered:
-        """Write the new states in `made` to a file for `chunk`, and return their counts.
+        """Write the new states in `made` to a file; return its name and `chunk`'s statistics.
 
         Each `attempt` has its own file, because attempts may keep different states.
         """
@@ -124,16 +124,19 @@ def forget(folder: Path) -> None:
 
 
 def expand(job: Job, chunk: Chunk, facts: int) -> list[Any]:
-    """Write the successors of the states in `chunk` for their partitions (phase 1 of a round).
+    """Write the successors of `chunk`'s states, grouped by the hash partition that owns each.
 
-    If some transitions are not cached yet, write nothing and return their keys. `facts` is the
-    length of the coordinator's log to load first.
+    Return the keys of the transitions that are not cached yet. If there are any, nothing is
+    written. `facts` is the length of the coordinator's log to load first.
     """
     return expand_by(_cache(job, facts).replica, job, chunk)
 
 
 def expand_by(knower: Any, job: Job, chunk: Chunk) -> list[Any]:
-    """Like `expand`, using the tables of `knower`: a replica or the coordinator."""
+    """Write the successors of `chunk`'s states, or return the keys of uncached transitions.
+
+    `knower` has the transition cache: it is the coordinator, or a worker's replica of it.
+    """
     missing, requests = knower.expand(chunk.loaded(job), job.partitions, job.fingerprints)
     if not missing:
         files.write(job.path("requests", chunk.round, chunk.number), requests)
@@ -141,9 +144,10 @@ def expand_by(knower: Any, job: Job, chunk: Chunk) -> list[Any]:
 
 
 def take(job: Job, round_: int, number: int, chunks: int) -> float:
-    """Insert a round's successors into the visited set of partition `number` (phase 2).
+    """Insert the successors found in `round_` into partition `number` of the visited set.
 
-    Writes which of them are new, for each of `chunks`. Returns this worker's memory use in MiB.
+    Writes which of them are new, for each of the `chunks` slices of the frontier. Returns this
+    worker's memory use in MiB.
     """
     cache = _cache(job)
     # Remove it from the cache while it changes, so that a failure leaves no partial round there.
@@ -161,9 +165,10 @@ def take(job: Job, round_: int, number: int, chunks: int) -> float:
 
 
 def gather(job: Job, chunk: Chunk, facts: int, attempt: str) -> tuple[Gathered, bytes]:
-    """Write the new successors of `chunk`, assuming that all pass their checks (phase 3).
+    """Write the new successors of `chunk`'s states, assuming that they satisfy the properties.
 
-    Returns their counts, and the property checks that the coordinator must still make.
+    Returns the file with its counts of states and steps, and the property checks that the
+    coordinator must still make.
     """
     made, questions = _cache(job, facts).replica.gather(chunk.loaded(job), chunk.granted(job))
     return Gathered.written(job, chunk, attempt, made), questions

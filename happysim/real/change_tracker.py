@@ -35,9 +35,10 @@ _VISITED_MAX = 64
 
 
 class Edit(NamedTuple):
-    """In the frozen value at `path`, `[start:stop]` becomes `parts`.
+    """One change to a durable field: the slice `[start:stop]` at `path` becomes `parts`.
 
-    A path is a field's name and then indexes. If `start` is None, `parts[0]` replaces the value.
+    A path is a field's name and then indexes into its frozen (nested tuple) form. If `start` is
+    None, `parts[0]` replaces the value.
     """
 
     path: Path
@@ -47,7 +48,10 @@ class Edit(NamedTuple):
 
 
 class _Shape(NamedTuple):
-    """How to split instances of a class into parts. Their frozen form is `(*head, *items)`."""
+    """How to split a value of some class into items, to diff them one by one.
+
+    The value's frozen (immutable) form is `(*head(value), *items(value))`.
+    """
 
     head: Callable[[Any], tuple[Any, ...]]
     items: Callable[[Any], Items]
@@ -72,9 +76,9 @@ class _Shadow:
 
 
 class _Opaque:
-    """The frozen form, at the last check, of a mutable value that is compared as a whole.
+    """An immutable copy, from the last check, of a mutable value that is compared as a whole.
 
-    Adopted objects are an example.
+    An example is an adopted object: an instance of an ordinary class in a field of a node.
     """
 
     __slots__ = ("frozen",)
@@ -104,7 +108,7 @@ class ChangeTracker:
         self.edits.clear()
 
     def whole(self) -> dict[str, Frozen]:
-        """Return the frozen durable fields as of the last check, which later edits apply to."""
+        """Return immutable copies of the durable fields, as of the last check for changes."""
         return {name: _frozen(self._seen[name]) for name in self._durable}
 
     def sync(self, where: str) -> None:
@@ -112,7 +116,11 @@ class ChangeTracker:
         self._check_fields(self._durable, True, where)
 
     def end_step(self, where: str) -> None:
-        """Do `sync`, and replace the built-in sets that the handler stored by `StableSet`s."""
+        """Record the changes of durable fields after the handler that `where` names has ended.
+
+        Also replace the built-in sets that it stored by `StableSet`s, which have a repeatable
+        order.
+        """
         self._check_fields(self._volatile, False, where)
         self.sync(where)
         if self._unstable:
@@ -146,7 +154,7 @@ class ChangeTracker:
                 raise
 
     def _update(self, old: Any, value: Any, path: Path) -> Any:
-        """Append the edits that turn `old` into `value` at `path`, and return the new shadow.
+        """Record the edits that turn `old` into `value` at `path`; return a copy to diff next.
 
         `old` and the result are each a `_Shadow`, an `_Opaque`, or the value itself if immutable.
         """
@@ -188,7 +196,7 @@ class ChangeTracker:
             self._visit(shadow, shadow.inner, path)
 
     def _splice(self, shadow: _Shadow, found: list[Splice], path: Path, now: Items | None) -> None:
-        """Apply the splices `found` to `shadow`, and record them as edits at `path`.
+        """Apply the slice replacements `found` to the saved copy `shadow`; record edits at `path`.
 
         `now` is the new item sequence, if the caller already has it.
         """
@@ -221,7 +229,7 @@ class ChangeTracker:
             self._visit(shadow, kept, path)
 
     def _visit(self, shadow: _Shadow, indexes: Iterable[int], path: Path) -> None:
-        """Record the changes inside the mutable items of `shadow` at `indexes`."""
+        """Record the changes inside the mutable items at `indexes` of the saved copy `shadow`."""
         inner, items = shadow.inner, shadow.items
         before, shadow.contents = shadow.contents, {}
         if len(inner) > _VISITED_MAX and self._is_durable:
@@ -281,7 +289,10 @@ def _replaced(old: Items, new: Items) -> list[Splice]:
 
 
 def _moved(inner: dict[int, Any], found: list[Splice]) -> dict[int, Any]:
-    """Return the entries of `inner` that survive the splices `found`, under their new indexes."""
+    """Return the entries of `inner`, keyed by index, reindexed after the slice edits `found`.
+
+    Entries in a replaced slice are dropped.
+    """
     kept: dict[int, Any] = {}
     indexes, shift, low = sorted(inner), 0, 0
     for start, stop, items in [*found, Splice(sys.maxsize, sys.maxsize, ())] if inner else ():
@@ -337,7 +348,7 @@ def _factory(table: defaultdict[Any, Any]) -> Any:
 
 @cache
 def _shape_of(kind: type) -> _Shape | str | None:
-    """Return how to diff instances of `kind`: by parts (a `_Shape`), or whole (`_OPAQUE`).
+    """Return how to diff instances of `kind`: item by item (a `_Shape`), or whole (`_OPAQUE`).
 
     Returns None if they are immutable, and so can only be replaced.
     """

@@ -24,7 +24,10 @@ def new_name() -> str:
 
 
 def release(name: str) -> None:
-    """Let a later client reuse the slot (the fixed part) of `name`, a result of `new_name`."""
+    """Mark the client `name`, from `new_name`, as ended, so that a later name reuses its prefix.
+
+    A server that sees the later name can then drop this client's session.
+    """
     parts = generated_name(name)
     assert parts is not None
     _FREE.append(parts)

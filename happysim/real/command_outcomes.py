@@ -54,13 +54,13 @@ class CommandOutcomes:
             )
 
     def fields(self) -> dict[str, Frozen]:
-        """Return this record as durable fields; {} if the node has applied no command."""
+        """Return the applied and rejected log positions as durable fields; {} if none exist."""
         if not self._applied:
             return {}
         return {_APPLIED: self._applied, _REJECTED: freeze(self._rejected)}
 
     def edits(self) -> list[Edit]:
-        """Return the edits to this record's durable fields since the last call of `saved`."""
+        """Return the changes to the applied and rejected log positions since `saved` was called."""
         fields = self.fields().items()
         return [Edit((name,), None, None, (x,)) for name, x in fields if self._saved.get(name) != x]
 

@@ -47,7 +47,7 @@ class Wiring:
     tls: tuple[SSLContext | None, SSLContext | None]
 
     def line(self, message: Frozen, call: int | None = None) -> bytes:
-        """Encode `message` as a line, with the number of its client `call`, if any."""
+        """Encode `message` as a JSON line. `call` numbers the client call it belongs to, if any."""
         layouts: Layouts = {}
         written = self.encoding.written(message, layouts)
         line = json.dumps([written, call, layouts]).encode() + b"\n"

@@ -21,7 +21,11 @@ class DamageError(Exception):
 
 
 class Stored(NamedTuple):
-    """The contents of a node's database: durable fields as JSON, class layouts, and commits."""
+    """The contents of a node's database.
+
+    It has the durable fields as JSON, the field names of each stored class (`layouts`), and the
+    number and checksum of each write (`commits`).
+    """
 
     fields: dict[str, Any]
     layouts: Layouts
@@ -53,7 +57,7 @@ def read_format_2(database: sqlite3.Connection) -> Stored:
 
 
 def read_format_1(database: sqlite3.Connection) -> Stored:
-    """Replay the edits in a format 1 `database`, which has no layouts or commits.
+    """Replay the edits in a format 1 `database`, the older format with a row per edit.
 
     Raises `DamageError` if a checksum is wrong or an edit is missing.
     """

@@ -1,9 +1,10 @@
-"""Encodes frozen values as JSON for sockets and files, such as `["module:Vote", 3]`.
+"""Encodes messages and durable fields as JSON, such as `["module:Vote", 3]`.
 
 The names of the fields travel beside the values, once for each class (`schema_migration.py`).
 
 Decoding only builds data. It accepts standard value classes, and plain data classes that are
-already imported. In snapshots it accepts only the classes that were passed to `spawn`.
+already imported. In snapshots of arbitrary objects, such as adopted ones, it accepts only the
+classes that were passed to `spawn`.
 """
 
 from __future__ import annotations
@@ -40,10 +41,10 @@ _TAGS_OF_DATA = {
 
 
 class Encoding:
-    """Converts frozen values to and from JSON data.
+    """Converts messages and fields, in their frozen (immutable) form, to and from JSON data.
 
     The `messages` classes are accepted even if they cannot be found by module and name. `classes`
-    are the only user classes that object snapshots may contain.
+    are the only user classes that a snapshot of an arbitrary object may contain.
     """
 
     def __init__(
@@ -62,7 +63,7 @@ class Encoding:
     def written(self, frozen: Any, layouts: Layouts | None = None) -> Any:
         """Encode `frozen` for `json.dumps`, adding the field names of its classes to `layouts`.
 
-        Raises `SpawnError` for a snapshot that `read` would reject.
+        Raises `SpawnError` if it holds an object whose class `read` would reject.
         """
         if type(frozen) is tuple:
             kind = frozen[0]

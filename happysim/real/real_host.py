@@ -1,4 +1,4 @@
-"""The `Host` of a spawned node. It collects effects as in a search, but reads the real clock."""
+"""The `Host` of a spawned node. It buffers sends and timers as in a search, on the real clock."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class RealHost(Host):
 
 
 class Receivers(dict[str, Any]):
-    """A map from node name to its handlers that returns None, meaning a client, for other names."""
+    """Maps each node's name to its handlers. Any other name is a client's, and gives None."""
 
     def __missing__(self, name: str) -> None:
         return None

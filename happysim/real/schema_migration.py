@@ -80,7 +80,7 @@ def check_new_renames(
 def rearranged(
     kind: type, layout: Sequence[str] | None, parts: list[Frozen], renamed: Renamed
 ) -> list[Frozen]:
-    """Reorder `parts`, stored in the field order `layout`, to the current fields of `kind`.
+    """Reorder the stored values `parts`, named by `layout`, to the current fields of `kind`.
 
     A field that was added since gets its default. Raises `ValueError` if it has none.
     """

@@ -16,11 +16,11 @@ _ADDRESS = re.compile(rb"(?<![0-9])[0-9]{14,15}(?![0-9])|(?<![0-9a-f])[0-9a-f]{1
 
 
 def without_addresses(encoding: bytes, objects: list[Any], known: dict[int, str]) -> bytes:
-    """Return `encoding` with each object's address replaced by a value that equal runs share.
+    """Return the serialized state `encoding` with its memory addresses replaced by stable values.
 
-    The address of one of `objects` becomes its index in that list, and an address in `known`
-    becomes a hash of its name there. A replacement has the length of the address, so the encoding
-    can still be parsed.
+    The address of one of `objects` becomes its index in that list, and an address that `known` maps
+    to a name becomes a hash of that name. A replacement has the length of the address, so the
+    encoding can still be parsed.
     """
     digits = encoding.translate(_AS_ZEROS)
     if _RUN not in digits:

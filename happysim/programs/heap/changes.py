@@ -1,7 +1,7 @@
 """`Scanner`: finds the mutable locations (`Place`) that a run has changed, in few Python calls.
 
-The native library compares their references by address. Without it, places are compared in blocks,
-by iterators written in C. Only the places that may differ are then read one by one.
+The Rust extension compares their references by address. Without it, locations are compared in
+blocks, by iterators written in C. Only the locations that may differ are then read one by one.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _Viewed = Sequence[tuple[Place, Any]]
 
 
 class _Block:
-    """A snapshot of a few places, which can be compared with their present content all at once."""
+    """A snapshot of a few mutable locations, to check all at once whether any has changed."""
 
     def __init__(self, viewed: _Viewed) -> None:
         self.places = places = [place for place, _ in viewed]
@@ -43,7 +43,7 @@ class _Block:
 
 
 class _BlockScan:
-    """Finds the places that may have changed, by comparing them in blocks."""
+    """Finds the mutable locations that may have changed, by comparing several at a time."""
 
     def __init__(self, viewed: _Viewed) -> None:
         self._blocks = [_Block(viewed[at : at + _BLOCK]) for at in range(0, len(viewed), _BLOCK)]
@@ -53,7 +53,7 @@ class _BlockScan:
 
 
 class _NativeScan:
-    """Finds the places that may have changed, as `_BlockScan` does, but in the native library."""
+    """Finds the mutable locations that may have changed, by a scan in the Rust extension."""
 
     def __init__(self, viewed: _Viewed) -> None:
         self._places = [place for place, _ in viewed]
@@ -72,7 +72,10 @@ class _NativeScan:
 
 
 class Scanner:
-    """Finds which of `places` have changed. Create it while they have their initial content."""
+    """Finds which of the mutable locations `places` have changed.
+
+    Create it while they have their initial values.
+    """
 
     def __init__(self, places: Sequence[Place]) -> None:
         self._order = {place: number for number, place in enumerate(places)}
@@ -86,7 +89,7 @@ class Scanner:
         self._viewed = _BlockScan(fast) if _Watcher is None else _NativeScan(fast)
 
     def changed(self) -> dict[Place, Held]:
-        """Return the present content of each place that has changed, in the order of the places."""
+        """Return each mutable location that has changed with its present values, in given order."""
         suspects = [*self._viewed.suspects()]
         found = {
             place: held

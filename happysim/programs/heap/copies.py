@@ -104,7 +104,10 @@ def _copy_generator(generator: Any) -> Any:
 
 
 def can_copy(value: Any) -> bool:
-    """Return whether a function in `COPIES` can copy `value`. A started generator cannot be."""
+    """Return whether `value` is a C object that can be copied for each run of a program.
+
+    Its class must be in `COPIES`. A generator that has started cannot be copied.
+    """
     return type(value) in COPIES and (type(value) is not GeneratorType or bool(call_behind(value)))
 
 

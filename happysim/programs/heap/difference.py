@@ -37,7 +37,7 @@ def first_difference(one: bytes, other: bytes) -> str:
 
 
 def _tokens(data: bytes) -> Iterator[tuple[str, str]]:
-    """Yield the tag and the text of each token in `data`, the output of a `HeapEncoder`."""
+    """Yield the type tag and the text of each token in `data`, a serialized program state."""
     at = 0
     while at < len(data):
         tag = chr(data[at])

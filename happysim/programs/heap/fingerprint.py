@@ -79,9 +79,9 @@ def register_rules(parts: Mapping[str, Callable[[Any], Any]]) -> None:
 
 
 def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[Any]]:
-    """Return the fingerprint of `parts`, and all objects that are reachable from them.
+    """Return a hash of the objects `parts`, and a list of the objects reachable from them.
 
-    The fingerprint reflects aliasing. An object whose `id` is in `known` is hashed by that name.
+    The hash reflects aliasing. `known` maps the `id` of an object to a name that is hashed instead.
     """
 
     def compute(encoder: HeapEncoder) -> tuple[str, list[Any]]:
@@ -92,9 +92,10 @@ def digest(*parts: Any, known: dict[int, str] | None = None) -> tuple[str, list[
 
 
 def with_walk(function: Callable[[HeapEncoder], _T], known: dict[int, str]) -> _T:
-    """Call `function` with a new `HeapEncoder` for the `known` objects, and return its result.
+    """Call `function` with a new object serializer (`HeapEncoder`), and return its result.
 
-    If the native encoder runs out of stack, `function` is called again with the Python one.
+    `known` maps the `id` of an object to a name that is written instead. If the Rust encoder runs
+    out of stack, `function` is called again with the Python one.
     """
     if _NativeWalk is not None:
         # The Python encoder decides if a value is too deep, so that both kernels agree.
@@ -149,7 +150,7 @@ def _overrides(kind: type, names: Set[str]) -> bool:
 
 
 def _unhashed(kind: type) -> Any:
-    """Return the attribute names that `kind` lists in `happysim_unhashed`, or None."""
+    """Return the attributes that the class `kind` excludes from fingerprints, or None if unset."""
     spaces = map(vars, kind.__mro__)  # A metaclass may have a `__getattr__`.
     return next((each["happysim_unhashed"] for each in spaces if "happysim_unhashed" in each), None)
 
@@ -169,7 +170,7 @@ def _hashed_slots(kind: type) -> tuple[Any, ...]:
 
 
 class _Plans(dict[type, Plan]):
-    """A cache of the `Plan` of each class."""
+    """A cache of how the instances of each class are serialized for a fingerprint."""
 
     def __missing__(self, kind: type) -> Plan:
         encode = None if kind in ATOMS else _method_for(kind)

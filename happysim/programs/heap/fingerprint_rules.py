@@ -32,7 +32,10 @@ _OF_REAL_THREADS = (
 
 
 def constant(value: Any) -> None:
-    """Hash only the class of `value`, because it never changes or is hashed elsewhere."""
+    """Return None, so that a fingerprint includes only the class of `value`.
+
+    This is the hashing rule for objects that never change, or are hashed elsewhere.
+    """
 
 
 def attributes_except(*names: str) -> FingerprintRule:

@@ -49,7 +49,10 @@ def _package_of(owner: Any) -> str:
 
 
 def _watch(kind: type, method: str) -> None:
-    """Track the patchers of class `kind`: those that exist, and those that call `method` later."""
+    """Track the instances of the patcher class `kind`, such as `MonkeyPatch`.
+
+    These are the existing ones, and those whose `method` is later called outside a program.
+    """
     real = getattr(kind, method)
 
     @wraps(real)

@@ -36,7 +36,8 @@ class Opaque(Exception):
 class Plan(NamedTuple):
     """How the instances of a class are encoded: by the function `encode`, under its `name`.
 
-    `rule` is the number of the Rust kernel's own version of `encode`, or the first unused number.
+    `rule` is the index of the Rust encoder's own version of `encode`. It is one past the last index
+    if there is no such version.
     """
 
     rule: int
@@ -84,7 +85,7 @@ class HeapEncoder:
         return id(value) in self.seen
 
     def add(self, value: Any) -> None:
-        """Encode `value` and all that it refers to. A visited object is written as a number."""
+        """Encode `value` and all it refers to. An object seen before becomes a back-reference."""
         kind = type(value)
         if kind in ATOMS:
             self._atom(value, kind)
@@ -119,7 +120,7 @@ class HeapEncoder:
             self.add(each)
 
     def alone(self, value: Any) -> bytes:
-        """Return the encoding of `value` without changing this encoder."""
+        """Return the encoding of `value`, without adding to the output or the visited objects."""
         encoder = HeapEncoder(self.known, self.plans)
         encoder.seen, encoder.sorting = dict(self.seen), self.sorting
         encoder.skips_opaque = self.skips_opaque
@@ -152,7 +153,7 @@ class HeapEncoder:
                 self.unordered(waiting, may_wait=False)
 
     def encoding(self) -> bytes:
-        """Encode the deferred sets, and return the output with all memory addresses removed."""
+        """Finish the encoding, and return its bytes with memory addresses made repeatable."""
         self.finish()
         return without_addresses(bytes(self.out), self.kept, self.known)
 
@@ -160,7 +161,7 @@ class HeapEncoder:
         return hashed(self.encoding())
 
     def in_order(self, values: list[_T]) -> list[_T]:
-        """Return `values` sorted by their encodings. Visited ones sort in the order of visits."""
+        """Return `values` sorted by their encodings; objects already written, in that order."""
         return sorted(values, key=self.alone) if len(values) > 1 else values
 
     # -- rules -----------------------------------------------------------------------------------
@@ -247,8 +248,8 @@ class HeapEncoder:
     def _sort_keys(self, held: list[Any]) -> list[bytes]:
         """Return a sort key for each of the set elements `held`.
 
-        Only elements with the same `_outline` are encoded in full. To encode each one would take
-        time exponential in the nesting of sets, as in task groups.
+        Only elements with the same cheap key (`_outline`) are encoded in full. To encode each one
+        would take time exponential in the nesting of sets, as in task groups.
         """
         outlines = [_outline(each) for each in held]
         counts = Counter(outlines)
@@ -278,7 +279,7 @@ class HeapEncoder:
             self.add(held)
 
     def sparse(self, value: Any) -> None:
-        """Encode the attributes of `value`, except false ones and those in `happysim_unhashed`."""
+        """Encode the attributes of `value`, except falsy ones and those that its class excludes."""
         held, unhashed = vars(value).items(), value.happysim_unhashed
         self._named({name: each for name, each in held if each and name not in unhashed})
 
@@ -371,7 +372,10 @@ _OF_FRAMES = (types.CodeType, types.FrameType)
 
 
 def _outline(value: Any) -> bytes:
-    """Return a cheap sort key for `value`: an atom's text, a task's position, or else its class."""
+    """Return a cheap sort key for the set element `value`.
+
+    That is the `repr` of a primitive value, the suspension point of a task, or else the class name.
+    """
     kind = type(value)
     if kind in ATOMS:
         return ascii(value).encode()

@@ -25,7 +25,7 @@ _Found = Iterator[tuple[str, Any]]
 
 
 def is_tool(package: str) -> bool:
-    """Return whether neither the globals nor the objects of `package` are part of a program."""
+    """Return whether `package` is a tool, whose globals and objects are never program state."""
     return package in _OWN_TOOLS or library_of(package).is_tool
 
 
@@ -63,10 +63,10 @@ def _generators_in(owner: Any, module: str, depth: int = 0) -> _Found:
 
 
 def in_library(space: dict[str, Any], words: list[str], ownership: Ownership) -> _Found:
-    """Yield the mutable objects that the user's code names in a shared module, with their names.
+    """Yield the name and value of each mutable object that user code uses in a library module.
 
-    `space` is the module's globals, and `words` are the names in that code. The objects are
-    containers such as `sys.path`, classes, mocks, and objects of the user's classes.
+    `space` is the module's globals, and `words` are the identifiers in the user's code. The objects
+    are containers such as `sys.path`, classes, mocks, and objects of the user's classes.
     """
     for word in words:
         held = space.get(word)

@@ -22,7 +22,8 @@ def _orms() -> list[OrmHooks]:
 def schema_walker(kind: type) -> Callable[[Any], Iterable[Any]] | None:
     """Return a function that lists the user's objects behind a schema object of class `kind`.
 
-    Return None if the instances of `kind` are not schema objects.
+    A schema object is an ORM's description of a table, a mapping or a statement. Return None if the
+    instances of `kind` are not schema objects.
     """
     return next(filter(None, (each.schema_walker(kind) for each in _orms())), None)
 

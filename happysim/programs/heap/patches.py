@@ -48,13 +48,16 @@ class OneAttribute(Place):
 
 
 class Patches(dict[OneAttribute, Held]):
-    """The attributes that one run has patched, each with the value that is not in effect now.
+    """The attributes that one run has monkeypatched, each mapped to the value that is swapped out.
 
-    While the run is executing, that is the value outside it. While it is paused, that is its own.
+    While the run executes, that is the unpatched value. While it is paused, that is the patch.
     """
 
     def follow(self, owner: Any, name: str) -> bool:
-        """Make `owner.name` private to the run. Return False if it already is, or cannot be."""
+        """Track `owner.name`, so that a patch of it is undone whenever this run is paused.
+
+        Return False if it is already tracked, or if `owner` has no attribute dict.
+        """
         is_new = not any(each.owner is owner and each.name == name for each in self)
         if is_new := is_new and _space(owner) is not None:
             place = OneAttribute(name, owner)
@@ -64,7 +67,7 @@ class Patches(dict[OneAttribute, Held]):
         return is_new
 
     def swap(self) -> None:
-        """Exchange the run's values with the outer ones, when it resumes or pauses."""
+        """Swap the patched and unpatched values of attributes, when the run resumes or pauses."""
         for place, other in self.items():
             self[place] = now = place.read()
             if _differ(now, other):
@@ -105,7 +108,10 @@ class Environment(dict[Any, Any]):
         self.first = first
 
     def parts(self) -> Any:
-        """Return the variables that were set and deleted. The others depend on the machine."""
+        """Return the environment variables that the run has set and deleted, for its fingerprint.
+
+        The others are left out, because they differ between computers.
+        """
         return sorted(self.items() - self.first.items()), sorted(self.first.keys() - self.keys())
 
 
@@ -133,7 +139,8 @@ def assigned_in(
 ) -> Iterator[tuple[Any, str]]:
     """Yield the owner and name of each library attribute that `code` assigns, as in `a.b = c`.
 
-    `space` is the globals of `code`. Modules for which `is_own` is true are skipped.
+    `space` is the globals of `code`. `is_own(module_name)` is true for the program's own modules,
+    which are skipped.
     """
     for first, *path, name in _assigned_paths(code):
         owner = space.get(first)

@@ -19,7 +19,8 @@ _GONE = object()
 class Place:
     """A mutable location in the object `owner`, whose content can be read and written as a tuple.
 
-    `first` is its initial content. The tuple of a namespace has all keys and then all values.
+    `first` is its initial content. For a namespace, such as a `__dict__`, the tuple has all keys
+    and then all values.
     """
 
     is_namespace = True
@@ -41,7 +42,7 @@ class Place:
         return self.owner
 
     def views(self) -> tuple[Iterable[Any], ...] | None:
-        """Return iterables that reflect each later change of this place, for a fast comparison.
+        """Return live views of this mutable location, such as `dict.values()`, to detect changes.
 
         Return None if there are none, so that it has to be compared by `read`.
         """
@@ -55,7 +56,8 @@ class Place:
     def changes(self, held: Held) -> list[tuple[str, Any]]:
         """Return the name and value of each entry of `held` that differs from the initial content.
 
-        A deleted entry has the value `...`. Python's own entries, such as `__doc__`, are left out.
+        `held` is a namespace as `read` returns it. A deleted entry has the value `...`. Python's
+        own entries, such as `__doc__`, are left out.
         """
         first, now = dict(self.pairs(self.first)), dict(self.pairs(held))
         moved = [key for key, value in now.items() if first.get(key, _GONE) is not value]
@@ -75,7 +77,10 @@ def _differ(one: Any, other: Any) -> bool:
 
 
 def _update(space: dict[str, Any], held: Held) -> None:
-    """Set `space` to `held` without emptying it, because another thread may be reading it."""
+    """Replace the entries of the dict `space` by `held`, which has all keys and then all values.
+
+    The dict is never emptied, because another thread may be reading it.
+    """
     count = len(held) // 2
     space.update(Place.pairs(held))
     if len(space) > count:
@@ -84,7 +89,7 @@ def _update(space: dict[str, Any], held: Held) -> None:
 
 
 class Entries(Place):
-    """The entries of a dict, or with `is_namespace` the globals of a module, as a `Place`."""
+    """The entries of a dict, or with `is_namespace` a module's globals, to save and restore."""
 
     def __init__(self, name: str, owner: Any, is_namespace: bool = False) -> None:
         self.is_namespace = is_namespace
@@ -110,7 +115,7 @@ class Entries(Place):
 
 
 class Items(Place):
-    """The items of a list, set, deque or bytearray, as a `Place`."""
+    """The items of a list, set, deque or bytearray, to save and restore."""
 
     def __init__(self, name: str, owner: Any) -> None:
         kinds = (list, set, deque, bytearray)
@@ -134,7 +139,7 @@ class Items(Place):
 
 
 class Cell(Place):
-    """A variable of a closure, as a `Place`. Its content is empty while it is unbound."""
+    """A variable of a closure, to save and restore. It reads as () while it is unbound."""
 
     has_referents = True
 
@@ -176,7 +181,7 @@ class Defaults(Place):
 
 
 class Generator(Place):
-    """The internal state of a `random.Random`, as a `Place`."""
+    """The internal state of a `random.Random`, to save and restore."""
 
     def read(self) -> Held:
         now = (_random.Random.getstate(self.owner),)
@@ -190,7 +195,7 @@ class Generator(Place):
 
 
 class Attributes(Place):
-    """The `__dict__` of an object, as a `Place`."""
+    """The `__dict__` of an object, to save and restore."""
 
     has_referents = True
 
@@ -220,7 +225,7 @@ class Attributes(Place):
 
 
 class OfThread(Attributes):
-    """The attributes that a `threading.local` has in the calling thread, as a `Place`."""
+    """The attributes that a `threading.local` has in the calling thread, to save and restore."""
 
     def space(self) -> Any:
         return threading.local.__getattribute__(self.owner, "__dict__")
@@ -230,7 +235,7 @@ class OfThread(Attributes):
 
 
 class OfClass(Attributes):
-    """The attributes of a class, as a `Place`."""
+    """The attributes of a class, to save and restore."""
 
     has_referents = False
 
@@ -269,7 +274,7 @@ class Bases(Place):
 
 
 class Slots(Place):
-    """The values in the `__slots__` of an object, as a `Place`."""
+    """The values in the `__slots__` of an object, to save and restore."""
 
     has_referents = True
 

@@ -129,7 +129,10 @@ class Reachable:
             self._add_generators()
 
     def extend(self, roots: Iterable[tuple[str, Any]]) -> None:
-        """Add `roots`, and search the known functions again for modules that have been loaded."""
+        """Continue the heap walk from `roots`, which are (name, object) pairs.
+
+        The functions found so far are searched again, because more modules may have been loaded.
+        """
         again = [each for function in self._functions for each in self._named_by(*function)]
         self._walk([*roots, *again])
         self._add_generators()
@@ -204,7 +207,7 @@ class Reachable:
         return name
 
     def _inside(self, name: str, value: Any) -> _Found:
-        """Add the places of `value`, and yield the objects that it refers to, with their names."""
+        """Record the mutable locations in `value`; yield a name and object for each reference."""
         kind = type(value)
         if issubclass(kind, types.ModuleType):
             yield from self._in_module(vars(value), [n for n in vars(value) if n[:2] != "__"])
@@ -295,7 +298,10 @@ class Reachable:
         yield from self._named_by(function, is_own)
 
     def _named_by(self, function: types.FunctionType, is_own: bool) -> _Found:
-        """Yield the globals that `function` names, in its own module and in the modules it uses."""
+        """Yield the globals that `function` names, in its own module and in the modules it uses.
+
+        `is_own` says that `function` is the user's code, and not a library's.
+        """
         code = function.__code__
         words = sorted(names_in(code))
         if "id" in words:
@@ -329,7 +335,10 @@ class Reachable:
 
 
 def _rebind(place: Place) -> None:
-    """Replace real functions in `place`, as from `from time import time`, by their interceptors."""
+    """Replace the unpatched functions in the mutable location `place` by the patched ones.
+
+    They were bound before the patching, as by `from time import time`.
+    """
     held = place.first and tuple(map(intercepted, place.first))
     if held and not all(map(is_, held, place.first)):
         place.write(held)
@@ -359,7 +368,7 @@ def _may_change(value: Any) -> bool:
 
 
 def _hides(kind: type) -> bool:
-    """Return whether instances of `kind` may have mutable state in C that no `Place` covers.
+    """Return whether instances of `kind` may have mutable state in C that cannot be restored.
 
     A class that is hashed by value is taken to be immutable.
     """
@@ -380,7 +389,10 @@ def _numbered(name: str, values: Any) -> _Found:
 
 
 def _imported(function: types.FunctionType, is_own: bool) -> Iterator[types.ModuleType]:
-    """Yield the modules that `function` imports in its body. If `is_own`, import them now."""
+    """Yield the modules that `function` imports in its body.
+
+    If it is the user's code (`is_own`), import them now. Otherwise yield only the loaded ones.
+    """
     space = function.__globals__
     for name, members, level in imports_in(function.__code__):
         # The program gets the error itself, if it runs that line.

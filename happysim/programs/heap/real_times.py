@@ -157,7 +157,10 @@ class RealTimes:
             self._add(_NAIVE, ns + self._zone, assigned)
 
     def convert(self, places: Iterable[Place]) -> dict[Place, Held]:
-        """Convert the times in `places`. Return the previous content of the places that changed."""
+        """Convert the real clock readings in the mutable locations `places` to virtual time.
+
+        Return the previous content of each location that changed.
+        """
         real = {}
         for place in places:
             held = () if type(place) is Generator else place.first
@@ -175,7 +178,7 @@ class RealTimes:
         return real
 
     def notes(self, classes: Iterable[type]) -> Iterator[Note]:
-        """Yield the assumptions and approximations of `convert`, for the verdict.
+        """Yield the verdict's notes on the conversion of real clock readings to virtual time.
 
         `classes` are those that the program can reach.
         """
@@ -215,7 +218,7 @@ class RealTimes:
         )
 
     def _missed(self, classes: Iterable[type]) -> list[str]:
-        """Return those of `classes` whose body read the wall clock for a value that was not found.
+        """Return the names of `classes` whose body read the wall clock for an unconverted value.
 
         A framework may keep such a default in compiled code, as pydantic does.
         """
@@ -245,7 +248,10 @@ class RealTimes:
         return value
 
     def _offset_from_logged(self, found: _Time, value: Any) -> int | None:
-        """Return the nanoseconds that were added to a logged reading to give `found`, or None."""
+        """Return how many nanoseconds the program added to a logged clock reading to get `value`.
+
+        `found` is `value` interpreted as a time. Return None if no reading fits.
+        """
         clock, ns, step, error, _ = found
         named = self._by_result.get((clock, id(value)), [])
         if step >= _S:
@@ -262,7 +268,10 @@ class RealTimes:
         return min((each for each in offsets if abs(each) <= _FARTHEST), key=abs, default=None)
 
     def _estimated_offset(self, found: _Time, value: Any) -> int | None:
-        """Guess the round duration that was added to an unlogged reading to give `found`."""
+        """Guess the round duration, in ns, that was added to an unlogged clock reading.
+
+        The sum is `value`, and `found` is its interpretation as a time. Return None if none fits.
+        """
         clock = _MONOTONIC if found.clock == _MONOTONIC else _WALL
         if found.step > _S or (clock == _MONOTONIC and not self._may_be_monotonic(value)):
             return None
@@ -290,7 +299,10 @@ class RealTimes:
 
 
 def _multiples(ns: int, readings: list[int], unit: int, error: int) -> list[int]:
-    """Return the differences of `ns` from `readings` that are near multiples of `unit`."""
+    """Return each `ns - reading` that is within `error` of a multiple of `unit`, rounded to it.
+
+    All values are in nanoseconds.
+    """
     pairs = ((ns - each, (ns - each + unit // 2) // unit * unit) for each in readings)
     return [rounded for exact, rounded in pairs if abs(exact - rounded) <= error]
 

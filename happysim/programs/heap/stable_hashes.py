@@ -1,4 +1,4 @@
-"""Hashes that do not depend on addresses, so that a set of objects has one order in equal runs.
+"""Hashes that do not depend on addresses, so that a set of objects has one order in every replay.
 
 A class that is hashed by identity gets a `__hash__` that numbers the objects of each run. Outside
 a run, and for objects that already exist, the hash stays what it was.
@@ -35,7 +35,10 @@ _build_class = builtins.__build_class__
 
 
 def _stable_hash(value: Any) -> int:
-    """Return the hash of `value`. In a run, a new object gets the next number of its class."""
+    """Return a repeatable hash of `value`, from a counter for its class in the current run.
+
+    An object that is first hashed outside a run keeps its address-based hash.
+    """
     if (found := _HASHES.get(id(value))) is not None:
         return found[0]
     if not hasattr(here.sandbox, "loop"):
@@ -78,7 +81,10 @@ def replace_identity_hash(kind: type, function: Callable[[Any], int]) -> None:
 
 
 def _is_hashable(abstract: type, kind: type) -> Any:
-    """Replace the subclass hook of `Hashable`, which would take our descriptor for a real hash."""
+    """Check `issubclass(kind, Hashable)`, in place of that class's `__subclasshook__`.
+
+    The original would take the descriptor that we install as `__hash__` for a real hash function.
+    """
     return NotImplemented if kind.__hash__ is None else _IS_HASHABLE(abstract, kind)
 
 
@@ -149,7 +155,10 @@ def _hashed_parts(values: Iterable[Any]) -> Iterator[Any]:
 
 
 def stabilize(kinds: list[type]) -> None:
-    """Give stable hashes to `kinds`, for the rest of the process. Call it outside of any run."""
+    """Make the classes `kinds` hash independently of addresses, for the rest of the process.
+
+    Call it outside of any run.
+    """
     for kind in kinds:
         if kind in _IN_C:
             set_hash(kind, _IN_C[kind])
@@ -177,7 +186,10 @@ def _affected(objects: list[Any]) -> Iterator[Any]:
 
 
 def pin(objects: list[Any]) -> None:
-    """Assign hashes now to `objects`, which all runs share, so that no run numbers them itself."""
+    """Fix the hashes of `objects` now, because all runs share them.
+
+    Otherwise the first run to hash one would give it a number from that run's own counter.
+    """
     if _name(MethodType) in _NAMES:  # Each may be the object of a method.
         objects = [each for each in objects if type(each).__weakrefoffset__]
     elif _NAMES:

@@ -32,15 +32,16 @@ def _records_metrics(code: CodeType) -> bool:
 
 
 def _package_version(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:
-    """Answer `importlib.metadata.version("redis")` from a cache, if the world has a server."""
+    """Answer `importlib.metadata.version("redis")` from a cache, if the world has a real server."""
     is_known = sandbox.loop.config.servers and args == ("redis",)
     return (is_known and server_link.driver_version("redis")) or real(*args, **kwargs)
 
 
 def _of_reply_reader(reader: Any) -> None:
-    """Raise `Opaque` if the hiredis `reader` may hold part of a reply, which it would hide.
+    """Raise `Opaque` (not hashable) if the hiredis `reader` may hold part of a reply in C.
 
-    It cannot if it is empty and the replies come from a real server, unless `cuts` splits them.
+    It holds none if it has no unread data and each reply arrives whole: from a real server, and
+    without the program's `cuts` option.
     """
     config = getattr(asyncio._get_running_loop(), "config", None)
     if reader.has_data() or config is None or not config.servers or config.cuts:

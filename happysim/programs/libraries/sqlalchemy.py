@@ -65,7 +65,10 @@ def _of_key(key: Any) -> Any:
 
 
 def _of_record(record: Any) -> Any:
-    """Return the state of the pooled connection `record`. Its age counts only if it is recycled."""
+    """Return the state of the pooled connection `record`, for a fingerprint.
+
+    Its start time is included only if the pool recycles connections by age.
+    """
     pool = record._ConnectionRecord__pool
     start = record.starttime
     age = start if pool._recycle > -1 else start < pool._invalidate_time
@@ -158,7 +161,10 @@ _STATE_RULES: dict[str, FingerprintRule] = {
 
 
 def _schema_walker(kind: type) -> Callable[[Any], Iterable[Any]] | None:
-    """Return a function that lists the user's objects behind a schema object of `kind`, or None."""
+    """Return a function that lists the user's objects behind a schema object of class `kind`.
+
+    A schema object describes a table, a mapping or a statement. None means that `kind` is not one.
+    """
     bases = (f"{each.__module__}.{each.__name__}".partition(".") for each in kind.__mro__)
     names = [name for package, _, name in bases if package == "sqlalchemy"]
     if _SCHEMA_RULES.keys().isdisjoint(names):
@@ -186,7 +192,10 @@ def _configure(kind: type) -> None:
 
 
 def _no_time(sandbox: ProgramSandbox, real: Any) -> float:
-    """Return 0 for `perf_counter`, which only the first run to compile a statement reads."""
+    """Return 0 in place of SQLAlchemy's `perf_counter`.
+
+    Only the first run to compile a statement reads that clock, so runs would otherwise differ.
+    """
     return 0.0
 
 

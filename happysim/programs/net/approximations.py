@@ -27,7 +27,7 @@ _OPTION_NAMES = {
 
 
 def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
-    """Add a note if the socket `option`, a level and a number, is not emulated."""
+    """Add a note to the verdict if the socket `option`, a level and a number, is not emulated."""
     name, loop = _OPTION_NAMES.get(option, str(option)), endpoint.network.loop
     if name == "SO_REUSEADDR":
         endpoint.reuses_address = bool(value)
@@ -38,7 +38,7 @@ def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
 
 
 def after_bind(endpoint: Any, address: Any) -> None:
-    """Add a note if binding `endpoint` to `address` may differ on Linux, as in TIME_WAIT."""
+    """Add a note to the verdict if binding to `address` may differ on Linux, as in TIME_WAIT."""
     network, (host, port) = endpoint.network, parts_of(address)
     if not isinstance(port, int):
         return
@@ -63,21 +63,21 @@ def before_close(endpoint: Any) -> None:
 
 
 def before_connect(endpoint: Any, host: Any, port: Any) -> None:
-    """Add a note if `endpoint` connects to a socket of its program with another IP version."""
+    """Add a note to the verdict if `endpoint` connects to its own program across IP versions."""
     other = endpoint.network.bound.get((endpoint.is_datagram, port))
     if other is not None and other.family != endpoint.family and host in (HERE, "::1"):
         endpoint.network.loop.note(rows.ADDRESSES.note())
 
 
 def count_sockets(network: Any, more: int) -> None:
-    """Add `more` to the count of open sockets, and a note if Linux's usual limit is near."""
+    """Add `more` to the count of open sockets. Note in the verdict if it nears Linux's limit."""
     network.sockets += more
     if network.sockets > DESCRIPTORS_MAX:
         network.loop.note(rows.DESCRIPTORS.note())
 
 
 def after_data(receiver: Any, was_empty: bool) -> None:
-    """Add a note if the unread writes of the Unix stream `receiver` would fill its buffer.
+    """Note in the verdict if unread writes would fill the buffer of the Unix stream `receiver`.
 
     Unlike TCP, a Unix socket stores each write separately. `was_empty` means that all earlier
     writes were read.
@@ -89,7 +89,7 @@ def after_data(receiver: Any, was_empty: bool) -> None:
 
 
 def after_arrival(receiver: Any) -> None:
-    """Add a note if the queue of `receiver` would overflow a real backlog or receive buffer."""
+    """Note in the verdict if the socket `receiver` would overflow a real backlog or buffer."""
     if receiver.is_datagram:
         _check_burst(receiver.network, [len(data) for data, _ in receiver.queue])
     elif receiver.backlog is not None and len(receiver.queue) > receiver.backlog + 1:
@@ -97,7 +97,7 @@ def after_arrival(receiver: Any) -> None:
 
 
 def after_datagram(network: Any, end: End) -> None:
-    """Add a note if this step's datagrams to `end` would overflow a real receive buffer.
+    """Note in the verdict if this step's datagrams to the socket `end` would overflow its buffer.
 
     A burst can outrun even a receiver that reads at once.
     """

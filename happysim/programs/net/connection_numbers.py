@@ -30,9 +30,10 @@ class Network(Protocol):
 
 
 def renumbered(end: End, numbering: Numbering, program: str) -> End:
-    """Return `end` with its number from `numbering`, if it connects `program` to itself.
+    """Return the connection end `end` renumbered, if it connects `program` to itself.
 
-    Connections that are missing from `numbering` come last, in their old order.
+    `numbering` lists, for each port, the old connection numbers in their new order. Those that it
+    omits come last, in their old order.
     """
     client, server, port, number, serves = end
     if port not in numbering or not client == server == program:
@@ -43,7 +44,10 @@ def renumbered(end: End, numbering: Numbering, program: str) -> End:
 
 
 def renumber(network: Network, numbering: Numbering) -> None:
-    """Apply `numbering` to the open connections of `network`."""
+    """Renumber the open connections of `network` to itself.
+
+    `numbering` lists, for each port, the old connection numbers in their new order.
+    """
     ends = {}
     for end, sock in network.ends.items():
         if (new := renumbered(end, numbering, network.name)) != end:
@@ -59,7 +63,7 @@ class Route:
         self.server, self.client_host, self.client_port = server, client_host, client_port
 
     def addresses(self, network: Network, serves: bool) -> tuple[Any, Any]:
-        """Return the local and the peer address, of the server's end if `serves`."""
+        """Return the (local, peer) addresses of the server's end if `serves`, else the client's."""
         client: Any = ""
         if not isinstance(self.server, str):
             if not self.client_port:

@@ -107,7 +107,10 @@ class Endpoint:
         self.wake()
 
     def _refusal_at(self, port: Port) -> int:
-        """Return the errno for connecting to the unbound `port`. An abstract name has no file."""
+        """Return the errno for connecting to `port`, a number or Unix path that nothing has bound.
+
+        It is ENOENT if the path has no socket file, and ECONNREFUSED otherwise.
+        """
         is_path = isinstance(port, str) and port[:1] != "\0"
         is_missing = is_path and port not in self.network.setting("paths", ())
         return errno.ENOENT if is_missing else errno.ECONNREFUSED
@@ -130,7 +133,10 @@ class Endpoint:
         return is_open or self.is_datagram or self.is_reset or self.has_ended
 
     def may_switch(self, is_poll: bool) -> bool:
-        """Return whether other threads may run before a call that does not block."""
+        """Return whether other threads may run before a call that does not block.
+
+        `is_poll` says that the call is a non-blocking read or a poll.
+        """
         return True
 
     def wake(self) -> None:
@@ -230,7 +236,10 @@ class Endpoint:
     # -- reading and writing ---------------------------------------------------------------------
 
     def receive(self, most: int, peeks: bool = False) -> tuple[bytes, Any]:
-        """Return up to `most` bytes, and the sender if they are a datagram."""
+        """Return up to `most` bytes, and the sender's address of a datagram or else None.
+
+        With `peeks` the bytes stay unread, as with `MSG_PEEK`.
+        """
         if self.buffer:
             return self.buffer[:most] if peeks else self._take(most), None
         if self.has_heard_end:
@@ -283,10 +292,10 @@ class Endpoint:
         return len(data) if self.is_peer_gone or not data else self._put(data)
 
     def _check_local_peer(self) -> None:
-        """Raise if the peer in this same program has closed, as a write on a loopback does.
+        """Raise as a write on Linux's loopback does, if the peer in this same program has closed.
 
-        There the reset after a write comes at once. The reading side sees it in order, after the
-        data in flight.
+        On a loopback, the TCP reset that answers a write arrives at once. The reading side sees it
+        in order, after the data in flight.
         """
         if self.far in self.network.ends:
             return

@@ -103,7 +103,10 @@ class Exchange(Endpoint):
 
 
 def _response(request: HttpRequest, data: bytes, is_all: bool) -> Any:
-    """Parse the response to `request` from `data`. Return None if it is incomplete."""
+    """Parse the HTTP response to `request` from `data`. Return None if it is incomplete.
+
+    `is_all` says that the server has closed the connection.
+    """
     h11 = parser()
     http = h11.Connection(h11.CLIENT)
     http.send(h11.Request(method=request.method, target="/", headers=[("host", "")]))

@@ -46,7 +46,8 @@ _HOLDERS_MAX = 32
 class _UnlessMocked:
     """A descriptor for the method `name` of the `emulated` class, which prefers a mock.
 
-    It gives `own`, unless the method of the standard library's class is mocked.
+    It returns `own`, the emulated method, unless the method of the standard library's class is
+    mocked.
     """
 
     def __init__(self, emulated: type, name: str, own: Any) -> None:
@@ -72,7 +73,7 @@ class _UnlessMocked:
         return _behind_shims(_look_up(_STOCK[self.emulated], self.name))
 
     def _redirect_spy(self, mock: Any) -> None:
-        """Redirect the calls that `mock` makes to the original method, so that they reach `own`.
+        """Redirect the calls that `mock` makes to the original method to the emulated one.
 
         The original would need a real socket or transport.
         """
@@ -176,7 +177,7 @@ def reveal(owner: Any, name: str) -> None:
 
 
 def _hides(emulated: type, owner: type, name: str, own: Any) -> bool:
-    """Return whether a call of the method `own` of `emulated` never reaches that of `owner`."""
+    """Return whether `own`, the method `name` of `emulated`, bypasses a mock of `owner.name`."""
     home = next((base for base in emulated.__mro__ if name in vars(base)), owner)
     if type(own) not in (FunctionType, partialmethod) or home is owner:
         return False

@@ -91,7 +91,10 @@ class Network:
         return f"192.0.2.{self.loop.config.names.index(name) + 1}"
 
     def named(self, host: Any) -> str | None:
-        """Return the program at `host`, or None for the loopback. Rejects any other host."""
+        """Return the name of the program or server at `host`, or None for the loopback.
+
+        Any other host aborts the run with a `ProgramError`.
+        """
         host = host.decode() if isinstance(host, bytes) else host
         names = self.loop.config.names
         for name in () if is_loopback(host) else names:
@@ -105,19 +108,22 @@ class Network:
         )
 
     def servers_of_caller(self) -> list[str]:
-        """Return the names of the real servers whose driver is making the current call."""
+        """Return the names of the world's database servers whose client library is calling."""
         servers = self.loop.config.servers
         caller = driver_calling() if servers else ""
         return [name for name, each in servers.items() if caller in each.kind.drivers]
 
     def server_for(self, host: Any, port: Port = 0) -> str | None:
-        """Return the real server whose driver is calling, or else the one whose `port` this is."""
+        """Return the name of the world's database server that a connection reaches, or None.
+
+        The calling client library decides, or else `port`. `host` picks among servers of one kind.
+        """
         servers = self.loop.config.servers.items()
         found = self.servers_of_caller() or [name for name, e in servers if e.kind.port == port]
         return self.one_of(found, host) if found else None
 
     def one_of(self, servers: list[str], host: Any) -> str:
-        """Return which of `servers`, all of one kind, `host` means. Rejects an ambiguous host."""
+        """Return the one of `servers` that `host` names, or the only one. Raises if ambiguous."""
         if host in servers:
             return str(host)
         if len(servers) == 1:
@@ -129,7 +135,10 @@ class Network:
         )
 
     def find(self, host: Any, port: Port, is_datagram: bool) -> str:
-        """Return the program at `host` and `port`. On the loopback, that is the port's owner."""
+        """Return the name of the program or server that a connection to `host` and `port` reaches.
+
+        On the loopback, that is whichever has bound the port, or else this program.
+        """
         name = self.named(host)
         if name is None and (is_datagram, port) not in self.bound:
             name = self.loop.scheduler.port_owner(is_datagram, port)

@@ -27,7 +27,10 @@ _CALLS_A_BOOT = 1_000_000
 
 
 def letter(sender: str, to: str, message: Any, operation: Operation | None) -> Packet:
-    """Return the packet that carries `message` from `sender` to `to`."""
+    """Return the packet that carries `message` from `sender` to `to`.
+
+    `operation` identifies the client call that the message belongs to, if any.
+    """
     client, number = (operation.client, operation.number) if operation else ("", 0)
     content: Any = freeze(message)
     return Packet(LETTER, End(str(sender), str(to), client, number, serves=True), content)
@@ -111,7 +114,7 @@ class Mail:
         return [*held, self.is_read, self.calls, self.clients, self.posted]
 
     async def request(self, asked: Request | Post | Sleep) -> Any:
-        """Perform `asked` as if a script had yielded it, and return the result."""
+        """Perform the call, post or sleep `asked` for a program, and return a call's answer."""
         loop = self.loop
         if isinstance(asked, Post):
             return self.send(asked.to, asked.message)
@@ -168,7 +171,11 @@ class Mail:
         self.loop.network.sent.append(letter(self.name, to, message, operation))
 
     def take(self, packet: Packet) -> None:
-        """Handle the message in `packet`: an answer, a request for a socket, or plain mail."""
+        """Deliver the message in `packet`, which a node or script has sent to this program.
+
+        A response completes its call, and an HTTP or TCP request goes to the program's server
+        socket. Any other message is queued for `receive`.
+        """
         message, operation = _opened(packet)
         received = Received(packet.end.client, message, operation, self)
         self.posted = None
@@ -188,7 +195,7 @@ class Mail:
 
 @dataclass
 class _Outbox:
-    """Sends the follow-up calls of an answer, such as a lock's release, as the same `client`."""
+    """Sends calls that follow from an answer, such as a granted lock's release, as `client`."""
 
     mail: Mail
     client: str

@@ -46,7 +46,10 @@ def closes_at_exit(open_ends: Iterable[End], sent: Sequence[Packet]) -> list[Pac
 def resets_for(
     in_flight: Sequence[Packet], closed: Collection[End], is_open: Callable[[End], bool]
 ) -> list[Packet]:
-    """Return the resets that answer the data `in_flight` to `closed` ends, one per open sender."""
+    """Return a TCP reset for each open socket that has data `in_flight` to a `closed` one.
+
+    A socket to which a reset is already in flight gets no second one.
+    """
     senders = [
         each.end.other for each in in_flight if each.kind == packets.DATA and each.end in closed
     ]

@@ -68,7 +68,7 @@ class Bind(NamedTuple):
 
 
 def message(kind: bytes, body: bytes = b"") -> bytes:
-    """Return a message of `kind`. The first one of a connection has the kind b""."""
+    """Frame `body` as a message with the type byte `kind`, which is b"" for a startup packet."""
     return kind + (len(body) + 4).to_bytes(4) + body
 
 
@@ -91,12 +91,12 @@ def length(found: Iterable[Message]) -> int:
 
 
 def is_first(data: bytes) -> bool:
-    """Return whether `data` begins with a message that has no kind, as the startup packet."""
+    """Return whether `data` begins with a message without a type byte, such as a startup packet."""
     return data[:1] == b"\0"
 
 
 def numbers(data: bytes, form: str) -> tuple[int, ...]:
-    """Return the counted list at the start of `data`, whose items have the `struct` code `form`."""
+    """Unpack a 16-bit count from `data`; return that many items of the `struct` code `form`."""
     return struct.unpack_from(f"!{int.from_bytes(data[:2])}{form}", data, 2)
 
 

@@ -1,7 +1,8 @@
 """The client's side of a connection to a real server.
 
-Connecting and the handshake are not events: they happen inside the client's step. Each request then
-becomes one packet, which carries the handshake, and the line of the user's code as its `host`.
+Connecting and the handshake are not scheduled separately: they happen inside the client's step.
+Each request then becomes one packet, which also carries the handshake. The packet's `host` field
+holds the source location of the user's code that sent it.
 """
 
 from __future__ import annotations
@@ -83,9 +84,9 @@ class ServerEndpoint(Endpoint):
     def may_switch(self, is_poll: bool) -> bool:
         """Return whether other threads may run before a call that does not block.
 
-        Requests and replies are events themselves, so only a poll has to let a reply arrive. The
-        first poll of an idle connection does not, because a pool makes one before each request, and
-        nothing can arrive there.
+        Requests and replies are scheduled anyway, so only a poll (`is_poll`) has to let a reply
+        arrive. The first poll of an idle connection does not, because a pool makes one before each
+        request, and nothing can arrive there.
         """
         if not is_poll or self.is_closed:
             return False
@@ -99,7 +100,7 @@ class ServerEndpoint(Endpoint):
     def close(self) -> None:
         """Close the socket, and notify the server even if that has closed first.
 
-        The connection's number will be reused.
+        The server has to know, because a later connection will reuse this one's number.
         """
         if self.is_peer_gone and not self.holders:
             self.is_peer_gone = False
@@ -153,13 +154,13 @@ class ServerEndpoint(Endpoint):
 
 
 def peers_of(network: Any) -> Peers:
-    """Return the connections that the program with `network` has open to servers."""
+    """Return the server's end and the handshake of each connection from `network` to a server."""
     links = (each for each in network.ends.values() if isinstance(each, ServerEndpoint))
     return tuple(sorted((each.far, each.handshake) for each in links))
 
 
 def _line(loop: Any) -> str:
-    """Return the user's line that sends the current request.
+    """Return the source location of the user's code that sends the current request.
 
     Before Python 3.12, `wait_for` starts a task, so the stack of its caller is searched too.
     """
@@ -214,7 +215,10 @@ def connect(endpoint: Endpoint, server: str) -> None:
 
 
 def _count_connections(network: Any, server: str, most: int, beyond: Behavior) -> None:
-    """Add the note `beyond` if the programs' peak connections to `server` sum to over `most`."""
+    """Note `beyond` in the verdict if the programs' peak connections to `server` exceed `most`.
+
+    The peaks of all programs are added up.
+    """
     facts, kind = network.loop.config.notes.facts, f"connections to {server}"
     fact = f"{network.name} {sum(end.server == server for end in network.ends)}", kind
     if fact not in facts:

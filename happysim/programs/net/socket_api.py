@@ -140,7 +140,10 @@ class Socket(socket.socket):
     # -- blocking --------------------------------------------------------------------------------
 
     def _call(self, operation: Callable[..., _T], writes: bool, flags: int, *args: Any) -> _T:
-        """Return `operation(*args)` once the endpoint is ready for it."""
+        """Return `operation(*args)` once the socket is readable, or writable if `writes`.
+
+        `flags` are those of `send` or `recv`. A non-blocking call does not wait.
+        """
         if flags and flags & ~_FLAGS:
             self._reject(f"{operation.__name__}() with the flags {flags}")
         self._stop_late_finalizer()

@@ -36,12 +36,12 @@ def encoded(data: bytes) -> bytes:
 
 
 class Decoder:
-    """Unescapes the bytes that a peer has `encoded`, up to its close_notify."""
+    """Unescapes the bytes that a peer of the TLS stub has sent, up to its close_notify."""
 
     is_closed = is_escaped = False
 
     def decode(self, raw: bytes) -> tuple[bytes, bytes]:
-        """Return the data in `raw`, and the bytes that follow a close_notify."""
+        """Return the unescaped data in `raw`, and any bytes that follow a TLS close_notify."""
         parts, at = [], 0
         while at < len(raw) and not self.is_closed:
             if self.is_escaped:

@@ -37,7 +37,7 @@ _Query = Callable[..., Any]
 
 
 def data_of(title: str, query: _Query) -> dict[str, Any]:
-    """Return the keys or tables of a server by name. `title` is that of its `Engine`.
+    """Return a server's keys or tables by name, read with `query`. `title` is "Redis" for keys.
 
     Raises `ServerError` if an open transaction has locked a table.
     """
@@ -60,7 +60,7 @@ def _keys(query: _Query) -> dict[str, Any]:
 
 
 def _parsed(value: Any) -> Any:
-    """Return a number or a JSON document as data, so that its parts can be compared."""
+    """Parse the string `value` if it is a JSON number, list or object; else return it unchanged."""
     if type(value) is str and value[:1] in "{[-0123456789":
         with suppress(ValueError, RecursionError):
             return json.loads(value)

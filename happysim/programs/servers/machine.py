@@ -1,7 +1,8 @@
 """The transition cache of a real server: each step is computed once, on one live process.
 
-A state is reached again from the nearest snapshot, by a replay whose replies are compared. One
-server process of each kind serves all worlds of this process, because each use begins with a reset.
+To return to a state, the nearest snapshot is restored and the later inputs are replayed, checking
+that the replies are the same. One server process of each kind serves all worlds of this process,
+because each use begins with a reset.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ from happysim.sandbox.intercept import sandboxed
 
 
 class Input(NamedTuple):
-    """One input to a server: a request, the closing of a connection, or an event.
+    """One input to a server: a request, a disconnection, or an internal event such as a timeout.
 
-    With `end` and a `request` it is a request, and with `end` alone it closes that connection. An
-    empty input only lets time pass.
+    `end` identifies the client's connection, which an input without a `request` closes. An empty
+    input only lets time pass.
     """
 
     end: End | None = None
@@ -38,7 +39,7 @@ class Input(NamedTuple):
 
 
 class Move(NamedTuple):
-    """One transition of a server, with the input, time and random pick that replay it."""
+    """One transition of a server, with the input, time and random outcome needed to replay it."""
 
     before: State
     given: Input
@@ -52,7 +53,7 @@ class Move(NamedTuple):
 class State:
     """One state of an idle server, with the cached transitions from it.
 
-    `now` is the earliest time of an input, in epoch microseconds.
+    `now` is the earliest time at which the next input can happen, in epoch microseconds.
     """
 
     name: str
@@ -65,9 +66,9 @@ class State:
     answers: dict[str, Any] = field(default_factory=dict, repr=False)
 
     def may_hold_times(self, origin: int) -> bool:
-        """Return whether a setup that began at `origin` may have left a time in this state.
+        """Return whether this state may depend on the clock, after a setup begun at time `origin`.
 
-        The clocks of a world then start with it, and not when they are first read.
+        If so, a world's clocks run from its start, and not from when they are first read.
         """
         move = self.first_move
         while move is not None and not move.effect.reads_clock:
@@ -189,7 +190,10 @@ class Machine:
         return made
 
     def greet(self, handshake: Handshake, request: bytes) -> bytes | None:
-        """Return the cached reply to a `request` that continues `handshake`, or else None."""
+        """Return the server's reply if `request` is part of a connection's setup, or else None.
+
+        `handshake` has the setup requests so far. Replies are cached.
+        """
         return sandboxed(None, self._greet, handshake, request)
 
     def _greet(self, handshake: Handshake, request: bytes) -> bytes | None:
@@ -206,10 +210,11 @@ class Machine:
         draw: Callable[[int], int],
         vary: Callable[[Sequence[Variant]], str] = UNSCHEDULED.vary,
     ) -> Move:
-        """Return the transition from `state` for the input `given`.
+        """Return the server's transition from `state` for the input `given`.
 
-        `clock`, `draw` and `vary` supply the time, a random outcome and a variant, and are called
-        only if needed. The argument of `clock` is the `Effect.ticks` of the input.
+        `clock`, `draw` and `vary` supply the time, a random outcome and an alternative behavior,
+        such as another reply order. They are called only if needed. The argument of `clock` says
+        whether the input may show or store the time to the microsecond.
         """
         if given.event is not None and given.event.at is not None:
             move = self._move(state, given, max(state.now, given.event.at), 0)
@@ -302,7 +307,7 @@ class Machine:
             self._replay(live.engine, path)
 
     def query(self, state: State, arguments: tuple[Any, ...], options: dict[str, Any]) -> Any:
-        """Return the answer of `Engine.query` in `state`."""
+        """Run a property's read-only command or SQL, `arguments`, in `state`; cache the result."""
         key = repr((arguments, options))
         if key not in state.answers:
             with _live(self.kind) as live:

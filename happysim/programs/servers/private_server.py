@@ -45,7 +45,8 @@ if hasattr(os, "register_at_fork"):
 class PrivateServer:
     """A server process with a temporary `folder` and a virtual `clock`. `start` launches it.
 
-    With `unprivileged`, it never runs as root. `preloaded` has further C functions to replace.
+    With `unprivileged`, it never runs as root. `preloaded` has machine code for further C functions
+    to replace through `LD_PRELOAD`, by CPU architecture and name.
     """
 
     def __init__(
@@ -144,7 +145,7 @@ class PrivateServer:
         return ServerError(f"the private {self.title} server {what}{log}")
 
     def real_clock_error(self) -> ServerError:
-        """Return the error for a server that has not followed `clock`."""
+        """Return the error for a server process that ignores the virtual clock."""
         return self.failure(
             "does not follow virtual time, so nothing was checked. It has to be dynamically "
             "linked and to accept LD_PRELOAD; install the distribution's package"

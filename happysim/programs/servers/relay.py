@@ -1,8 +1,8 @@
 """Redirects drivers to a private server outside any program: in imports and test fixtures.
 
-A thread serves real sockets there, through a `Machine` as in a search. The data that the drivers
-write is the state in which later worlds start. Requests run at once, and a timeout that a client
-waits for expires at once.
+A thread serves their real sockets, and runs each request on the same deterministic server as a
+search does. The data that the drivers write is the state in which later worlds start. Requests run
+at once, and a timeout that a client waits for expires at once.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class Relay:
         threading.Thread(target=self._serve, name="happysim relay", daemon=True).start()
 
     def state_at(self, now: int) -> State:
-        """Return the state that its clients have left, without their connections, at `now`."""
+        """Return the server's state at the time `now`, as if all its clients had disconnected."""
         with LOCK:
             self._serve_ready()
             if self._error is not None:
@@ -173,15 +173,16 @@ _REDIRECTED: WeakSet[socket.socket] = WeakSet()
 
 
 def relay_of(kind: type[Engine]) -> Relay | None:
-    """Return the relay for the drivers of `kind`, if they are redirected now."""
+    """Return the relay to the private server of `kind`, or None if drivers are not redirected."""
     return sandboxed(None, _relay, kind, sandboxed(None, os.getpid)) if kind in _ACTIVE else None
 
 
 @contextmanager
 def redirected(kinds: Sequence[type[Engine]], real_clock: bool) -> Iterator[None]:
-    """Redirect the drivers of `kinds` to private servers, and set their URL variables.
+    """Redirect the client libraries for the server types `kinds` to private servers.
 
-    Raises `ServerError` if a server is not installed.
+    Variables such as `DATABASE_URL` are set meanwhile. With `real_clock`, the servers see the real
+    time. Raises `ServerError` if a server is not installed.
     """
     with ExitStack() as stack:
         for kind in kinds:

@@ -50,7 +50,10 @@ def guarding(function: Callable[..., Any]) -> Iterator[driver_guard.ScenarioGuar
 
 
 def _is_named(ownership: Ownership, kind: type[Engine]) -> bool:
-    """Return whether the user's modules, or those that they may import, can declare a `kind`."""
+    """Return whether user code names the function that declares a server of `kind`.
+
+    An example is `redis_server`. User modules that are not imported yet are searched too.
+    """
     own = [
         each for name, each in list(sys.modules.items()) if ownership.of_module(name) is Owner.USER
     ]

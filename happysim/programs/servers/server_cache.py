@@ -50,9 +50,9 @@ def delay_of(event: Event, now: int) -> int:
 
 
 class _Sessions(dict[End, int]):
-    """The connections of a server, which claim to contain every end.
+    """A server's table of connections, for which `in` is always true.
 
-    A connection is opened by its first request, so a packet may arrive for any end.
+    A connection is opened by its first request, so a packet may arrive for an unknown one.
     """
 
     def __contains__(self, end: object) -> bool:
@@ -61,7 +61,7 @@ class _Sessions(dict[End, int]):
 
 @dataclass(eq=False)
 class ServerLocal(LocalState):
-    """The `LocalState` of a real server. `state` is None before the world begins."""
+    """The state of a real server, as schedulers see it. `state` is None before the world begins."""
 
     state: State | None = None
 
@@ -71,7 +71,7 @@ class ServerLocal(LocalState):
 
 
 class ServerCache(TransitionCache):
-    """The `TransitionCache` of a real server, which delegates each step to its `Machine`.
+    """The visited states of a real server and the steps between them, as a search uses them.
 
     `origin` is the time at which the world starts, in microseconds since 1970.
     """
@@ -133,4 +133,4 @@ class ServerCache(TransitionCache):
         return made
 
     def keep_apart(self, why: str) -> None:
-        """Do nothing: a server reports its own state's identity, so no merge can be wrong."""
+        """Ignore a request to stop merging states: a server's fingerprint misses no state."""

@@ -27,7 +27,7 @@ class ServerView:
         self.name, self.tasks = cache.config.name, local.tasks
 
     def happysim_local(self) -> LocalState:
-        """Return the local state that this view shows."""
+        """Return the server's state that this view shows, as schedulers see it."""
         return self._local
 
     def __repr__(self) -> str:

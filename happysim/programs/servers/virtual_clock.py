@@ -65,7 +65,11 @@ MACHINES: dict[str, tuple[int, dict[str, Code]]] = {
 
 
 def library(machine: int, functions: Mapping[str, Code]) -> bytes:
-    """Return a shared library that exports `functions`, and imports nothing."""
+    """Return the bytes of an ELF shared library that exports `functions`, and imports nothing.
+
+    `machine` is the ELF number of the CPU architecture. Each entry of `functions` makes the machine
+    code for one name.
+    """
     image = bytearray(_FILE_BYTES)
     names, symbols = b"\0", bytes(_SYMBOL.size)
     for number, (name, code) in enumerate(functions.items()):

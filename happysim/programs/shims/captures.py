@@ -73,7 +73,10 @@ def _is_called_by_user() -> bool:
 
 
 def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
-    """Log `record`, unless the run is discarded, or is a replay that captures no logs."""
+    """Log `record`, unless the run is being torn down or is replaying earlier steps.
+
+    A replay does log if the program captures its logs, as with `caplog`.
+    """
     if sandbox.loop.aborted_by or sandbox.loop.is_over:  # Its threads end by an exception of ours.
         return
     error = record.exc_info and record.exc_info[1]
@@ -88,7 +91,10 @@ def _log(sandbox: ProgramSandbox, real: Any, logger: Any, record: Any) -> None:
 
 
 def _handle(sandbox: ProgramSandbox, real: Any, handler: Any, record: Any) -> Any:
-    """Let the run's `Output` or `handler` handle `record`. A replay only feeds its listeners."""
+    """Pass the log `record` to `handler`, unless the run collects it as its own output.
+
+    In a replay of earlier steps, only the handlers that the program can read get it.
+    """
     if handler not in sandbox.listeners and sandbox.output.takes(handler, record):
         return True
     if not sandbox.listeners or handler in sandbox.listeners:

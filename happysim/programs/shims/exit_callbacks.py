@@ -51,7 +51,7 @@ def _new_finalizer(
 def _finalize(sandbox: ProgramSandbox, real: Any, finalizer: Any, *args: Any) -> Any:
     """Call the function of `finalizer` directly if this run registered it, or else call `real`.
 
-    Below a frame of `weakref`, the function's calls would not be emulated.
+    If a frame of `weakref` were on the stack, the function's calls would bypass the shims.
     """
     entry = finalizer._registry.get(finalizer)
     if entry is None or type(entry.func) is not _Callback or entry.func.run() is not sandbox:

@@ -1,4 +1,4 @@
-"""Shims for library code that would differ between equal runs, or be too slow to replay."""
+"""Shims for library code that would differ between replays, or be too slow to replay."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def _pending() -> dict[tuple[str, ...], Shim]:
 
 
 def install() -> None:
-    """Install these shims, and the `lazy_shims` of libraries, in the modules that are loaded."""
+    """Install this module's shims and each library's `lazy_shims`, in the modules loaded so far."""
     for module, path in [each for each in _pending() if each[0] in sys.modules]:
         shim, (kind, _, name) = _pending().pop((module, path)), path.rpartition(".")
         owner = getattr(sys.modules[module], kind, None) if kind else sys.modules[module]

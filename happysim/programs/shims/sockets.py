@@ -179,7 +179,7 @@ def _without_buffer(protocol: Any) -> dict[str, Any]:
 
 
 def install() -> None:
-    """Apply the patches that are not plain shims. Call it once, after `SHIMS` are installed."""
+    """Patch asyncio and `selectors` for emulated sockets. Call once, after installing `SHIMS`."""
     replace_identity_hash(asyncio.StreamWriter, _hash_of_writer)
     loops: Any = selector_events.BaseSelectorEventLoop
     loops.__new__ = staticmethod(_new_selector_loop)

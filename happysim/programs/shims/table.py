@@ -28,9 +28,10 @@ def reject_own_loop(sandbox: ProgramSandbox, *args: Any, **kwargs: Any) -> None:
 
 
 def _randbelow(sandbox: ProgramSandbox, real: Any, source: Any, outcomes: int) -> Any:
-    """Draw a secret number below `outcomes`: by the scheduler if under 10, or else by `real`.
+    """Emulate `SystemRandom._randbelow`. The scheduler picks among fewer than 10 `outcomes`.
 
-    Ten or more outcomes are taken to be a digit or letter of a token, whose value does not matter.
+    Ten or more outcomes are taken to be a digit or letter of a token, whose value does not matter,
+    and are left to `real`.
     """
     is_few = outcomes < 10 and not is_aside()
     return sandbox.below(outcomes) if is_few else real(source, outcomes)

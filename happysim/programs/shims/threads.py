@@ -29,7 +29,7 @@ _WORKERS_TO_JOIN: Any = vars(concurrent.futures.thread)["_threads_queues"]
 def _init_with_hash(
     sandbox: ProgramSandbox, real: Any, made: Any, *args: Any, **kwargs: Any
 ) -> None:
-    """Initialize the thread or future `made`, and give it a hash that all equal runs agree on."""
+    """Initialize the thread or future `made`, and give it a hash that is equal in every replay."""
     if not is_aside():
         vars(made)["_happysim_hash"] = next(sandbox.loop.threads.hashes)
     real(made, *args, **kwargs)
@@ -116,7 +116,7 @@ def _enumerate(sandbox: ProgramSandbox, real: Any) -> list[threading.Thread]:
 
 
 def _is_set(sandbox: ProgramSandbox, real: Any, event: Any) -> Any:
-    """Call `Event.is_set` after a switch point: it takes no lock, but a thread may poll it."""
+    """Let other threads run, then call `Event.is_set`, which takes no lock but may be polled."""
     sandbox.locks.switch()
     return real(event)
 

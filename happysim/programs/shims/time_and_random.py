@@ -126,7 +126,10 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         return FIRST_PID + self.loop.config.names.index(self.loop.config.name)
 
     def below(self, outcomes: int) -> int:
-        """Return a random integer in `range(outcomes)`, which the scheduler chooses or samples."""
+        """Return a random integer in `range(outcomes)`, as a choice of the scheduler.
+
+        It is sampled if there are too many `outcomes` to explore them all.
+        """
         scheduler = self.loop.scheduler
         if outcomes <= OUTCOMES_MAX:
             return scheduler.sample(outcomes) if outcomes > 1 else 0
@@ -171,7 +174,7 @@ class ProgramSandbox(VirtualSystem, Sandbox):
 
 
 def program_id(thing: object) -> int:
-    """Return an `id` of `thing` that all equal runs agree on. This replaces `id` in a program."""
+    """Return an `id` of `thing` that is equal in every replay. This replaces `id` in a program."""
     sandbox = here.sandbox
     # These two have to agree with what was computed outside of the run.
     code = sys._getframe(1).f_code

@@ -114,7 +114,7 @@ def _of_record(record: Any) -> Any:
 
 
 def _nothing(value: Any) -> None:
-    """Hash only the class of the buffer `value`, because its bytes follow from the traffic."""
+    """Leave the buffer `value` out of fingerprints: its connection's traffic is hashed instead."""
 
 
 def _install() -> None:

@@ -95,7 +95,10 @@ def check_outside_program(package: str) -> None:
 
 
 def overrides(given: dict[str, Any]) -> dict[str, str]:
-    """Return the connection options that must replace those in `given` or in the environment."""
+    """Return the connection options that turn off features which the private server lacks.
+
+    Only those that `given` or the environment sets are included.
+    """
     items = OVERRIDES.items()
     return {key: value for key, (name, value) in items if key in given or name in os.environ}
 
@@ -110,9 +113,10 @@ def _address(path: bytes) -> bytes:
 
 
 def _resolve(args: tuple[int, ...], number: int) -> int:
-    """Answer `getaddrinfo` with a Unix socket whose path ends with `number`.
+    """Answer the C call `getaddrinfo(*args)` with a Unix socket address; return its error code.
 
-    The C library allocates the answer, because libpq may free it when nothing is intercepted.
+    The path ends with `number`, the index of the server. The C library allocates the answer,
+    because libpq may free it when nothing is intercepted.
     """
     hints = _AddressInfo(socket.AI_NUMERICHOST, socket.AF_INET6, socket.SOCK_STREAM)
     failure: int = _LIBC.getaddrinfo(b"::1", None, ctypes.byref(hints), ctypes.c_void_p(args[3]))
@@ -124,9 +128,9 @@ def _resolve(args: tuple[int, ...], number: int) -> int:
 
 
 def redirect(name: str, args: tuple[int, ...], real: Callable[..., int]) -> int | None:
-    """Answer libpq's C call `name` outside a program, so that it connects to the last of `RELAYS`.
+    """Redirect libpq's C call `name` to happysim's private server, outside of any program.
 
-    `real` is the C function. Return None if the call needs no redirection.
+    `real` is the C function. Return its result, or None if the call needs no redirection.
     """
     if RELAYS and name == "getaddrinfo":
         return _resolve(args, 0)

@@ -148,14 +148,17 @@ class Link(ServerEndpoint):
         """Note that the driver may now send its own BEGIN, followed at once by a statement.
 
         BEGIN takes no snapshot and no lock, so the two are one step, unless a fault can delay the
-        second.
+        statement.
         """
         config = self.network.loop.config
         is_prompt = not (config.faults.pauses or config.faults.partitions)
         self.begins = is_prompt and self.is_ready and not self.is_readable()
 
     def _with_reminders(self, found: list[wire.Message]) -> list[wire.Message]:
-        """Return `found` with the SQL before each use of a prepared statement, for captions."""
+        """Return the messages `found`, with a prepared statement's SQL added before each use.
+
+        A trace can then show the SQL of that request.
+        """
         made: list[wire.Message] = []
         for kind, body in found:
             if kind == wire.PARSE:

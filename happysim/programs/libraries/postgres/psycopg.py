@@ -34,7 +34,7 @@ _BAD, _FIRST_ERROR = 1, 5
 def _steps(
     sandbox: ProgramSandbox, steps: Any, descriptor: int | None
 ) -> Generator[Any, None, Any]:
-    """Drive psycopg's generator `steps`, and yield its `Link` whenever it has to wait for data."""
+    """Drive psycopg's generator `steps`, and yield its emulated socket whenever it awaits data."""
     ready = None
     try:
         while True:
@@ -114,7 +114,10 @@ async def _wait_async(
 
 
 def _wait_connect(wait: Any, sandbox: ProgramSandbox, real: Any, pgconn: Any, **kwargs: Any) -> Any:
-    """Complete the handshake of `pgconn` by `wait`, without a timeout, because it takes no time."""
+    """Complete the handshake of `pgconn` with the function `wait`, ignoring any timeout.
+
+    An emulated handshake takes no time.
+    """
     generators = sys.modules["psycopg.generators"]
     return wait(sandbox, real, generators._connect_poll(pgconn, kwargs.get("encoding", "utf-8")))
 
@@ -178,7 +181,7 @@ def _abandon(reference: Callable[[], Any]) -> None:
 
 
 def _of_connection(pgconn: Any) -> Any:
-    """Return the descriptor and handlers of `pgconn`. The rest of its state is in its `Link`."""
+    """Return the descriptor and handlers of `pgconn` to hash. Its traffic stands for the rest."""
     if pgconn.status == _BAD:
         return None
     if libpq.is_emulated("close", (descriptor := pgconn.socket,)):
@@ -228,7 +231,7 @@ def _of_types(types: Any) -> Any:
 
 
 def _nothing(value: Any) -> None:
-    """Hash only the class of `value`."""
+    """Return None, so that a fingerprint includes only the class of `value`."""
 
 
 def _install_shims() -> None:

@@ -68,7 +68,7 @@ def _locking(real: Any) -> Any:
 def _locked(
     sandbox: ProgramSandbox, real: Any, owner: Any, args: Any, kwargs: dict[str, Any]
 ) -> Any:
-    """Call the method `real` of `owner`, a connection or cursor, while this thread owns its link.
+    """Call the method `real` of `owner`, a connection or cursor, under an emulated mutex.
 
     Otherwise a thread could block on the real mutex while its holder is paused.
     """

@@ -12,7 +12,8 @@ from happysim.programs.shims.time_and_random import ProgramSandbox
 def _no_jitter(sandbox: ProgramSandbox, real: Any, *args: Any) -> Any:
     """Return the value that `BasePool._jitter` would randomize, unchanged.
 
-    A random lifetime for each connection could only be sampled, which rules out `Holds`.
+    A random lifetime for each connection has too many values to explore, so the verdict could never
+    be `Holds`.
     """
     sandbox.loop.note(
         assumption(

@@ -100,7 +100,7 @@ class _Lifespan:
         self.answered.set()
 
     async def ask(self, what: str) -> None:
-        """Send `lifespan.<what>`, and wait for the answer. Raises if it is a failure."""
+        """Send the app the ASGI event `lifespan.<what>`; await its answer, and raise on failure."""
         if self.task.done():
             return
         self.answer = {}

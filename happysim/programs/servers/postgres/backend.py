@@ -38,7 +38,7 @@ class QueryError(ServerError):
 
 
 class Backend:
-    """One PostgreSQL backend process, opened on `link` with the `startup` packet.
+    """One PostgreSQL backend process, opened on the socket `link` with the `startup` packet.
 
     `wait_of(pid)` says why the process `pid` waits, or returns None if it does not.
     """
@@ -65,7 +65,10 @@ class Backend:
         self.pid = int.from_bytes(dict(self.greeting).get(wire.KEY, b"")[:4])
 
     def send(self, request: bytes, kinds: bytes) -> list[wire.Message]:
-        """Run `request`, whose messages have `kinds`, and return the output until it blocks."""
+        """Send `request`, and return the backend's replies until it is idle or blocked.
+
+        `kinds` has the type byte of each message in `request`.
+        """
         self._ends = kinds[-1:] in (wire.QUERY, wire.SYNC, wire.COPY_DONE, wire.COPY_FAIL)
         self._owed = kinds.count(wire.QUERY) + kinds.count(wire.SYNC) or 1
         self._unsent, self.is_synced = memoryview(bytes(self._unsent) + request), False
@@ -157,12 +160,18 @@ class Backend:
         return self.call(b"", *values, first=wire.message(wire.PARSE, wire.Parse(b"", sql).body()))
 
     def call(self, name: bytes, *values: bytes | None, first: bytes = b"") -> list[wire.Row]:
-        """Return the rows of the prepared statement `name`. Raises `QueryError`."""
+        """Return the rows of the prepared statement `name`. Raises `QueryError`.
+
+        `first` holds encoded messages to send before it.
+        """
         request = first + wire.execution(name, values) + wire.message(wire.SYNC)
         return rows_of(self.send(request, wire.SYNC))
 
     def abort(self, is_plain: bool) -> list[wire.Message]:
-        """Roll back as a disconnection would. Unless `is_plain`, forget the session's state too."""
+        """Roll back as a disconnection would, and return the backend's replies.
+
+        Also reset the session's state, such as its settings, unless `is_plain` says it has none.
+        """
         request = b"" if is_plain else wire.query(_FORGET)
         if self.status != wire.IDLE or not self.is_synced:
             request = wire.query(b"rollback") + request

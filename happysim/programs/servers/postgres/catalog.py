@@ -119,7 +119,11 @@ class Catalog:
         )
 
     def features(self, sql: str, definitions: str) -> Features:
-        """Return the cached `Features` of `sql`, which uses the schema objects in `definitions`."""
+        """Return what the text of `sql` reveals about its locks, writes and approximations.
+
+        `definitions` is the source of the functions, views and triggers that it may use. The result
+        is cached.
+        """
         if (sql, definitions) not in self._features:
             self._features[sql, definitions] = features_of(sql, definitions, self._volatile)
         return self._features[sql, definitions]
@@ -142,7 +146,7 @@ class Catalog:
         return self._used[sql]
 
     def prepare(self, control: Backend) -> None:
-        """Prepare on `control` the SQL statements that `contents` and `marks` execute."""
+        """Prepare the statements that read all rows and checksums, on our own backend `control`."""
         tables = [each.name for each in self._tables]
         rows = [b"select array(select (t.*)::text from only %b t)::text" % each for each in tables]
         rows += [
@@ -208,7 +212,7 @@ class Catalog:
         return tuple(each or b"" for (each,) in rows[-len(contents) :])
 
     def lines(self, contents: Contents) -> tuple[str, ...]:
-        """Return the rows of the small tables, each as a line."""
+        """Return a line for a trace for each row in `contents`, skipping the large tables."""
         return tuple(
             f"{table.title} has {row[:_LINE_MAX]}{'...' * (len(row) > _LINE_MAX)}"
             for table, rows in zip(self._tables, contents, strict=False)

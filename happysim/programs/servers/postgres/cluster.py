@@ -170,7 +170,10 @@ class Cluster:
         return None
 
     def blockers(self, backend: Backend) -> tuple[list[int], bool]:
-        """Return the processes whose locks `backend` waits for, and whether it has to wait."""
+        """Return the pids that hold locks which `backend` waits for, and whether it is blocked.
+
+        It may also be blocked without a lock, waiting for a safe snapshot.
+        """
         ((locks, snapshots),) = self.control.call(b"blockers", b"%d" % backend.pid)
         found = [*map(int, re.findall(rb"\d+", locks or b""))]
         return found, bool(found) or snapshots != b"{}"
@@ -178,9 +181,11 @@ class Cluster:
     def backend(
         self, parameters: Mapping[bytes, bytes], pid: int, custom: frozenset[str] = frozenset()
     ) -> Backend:
-        """Return a backend for a client's startup `parameters`, which programs know as `pid`.
+        """Return a pooled or new backend process for a client's startup `parameters`.
 
-        It has had no custom settings but `custom`. If the parameters are invalid, it has ended.
+        Programs see `pid` as its process id. A pooled one qualifies only if `custom` includes each
+        custom setting that it ever had. If the parameters are invalid, the backend has already
+        exited.
         """
         key = _startup({**parameters, b"happysim.pid": b"%d" % pid})
         for spare in self._spares:
@@ -201,7 +206,7 @@ class Cluster:
         return made
 
     def greeting(self, parameters: Mapping[bytes, bytes]) -> list[wire.Message]:
-        """Return the reply to a startup packet with `parameters`, ignoring roles and defaults."""
+        """Return the reply to a startup packet with `parameters`, ignoring per-role settings."""
         options = b"%b %b" % (_REPORTED_DEFAULTS, parameters.get(b"options", b""))
         backend = self._connect(_startup({**parameters, b"user": SUPERUSER, b"options": options}))
         backend.close()

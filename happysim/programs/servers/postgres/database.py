@@ -1,7 +1,7 @@
-"""`Database`: runs inputs on the sessions, and knows which of them wait and for how long.
+"""`Database`: runs requests on PostgreSQL sessions, and tracks which of them wait and how long.
 
 A request is atomic, except that it may wait for a lock, sleep, or stop before its implicit commit.
-An event then resumes it.
+It then resumes in a later step.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ _NOTES = {
 
 
 class Database:
-    """The sessions of a cluster. Between inputs, every backend is idle or blocked."""
+    """The client sessions of a PostgreSQL server. Between steps, each is idle or blocked."""
 
     def __init__(self, cluster: Cluster, catalog: Catalog) -> None:
         self.cluster, self.catalog = cluster, catalog
@@ -95,8 +95,8 @@ class Database:
     def send(self, end: End, startup: bytes, request: bytes, greeting: list[wire.Message]) -> None:
         """Run `request` on the connection `end`, which is opened with `startup` if it is new.
 
-        The client has already received `greeting`, so only the parameters that differ for its role
-        are sent.
+        The client has already received the generic startup reply `greeting`. So a new session sends
+        only the server parameters that differ for its role.
         """
         if wire.is_first(request):
             self._cancel(int.from_bytes(request[8:12]))
@@ -240,7 +240,7 @@ class Database:
     def _offer_late_commit(
         self, session: Session, features: Features, kinds: bytes, messages: list[wire.Message]
     ) -> None:
-        """Offer the variant in which a request outside a transaction commits in a later step.
+        """Let the search also try committing this autocommit request in a separate, later step.
 
         It is offered only if the commit may publish a write or release a lock.
         """
@@ -290,10 +290,10 @@ class Database:
         has_progressed: bool,
         was_open: bool = False,
     ) -> None:
-        """Process the output `found` of `session`, and pass the client's part on.
+        """Process the messages `found` from the backend of `session`, and forward the client's.
 
-        `has_progressed` is False if it is still in the same wait. `was_open` means that the request
-        began inside a transaction.
+        `has_progressed` is False if the session is still in the same wait. `was_open` means that
+        the request began inside a transaction.
         """
         outcome, traits, sleep, shown = self.outcome, session.traits, 0, []
         for kind, body in found:
@@ -346,9 +346,10 @@ class Database:
     # -- waiters ---------------------------------------------------------------------------------
 
     def _update_waiters(self) -> None:
-        """Find the waiters that got their lock, and start the deadlock timers that find a cycle.
+        """Mark the sessions whose lock was granted; start deadlock timers for those in a cycle.
 
-        If a wait began at no exact time, its timer may fire before that of the latest wait.
+        If the clock was not read when a wait began, its timer may fire before that of the latest
+        wait.
         """
         waiters = {
             x.backend.pid: x for x in self.sessions if x.backend.wait_state is WaitState.LOCKED
@@ -415,7 +416,7 @@ class Database:
 def _sent(
     session: Session, begin: list[wire.Message], request: list[wire.Message]
 ) -> list[wire.Message]:
-    """Run `request` and return its reply. The client does not get the reply to `begin`."""
+    """Send `begin`, a BEGIN or nothing, and then `request`. Return only the reply to `request`."""
     if session.late is not None:
         has_timeout = bool(session.due(IDLE_IN_TRANSACTION, 0))
         begin, request = session.late.statement(request, has_timeout)

@@ -1,4 +1,4 @@
-"""The `Engine` for PostgreSQL. It takes snapshots of the database, and restores them.
+"""Runs a real PostgreSQL server as a deterministic state machine, with snapshots.
 
 A snapshot is loaded again before the next input, so states with equal snapshots are equal down to
 their pages. To undo DDL, all objects are dropped, and the inputs that made the wanted schema are
@@ -49,7 +49,7 @@ _OF_QUERIES = {b"default_transaction_read_only": b"on", b"timezone": b"UTC", b"d
 
 
 class Postgres(Engine):
-    """The `Engine` for PostgreSQL: a snapshot, plus a log of the inputs since it was taken."""
+    """A real PostgreSQL server, whose state is a snapshot plus a log of the inputs since then."""
 
     title, function, port = "PostgreSQL", "postgres_server", 5432
     variable, url = "DATABASE_URL", "postgresql://postgres@{name}/postgres"
@@ -147,9 +147,9 @@ class Postgres(Engine):
         return self._effect(*overdue, Input(now, request.end, startup, data))
 
     def _overdue_commits(self, request: Request) -> list[Event]:
-        """Return the delayed commits to run first, because a client keeps repeating `request`.
+        """Return the delayed autocommits that must run now, because a client polls with `request`.
 
-        Only observable inputs count as repeats, so that states with one identity behave alike.
+        Only requests that the state's hash includes count as repeats, so equal states behave alike.
         """
         commits = self._database.commits() if self._log else []
         log = observable_inputs(self._base, self._log, self._database) if commits else []
@@ -164,7 +164,10 @@ class Postgres(Engine):
         return self._effect(Input(now, event=event))
 
     def _effect(self, *inputs: Input) -> Effect:
-        """Return the effect of the last of `inputs`. Those before it are overdue commits."""
+        """Run `inputs` on the server, and return all replies with the last input's other effects.
+
+        The inputs before the last are delayed autocommits that have to run first.
+        """
         outcomes, replies = [*map(self._apply, inputs)], list[tuple[End, bytes]]()
         given, outcome = inputs[-1], outcomes[-1]
         for end, data in (reply for each in outcomes for reply in each.replies):
@@ -207,7 +210,10 @@ class Postgres(Engine):
         return outcome
 
     def _begun_at(self, session: Session, now: int) -> list[Input]:
-        """Return the inputs since the snapshot, with `session`'s transaction begun at `now`."""
+        """Return the inputs since the snapshot, with `session`'s last transaction moved to `now`.
+
+        Only the time of the input that began the transaction changes.
+        """
         inputs = [each.given for each in self._log]
         at = max(at for at, x in enumerate(self._log) if x.began and x.outcome.session is session)
         inputs[at] = inputs[at]._replace(now=now, is_timed=True)

@@ -1,4 +1,4 @@
-"""Classifies SQL by its words, against the table of exact behaviors in `programs/fidelity`.
+"""Infers from the words of SQL what it may write or lock, and whether it is emulated exactly.
 
 A false match only adds a note to the verdict.
 """
@@ -50,7 +50,7 @@ class Features(NamedTuple):
         notes: The approximations in it.
         may_write: Whether it may write, or take a lock that lasts until its commit.
         fits_transaction: Whether it would do the same between BEGIN and COMMIT.
-        counts_its_rows: Whether its tags count all rows that it writes or locks.
+        counts_its_rows: Whether its command tags count all rows that it writes or locks.
         lists_rows: Whether it may try to insert several rows.
         copies_in: Whether it is a `COPY FROM`.
     """
@@ -64,9 +64,10 @@ class Features(NamedTuple):
 
 
 def features_of(sql: str, definitions: str, volatile: Mapping[str, str]) -> Features:
-    """Return the `Features` of `sql`, which uses the schema objects in `definitions`.
+    """Return what the text of `sql` reveals about its locks, writes and approximations.
 
-    `volatile` has the body of each volatile function, or "" if that is not written in SQL.
+    `definitions` is the source of the functions, views and triggers that it may use. `volatile` has
+    the body of each volatile function, or "" if that is not written in SQL.
     """
     code = _code(sql)
     statements = [(m[1], each) for each in code.split(";") if (m := _FIRST_WORD.match(each))]
@@ -120,9 +121,9 @@ def _unknown_settings(statements: list[tuple[str, str]], text: str) -> Iterator[
 
 
 def _is_unknown(function: str, volatile: Mapping[str, str]) -> bool:
-    """Return whether `function` is a volatile or system function that is not known as exact.
+    """Return whether `function` is a volatile or system SQL function not listed as exact.
 
-    `random()` does not count, because it has a note of its own, which rules out `Holds`.
+    The result is False for `random()`, which adds its own note to the verdict.
     """
     if function in rows.FUNCTIONS.names or function == "random" or volatile.get(function):
         return False

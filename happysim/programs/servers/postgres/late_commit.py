@@ -45,7 +45,10 @@ class LateCommit:
     def statement(
         self, request: list[wire.Message], has_idle_timeout: bool
     ) -> tuple[list[wire.Message], list[wire.Message]]:
-        """Return our BEGIN, if one is needed, and `request` without its commit."""
+        """Return the messages of a BEGIN, if one is needed, and `request` without its commit.
+
+        If `has_idle_timeout`, the BEGIN also turns off `idle_in_transaction_session_timeout`.
+        """
         if not self._is_simple:
             return [], [*request[:-1], (wire.FLUSH, b"")]
         no_timeout = b"; set local idle_in_transaction_session_timeout = 0" * has_idle_timeout
@@ -61,7 +64,10 @@ class LateCommit:
         (self._after if self.has_begun else self._before).extend(messages)
 
     def reply(self) -> list[wire.Message]:
-        """Return the client's whole reply. A simple query commits before it sends its last tag."""
+        """Return the reply that the client would have got if the commit had not been delayed.
+
+        In the simple query protocol, the last command tag comes after the commit.
+        """
         if not self._is_simple:
             return self._before + self._after
         before = [each for each in self._before if each[0] != wire.READY]

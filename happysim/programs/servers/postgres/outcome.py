@@ -11,9 +11,9 @@ from happysim.programs.servers.postgres.session import Session
 
 
 class Kind(enum.Enum):
-    """How an input can affect other sessions, which decides the inputs that it commutes with.
+    """How a request affects other sessions, which decides the requests that it commutes with.
 
-    An input that has waited or failed is `OTHER`.
+    A request that has waited or failed is `OTHER`.
     """
 
     # It reads no table, in a transaction that has its snapshot already; or it is a whole
@@ -31,7 +31,7 @@ class Kind(enum.Enum):
 
 @dataclass
 class Outcome:
-    """The replies, notes and clock use of one input to the database, which was for `session`."""
+    """The result of one request or event of `session`: replies, verdict notes and clock reads."""
 
     session: Session | None = None
     replies: list[tuple[End, bytes]] = field(default_factory=list)

@@ -22,7 +22,7 @@ class RowLocks:
         self._statement, self._has_waited = "", False
 
     def begin(self, statement: str, features: Features, is_first: bool) -> None:
-        """Note that `statement`, with its parameters, begins."""
+        """Record that `statement` (SQL and values) begins, in a new transaction if `is_first`."""
         if is_first:
             self._held.clear()
         self._statement, self._features, self._has_waited = statement, features, False

@@ -48,8 +48,8 @@ class Saved(NamedTuple):
 class Session:
     """The server's side of one client connection, restored from `saved` on a pooled backend.
 
-    `rank` distinguishes it from blocked sessions of the same `end` whose client has gone. `draws`
-    counts the client's earlier random draws, and varies the seed.
+    `rank` distinguishes it from older, blocked sessions of the same connection whose client has
+    gone. `draws` counts the client's earlier requests that drew random values, and varies the seed.
     """
 
     def __init__(self, cluster: Cluster, saved: Saved, rank: int, draws: int) -> None:
@@ -177,7 +177,7 @@ class Session:
             self.timeouts = self._shown()
 
     def due(self, name: str, start: int) -> Timeouts:
-        """Return the times at which the timeout `name` may fire, if it begins at `start`."""
+        """Return each (`name`, time) at which that timeout may fire, if it begins at `start`."""
         return frozenset((name, start + value) for each, value in self.timeouts if each == name)
 
     def set_deadlines(self, now: int, has_progressed: bool, sleep: int) -> None:
@@ -210,7 +210,8 @@ class Session:
     def saved(self, has_new_schema: bool) -> Saved | None:
         """Return the session's state for a snapshot, or None if it could not be restored.
 
-        No other session may be waiting.
+        `has_new_schema` says that DDL may have invalidated its prepared statements. No other
+        session may be waiting.
         """
         is_probed = self.may_have_state or self.has_temporary
         if is_probed and self._ask(_UNSAVED):

@@ -1,4 +1,4 @@
-"""Runs a setup that is given as SQL, which needs no driver."""
+"""Initializes a world's PostgreSQL server from an SQL script, without a client library."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from happysim.programs.servers.machine import Input, Machine, State
 
 
 def run_script(sql: str, machine: Machine, state: State) -> State:
-    """Return the state after `sql`, which is sent as one request. Raises `ScenarioError`."""
+    """Run the setup `sql` on the server `machine` in `state`, and return the new state.
+
+    It is sent as one request. Raises `ScenarioError` if it fails or does not finish.
+    """
     end = End("setup~", machine.name, machine.kind.port, 0, serves=True)
     startup = wire.message(b"", wire.VERSION + b"user\0postgres\0\0")
     given = Input(end, wire.query(sql.encode()), (startup,))

@@ -30,9 +30,9 @@ _PASSES = {
 
 
 class Input(NamedTuple):
-    """One input to the database at the time `now`: a request, a disconnection or an event.
+    """One input to the database at the time `now`: a request, a disconnection or a wake-up.
 
-    With `end` but no `request`, it closes that connection.
+    `end` identifies the client's connection, which an input without a `request` closes.
     """
 
     now: int
@@ -45,9 +45,9 @@ class Input(NamedTuple):
 
 
 class Logged(NamedTuple):
-    """An input since the last snapshot, with its outcome.
+    """A request or other input to the database since the last snapshot, with its outcome.
 
-    `began` is true if its session was between two transactions.
+    `began` is true if it began a transaction, because its session was in none.
     """
 
     given: Input
@@ -113,7 +113,7 @@ def observable_inputs(base: Snapshot, log: list[Logged], database: Database) -> 
 def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Logged]:
     """Merge each delayed commit in `log` with its statement, if no input between could notice.
 
-    `passes` are the kinds of input that a read commutes with.
+    `passes` are the kinds of input that a read commutes with at the current isolation level.
     """
     unaware = Kind.NOTHING, Kind.PRIVATE, *[Kind.READ] * bool(passes)
     made: list[Logged] = []
@@ -139,8 +139,8 @@ def _with_prompt_commits(log: list[Logged], passes: tuple[Kind, ...]) -> list[Lo
 def identity_of(base: Snapshot, log: list[Logged], database: Database) -> bytes:
     """Return a hash of the snapshot `base` and the inputs in `log`, in a canonical order.
 
-    An input that commutes with later ones counts as coming just before the first that it does
-    not commute with.
+    An input that commutes with later ones is moved to just before the first that it does not
+    commute with. So equivalent interleavings have the same hash.
     """
     ordered = []
     passes = _PASSES[database.isolation]

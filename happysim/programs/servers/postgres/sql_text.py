@@ -61,7 +61,7 @@ _LITERAL = re.compile(r"'[^']*'")
 
 
 class Isolation(enum.IntEnum):
-    """A transaction isolation level. Under a stronger one, a read leaves more state behind."""
+    """A transaction isolation level. Under stronger ones, a read keeps a snapshot or locks."""
 
     READ_COMMITTED = 0
     REPEATABLE_READ = 1
@@ -96,9 +96,10 @@ class Traits(NamedTuple):
 
 @lru_cache(maxsize=4096)
 def traits_of(sql: str, values: str, definitions: str) -> Traits:
-    """Return the `Traits` of `sql`, with its parameter `values` and the `definitions` it uses.
+    """Infer the possible effects of `sql`, such as a clock reading, from its text.
 
-    Raises `ServerError` if it uses a feature that cannot be checked.
+    `values` are its parameters, and `definitions` is the source of the functions, views and
+    triggers that it may use. Raises `ServerError` if it uses a feature that cannot be checked.
     """
     text, lower = f"{sql};{definitions};{values}", f"{sql} {definitions} {values}".lower()
     # A string is data, unless it is the body of a function or a block.

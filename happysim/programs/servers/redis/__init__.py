@@ -1,1 +1,1 @@
-"""The `Engine` for Redis and Valkey, in `engine`, and its parts."""
+"""Runs a real Redis or Valkey server as a process of a world. Start with `engine.py`."""

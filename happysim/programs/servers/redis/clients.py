@@ -34,7 +34,8 @@ _FIRST_PORT, _PORTS = 32768, 28232
 class Clients:
     """The open connections of all programs, as `CLIENT LIST` and `INFO` should show them.
 
-    `retired` counts, by end, the closed connections that had asked for their ID.
+    A new connection may reuse the `End` of a closed one. `retired` counts, for each `End`, the
+    closed connections that had asked for their `CLIENT ID`.
     """
 
     def __init__(
@@ -47,9 +48,10 @@ class Clients:
         }
 
     def answer(self, end: End, command: Command, reply: Frame, template: bytes) -> Frame:
-        """Return the reply to `command` from `end`, in place of the private server's `reply`.
+        """Return the reply to a `CLIENT` or `INFO` `command`, in place of the server's `reply`.
 
-        `template` is a real line of `CLIENT LIST`, whose fields are copied.
+        `end` is the asking connection. `template` is a real line of `CLIENT LIST`, whose fields are
+        copied.
         """
         name, own = commands.name_of(command), self._all[end]
         own[b"cmd"] = name.lower()
@@ -62,13 +64,19 @@ class Clients:
 
 
 def _id_of(end: End, closed: int) -> int:
-    """Return the ID of a connection. `closed` counts the earlier ones of `end` that had an ID."""
+    """Return a repeatable `CLIENT ID` for the connection `end`.
+
+    `closed` counts the earlier connections with the same `end` that had asked for their ID.
+    """
     owner = crc32(f"{end.client} {end.port}".encode()) % 10**6
     return (owner * 1000 + closed) * 1000 + end.number + 1
 
 
 def _client_of(number: int, handshake: Handshake, session: Session | None) -> Client:
-    """Describe the connection with the ID `number`. It has a `session` unless it is idle."""
+    """Return the `CLIENT LIST` fields of the connection with the ID `number`.
+
+    `session` is None if the server holds no state for it beyond its `handshake`.
+    """
     made = {b"id": b"%d" % number, b"addr": b"127.0.0.1:%d" % (_FIRST_PORT + number % _PORTS)}
     settings = [resp.commands_of(each)[0] for each in handshake]
     for command in (*settings, *(session.changes.values() if session else ())):

@@ -147,14 +147,17 @@ def reads_clock(command: Command, script: bytes, reply: Frame | None) -> bool:
 
 
 def shows_time(command: Command, script: bytes) -> bool:
-    """Return whether `command` may have called TIME. All other times are in milliseconds."""
+    """Return whether `command`, or its Lua `script`, may have called TIME.
+
+    Only TIME shows microseconds. All other times in Redis are in milliseconds.
+    """
     if script:
         return bool(_SCRIPT_ASKS_TIME.search(script) or _SCRIPT_IS_OPEN.search(script))
     return command[0] == b"TIME" or command[0].startswith(b"FCALL")
 
 
 def random_in(script: bytes) -> str:
-    """Return the first source of randomness that `script` names, or ""."""
+    """Return the first random command or function that the Lua `script` names, or "" if none."""
     found = _SCRIPT_IS_RANDOM.search(script)
     return "" if found is None else (found[1].upper() if found[1] else found[0]).decode()
 

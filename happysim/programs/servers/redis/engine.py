@@ -1,4 +1,4 @@
-"""The `Engine` for Redis and Valkey.
+"""Runs a real Redis or Valkey server as a deterministic state machine.
 
 Redis has one event loop, so it is idle after two round trips on another connection. A state is its
 keys, its scripts, and the connections that watch, block, subscribe or are in a transaction. Only a
@@ -60,7 +60,7 @@ class _Snapshot(NamedTuple):
 
 @dataclass
 class _Output:
-    """The parts of an `Effect`, while they are collected."""
+    """Collects the replies and other effects of one request or event, while Redis handles it."""
 
     orders: ReplyOrders
     peers: Peers = ()
@@ -73,7 +73,7 @@ class _Output:
 
 
 class Redis(RedisProtocol):
-    """The `Engine` for Redis and Valkey: one private server, driven one command at a time."""
+    """One private Redis or Valkey server process, driven one command at a time."""
 
     # -- starting and stopping -------------------------------------------------------------------
 
@@ -168,9 +168,10 @@ class Redis(RedisProtocol):
         return self._control.ask(*words)
 
     def _begin(self, now: int, variant: str | None = None, peers: Peers = ()) -> None:
-        """Begin an input at the time `now`, and delete the keys that have expired by then.
+        """Set the clock to `now` for the next request or event, and delete the expired keys.
 
-        Redis itself would delete them whenever it happens to look at them.
+        Redis itself would delete them whenever it happens to look at them. `variant` selects the
+        order of unordered replies, and `peers` are the connections for `CLIENT LIST`.
         """
         self._output = _Output(ReplyOrders(variant, self._output.orders.reverses_listings), peers)
         if now == self._now:
@@ -248,7 +249,7 @@ class Redis(RedisProtocol):
         return command[1]
 
     def _load(self, script: bytes) -> None:
-        """Load `script` under its own hash, also if it is going to run with a prelude."""
+        """Load the Lua `script` under its own SHA-1, even if a modified version will run."""
         sha = hashlib.sha1(script, usedforsecurity=False).hexdigest().encode()
         if sha not in self._scripts:
             assert self._control is not None
@@ -257,7 +258,10 @@ class Redis(RedisProtocol):
                 self._scripts[sha] = script
 
     def _note_randomness(self, session: Session, command: Command, script: bytes) -> None:
-        """Make the outcome of a random `command` a choice, or else add a note to the verdict."""
+        """Let the search try each outcome of a random `command`, such as SPOP.
+
+        If that is impossible, as in a Lua `script`, add a note to the verdict.
+        """
         name = command[0]
         source = commands.random_in(script) or name.decode() * (name in commands.RANDOM)
         if name in commands.RANDOM and session.queued is None:

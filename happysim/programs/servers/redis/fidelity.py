@@ -1,4 +1,4 @@
-"""Classifies Redis commands as exact, approximated or rejected, by `programs/fidelity`."""
+"""Looks up whether a Redis command is emulated exactly, approximated or rejected."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _CALL = re.compile(rb"""\.p?call\s*\(\s*['"](\w+)['"]""")
 
 
 def check(command: Command) -> None:
-    """Raise `ServerError` if `command` cannot be checked."""
+    """Raise `ServerError` if the model checker does not support the Redis `command`."""
     name = commands.name_of(command)
     row = _REJECTED.get(name) or _REJECTED.get(command[0])
     if name == b"CONFIG|SET" and {e.lower() for e in command[2::2]} - {commands.NOTIFICATIONS}:
@@ -34,7 +34,7 @@ def check(command: Command) -> None:
 
 @lru_cache(maxsize=1 << 10)
 def notes_on(name: bytes, script: bytes) -> tuple[str, ...]:
-    """Return the approximations in the command `name`, and in the `script` that it runs."""
+    """Return the verdict's notes on what is approximated in the command `name` or its `script`."""
     called = sorted(calls_in(script))
     found = [
         _APPROXIMATED.get(each, rows.UNKNOWN).note(commands.shown(each))

@@ -81,7 +81,7 @@ def restoring(keys: tuple[Key, ...], now: int) -> Iterator[tuple[Any, ...]]:
 
 
 def lines(keys: tuple[Key, ...]) -> tuple[str, ...]:
-    """Describe the small keys, as `total = 1`."""
+    """Return a line for a trace, such as `total = 1`, for each of `keys` with a small value."""
     found = []
     for key in keys[:_LINES_MAX]:
         shown = key.value if type(key.value) is list else key.shown

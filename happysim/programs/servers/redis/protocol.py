@@ -1,4 +1,4 @@
-"""The part of the Redis `Engine` that needs no running server."""
+"""Splits and describes Redis requests and replies, which needs no running server."""
 
 from __future__ import annotations
 

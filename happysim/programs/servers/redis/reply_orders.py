@@ -1,8 +1,8 @@
 """Makes the order of Redis's unordered replies a choice. Redis reseeds its hashes on each start.
 
-Such a reply is sorted, and has variants: the reverse order, and for a scan a second page. Small
-hashes, sorted sets and sets of integers are arrays in a server with default settings, so they have
-one order.
+Such a reply is sorted, and the search also tries the reverse order, and for a scan a second page.
+Small hashes, sorted sets and sets of integers are arrays in a server with default settings, so they
+have one order.
 
 A scan's cursor is a bound on a checksum of the members. So it needs no state, and a scan returns
 each member that is there throughout, as Redis promises.
@@ -67,9 +67,9 @@ class Size(NamedTuple):
 
 
 class ReplyOrders:
-    """Orders the unordered replies of one input, and collects the other possible orders.
+    """Orders the unordered replies to one request, and collects other orders to explore.
 
-    `variant` names the order to take, or is None if the input cannot have variants.
+    `variant` names the order to take, or is None if no other order can be explored.
 
     `reverses_listings` says whether this run reverses `KEYS`, `HKEYS` and `HVALS`. It is None until
     the first of them.

@@ -48,7 +48,7 @@ class Frame(NamedTuple):
 
 
 def parse(data: bytes, at: int = 0) -> tuple[Frame, int] | None:
-    """Return the frame that starts at `at` and its end, or None if it is incomplete."""
+    """Return the frame at offset `at` of `data` and the offset after it; None if incomplete."""
     end = data.find(b"\r\n", at)
     if end < 0:
         return None
@@ -70,7 +70,7 @@ def parse(data: bytes, at: int = 0) -> tuple[Frame, int] | None:
 
 
 def frames_in(data: bytes) -> Iterator[tuple[Frame, int]]:
-    """Yield the complete frames of `data`, each with its end."""
+    """Yield the complete frames of `data`, each with the offset after it."""
     at = 0
     while found := parse(data, at):
         yield found
@@ -78,7 +78,7 @@ def frames_in(data: bytes) -> Iterator[tuple[Frame, int]]:
 
 
 def commands_in(data: bytes) -> Iterator[tuple[Command, int]]:
-    """Yield the complete commands of a client's `data`, each with its end."""
+    """Yield the complete commands of a client's `data`, each with the offset after it."""
     at = 0
     while at < len(data):
         if data[at : at + 1] != b"*":  # An inline command, as typed into telnet.

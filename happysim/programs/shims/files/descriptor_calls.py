@@ -22,7 +22,7 @@ _PIPE_BYTES = 16 << 10
 
 
 def _plain(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
-    """Call `os.<name>` on the real descriptor behind `fd`, without a switch point."""
+    """Call `os.<name>` on the real descriptor behind the virtual `fd`, with no thread switch."""
     return getattr(system, name)(disk.file(fd).real, *args)
 
 
@@ -35,7 +35,7 @@ def _read(name: str, disk: VirtualDisk, fd: Any, *args: Any) -> Any:
 
 
 def _may_race(disk: VirtualDisk, file: OpenFile) -> bool:
-    """Return whether another thread could affect a read of `file`, which then needs a switch point.
+    """Return whether another thread could affect a read of `file`, so threads may switch first.
 
     That is not so for a library's files, or for the last read by which `readall` finds the end.
     """

@@ -68,7 +68,8 @@ def first_disk(folder: str) -> Disk:
 def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
     """Yield each content that `file` may have after a crash, as (caption, fault, content).
 
-    `fault` names the fault budget that this outcome uses up, or is empty.
+    `fault` names the kind of disk fault that this outcome needs: "tears", "lies", "stales" or
+    "rots". It is "" if at most unsynced writes are lost.
     """
     name, contents, older, _ = file
     yield f"{name} is whole", "", contents[-1]

@@ -81,7 +81,7 @@ def _is_virtual(disk: VirtualDisk, file: Any) -> bool:
 
 
 def open_file(sandbox: ProgramSandbox, real: Any, file: Any, *args: Any, **kwargs: Any) -> Any:
-    """Emulate `open`: open `file` on the run's virtual disk, or by `real` if it is not there."""
+    """Emulate `open` on the run's virtual disk. Call `real` if `file` is outside that disk."""
     disk = sandboxed(None, disk_of, sandbox)
     if not sandboxed(None, _is_virtual, disk, file):
         return real(file, *args, **kwargs)
@@ -96,7 +96,7 @@ def open_file(sandbox: ProgramSandbox, real: Any, file: Any, *args: Any, **kwarg
 
 
 def temporary_names(sandbox: ProgramSandbox, real: Any) -> Iterator[str]:
-    """Return an iterator of names for `tempfile` that are the same in all equal runs."""
+    """Return an iterator of names for `tempfile` that are the same in every replay."""
     return real() if is_aside() else _Names()
 
 

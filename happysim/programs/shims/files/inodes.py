@@ -32,7 +32,8 @@ class Node:
 class OpenFile:
     """An open file description, which `dup` shares among descriptors.
 
-    `real` is its real descriptor. Without a `node`, it reads the unchanged real file at `path`.
+    `real` is its real descriptor. Without a virtual inode (`node`), it reads the unchanged real
+    file at `path`.
     """
 
     real: int

@@ -122,7 +122,10 @@ def _pending() -> list[_Shim]:
 
 
 def _with_fidelity_note(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap `emulate` to note an approximation, unless the call `name` is listed as exact."""
+    """Wrap `emulate`, the shim of the file call `name`, to note an approximation in the verdict.
+
+    A call that `programs/fidelity` lists as exact is not wrapped.
+    """
 
     def noting(disk: VirtualDisk, *args: Any, **kwargs: Any) -> Any:
         found = emulate(disk, *args, **kwargs)

@@ -131,10 +131,10 @@ def _remove_root(root: str, creator: int) -> None:
 
 
 class Overlay:
-    """Maps the absolute, resolved paths of a program to real ones.
+    """A copy-on-write overlay, which maps a program's absolute, resolved paths to real ones.
 
-    At and below an `owned` path only the copy counts, so a missing copy means a deleted file. A
-    `merged` folder has a copy too, but its entries are real unless they are owned.
+    At and below an `owned` path the copy hides the real file, so a missing copy means a deleted
+    file. A `merged` folder has a copy too, but its entries are the real ones unless they are owned.
     """
 
     def __init__(self, on_copy: Callable[[str, os.stat_result], None]) -> None:
@@ -145,7 +145,7 @@ class Overlay:
         self.close: Callable[[], object] = lambda: None
 
     def owns(self, path: str) -> bool:
-        """Return whether `path` or a folder above it is owned, so that only its copy counts."""
+        """Return whether the overlay hides the real file at `path`, or a folder above it."""
         while path and self.owned:
             if path in self.owned:
                 return True
@@ -209,7 +209,7 @@ class Overlay:
     def own(self, path: str) -> str:
         """Copy `path` into the overlay if necessary, and return the real path of the copy.
 
-        A folder is only merged: its entries are not copied.
+        For a folder, the entries are not copied: the real ones still show through.
         """
         if self.has_copy(path):
             return self.root + path

@@ -1,7 +1,8 @@
 """The functions of `os` that take a path, on a program's virtual disk.
 
-Each has the parameters of the real one, after the disk. A thread may pause in `VirtualDisk.reach`,
-so no variable holds a path of the overlay before that: it would become part of the state.
+Each has the parameters of the real one, after the disk. A thread may pause while a path is resolved
+(`VirtualDisk.reach`). No variable may hold a real temporary path then, because it would become part
+of the state.
 """
 
 # ruff: noqa: PTH110, PTH116, PTH118, PTH119 - paths are strings, because each file operation comes here
@@ -45,7 +46,10 @@ def _same_type_as(like: Any, text: str) -> Any:
 def _existing(
     disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool, changes: bool = False
 ) -> str:
-    """Return the absolute path of the path or descriptor `path`. Raises `OSError` if missing."""
+    """Return the absolute path of the path or descriptor `path`. Raises `OSError` if missing.
+
+    `follows` says whether to follow a final link, and `changes` whether the call modifies the file.
+    """
     if isinstance(path, int):
         if (found := disk.path_of(disk.file(path))) is None:
             raise failure(errno.ENOENT)

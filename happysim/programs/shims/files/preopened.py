@@ -80,7 +80,7 @@ class _File:
         return None
 
     def copy(self) -> Any:
-        """Return a file object that opens the run's own file when it is first used."""
+        """Return a copy of this file object for the current run, which opens on first use."""
         kind: Any = _UNOPENED[type(self.real)]
         made = kind.__new__(kind)
         object.__setattr__(made, "original", self)

@@ -25,7 +25,8 @@ def _has_others(loop: Loop) -> bool:
 def record(loop: Loop, how: str, path: str) -> None:
     """Record that the program on `loop` changes, uses or lists `path`, as `how` says.
 
-    If another program would have noticed that on a shared disk, note the approximation.
+    If another program would have noticed that on a shared disk, note an approximation in the
+    verdict.
     """
     config = loop.config
     if not _has_others(loop) or (config.name, how + path) in config.notes.facts:
@@ -37,7 +38,10 @@ def record(loop: Loop, how: str, path: str) -> None:
 
 
 def _is_seen(change: str, use: str) -> bool:
-    """Return whether the recorded access `change` would affect `use` on a shared disk."""
+    """Return whether the recorded access `change` would affect `use` on a shared disk.
+
+    Each is a path, prefixed by one character for the kind of access: change, use or listing.
+    """
     if change[0] != CHANGES:
         return False
     if use[0] == LISTS:

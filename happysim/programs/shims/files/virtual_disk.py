@@ -166,12 +166,15 @@ class VirtualDisk:
         return is_below(path, system.getcwd()) or is_below(path, _temporary_folder())
 
     def switch(self) -> None:
-        """Mark a switch point before a file operation, unless a finalizer is running."""
+        """Let other threads run before a file operation, unless a finalizer is running."""
         if self.loop.threads.all and not self.is_finalizing:
             self.loop.threads.switch_before_io()
 
     def reach(self, path: Any, dir_fd: int | None, follows: bool, changes: bool = False) -> str:
-        """Resolve `path`, after a switch point if it is a data file or the call `changes` it."""
+        """Return `path` resolved, after letting other threads run if they could race with the call.
+
+        They could if it is one of the program's data files, or if the call `changes` it.
+        """
         if self.loop.threads.all:
             try:
                 found = self.resolve(path, dir_fd, follows)
@@ -280,7 +283,7 @@ class VirtualDisk:
         return self._start_ns + elapsed_us * 1000
 
     def touch(self, node: Node) -> None:
-        """Record that the content of `node` changes: drop the caches, and update its times."""
+        """Record a change of the file with inode `node`: drop cached hashes, update its times."""
         self._scanned = node.cached = None
         if self._keeps_times:
             self.loop.note(rows.TIMES.note())
@@ -306,7 +309,10 @@ class VirtualDisk:
         )
 
     def content(self, path: str, node: Node) -> tuple[bytes, str]:
-        """Return the content of the copy of `path` and its hash; of a database, as committed."""
+        """Return the bytes of the overlay's file at `path`, whose inode is `node`, and their hash.
+
+        For a SQLite database, these are the committed bytes.
+        """
         if node.cached is None:
             data = (committed if node.is_database else read_file)(self.overlay.root + path)
             node.cached = data, blake2b(data, digest_size=16).hexdigest()
@@ -372,7 +378,10 @@ class VirtualDisk:
         )
 
     def runs_max(self) -> int | None:
-        """Return how many such runs fit the limit on real descriptors; None if it uses none."""
+        """Return how many paused runs like this one may be kept, given the limit on open files.
+
+        Return None if this run uses no real descriptors.
+        """
         used = len(self.open) + sum(self.connections.values())
         return max(1, system.sysconf("SC_OPEN_MAX") // 8 // used) if used else None
 
@@ -427,7 +436,7 @@ class VirtualDisk:
         return self._scan()[0]
 
     def descriptors(self) -> Any:
-        """Return the state that `image` lacks: open files, metadata and changes in other folders.
+        """Return open files, metadata and changes outside the program's folder, for a fingerprint.
 
         Return None if all of that is as it was at the start of the run.
         """
@@ -464,7 +473,7 @@ class VirtualDisk:
 
 
 def _hashed(entries: list[Any], declared: str) -> str:
-    """Hash `entries` without the path `declared`, which pytest may change each time it runs."""
+    """Hash `entries` without the program's folder, `declared`, whose path pytest may vary."""
     text = ascii(entries).replace(ascii(declared)[1:-1], "")
     return blake2b(text.encode(), digest_size=16).hexdigest()
 

@@ -119,7 +119,7 @@ class Connection(sqlite3.Connection):
         disk_of(here.sandbox).connections[track(self)] = self.happysim_database.descriptors
 
     def _open(self) -> None:
-        """Connect now, if this is a copy of an older connection and has not been used yet."""
+        """Connect now, if this is the run's unused copy of a connection from before the run."""
         if self._opener is not None and not self._session.is_closed:
             opener, self._opener = self._opener, None
             opener.open(self)
@@ -142,7 +142,8 @@ class Connection(sqlite3.Connection):
     def _redirected(self, word: str, sql: str, parameters: Any, run: Callable[..., Any]) -> None:
         """Run a PRAGMA, ATTACH or VACUUM statement by `run`, rewritten to stay inside the sandbox.
 
-        As given, `sql` could reach a real file or a real clock, or show a real path.
+        `word` is its first keyword. As given, `sql` could reach a real file or a real clock, or
+        show a real path.
         """
         session = self._session
         if word != "pragma":

@@ -1,4 +1,4 @@
-"""The cursors of the SQLite shim. Each statement is a switch point, also those of a script."""
+"""The cursors of the SQLite shim. Threads may switch at each statement, even in `executescript`."""
 
 from __future__ import annotations
 

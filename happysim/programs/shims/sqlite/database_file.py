@@ -24,7 +24,7 @@ def committed(real: str) -> bytes:
 
 
 def without_counters(data: bytearray) -> bytes:
-    """Return the database `data` with its commit counters zeroed, so that equal ones are equal."""
+    """Return the database file `data` with its commit counters zeroed, to compare it by content."""
     if data.startswith(_MAGIC):
         data[24:28] = data[92:96] = bytes(4)
     return bytes(data)

@@ -39,10 +39,10 @@ class Database:
         self.name = place
 
     def opened(self) -> None:
-        """Record that SQLite has opened it."""
+        """Record that SQLite has opened this database."""
 
     def changed(self, inputs: str) -> None:
-        """Record that a statement, whose inputs have the hash `inputs`, may have committed."""
+        """Record that a statement may have committed. `inputs` hashes it and the data it saw."""
         self.is_stale = True
 
     def version(self, read: Callable[[], bytes]) -> str:
@@ -65,7 +65,10 @@ class SharedDatabase(Database):
         self._real = real
 
     def version(self, read: Callable[[], bytes]) -> str:
-        """Hash the content by a new connection, because an open transaction would keep a lock."""
+        """Return a hash of the database, read through a new connection and not by `read`.
+
+        A read in the caller's open transaction would keep a lock.
+        """
         return super().version(partial(sandboxed, None, self._read))
 
     def _read(self) -> bytes:

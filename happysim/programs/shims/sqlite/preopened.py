@@ -38,7 +38,7 @@ _READS = (
 
 
 class Preopened:
-    """The SQLite connections and cursors in `found`, which are copied for each run of `name`.
+    """The SQLite connections and cursors in `found`, copied for each run of the program `name`.
 
     Raises `ProgramError` if one of them cannot be copied.
     """
@@ -114,7 +114,7 @@ def _detect_types(connection: sqlite3.Connection) -> int:
 
 
 def _only_reads(file: str, action: int, *details: Any) -> int:
-    """Authorize only reads of the real `file`, in case a program still holds the original."""
+    """Reject a program's write to the real `file`, as the authorizer of an uncopied connection."""
     if action not in _READS and (threads := threads_here()) is not None:
         threads.loop.reject(
             f"would change the real {file}, through a connection that cannot be replaced by a copy",
@@ -230,7 +230,10 @@ class _Original:
 
 
 class _Aggregate:
-    """An SQL aggregate that collects its rows, and has the original connection aggregate them."""
+    """Stands in for a user-defined SQL aggregate on a run's copy of a connection.
+
+    It collects the rows, and passes them to the original connection, which has the definition.
+    """
 
     def __init__(self, original: _Original, name: str) -> None:
         self.original, self.name, self.rows = original, name, list[tuple[Any, ...]]()

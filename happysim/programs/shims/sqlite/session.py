@@ -79,7 +79,7 @@ def track(made: Any) -> Any:
 
 
 def reject(what: str, instead: str) -> None:
-    """Stop the running program with a `ProgramError` that says `what` it does, and the remedy."""
+    """Stop the program with a `ProgramError` that says `what` it does and what to do `instead`."""
     threads_here().loop.reject(what, instead)
 
 
@@ -188,7 +188,10 @@ class Session:
     # -- statements ------------------------------------------------------------------------------
 
     def run(self, connection: Any, sql: str, parameters: Any, attempt: Callable[[], Any]) -> str:
-        """Call `attempt`, which runs `sql`, at a switch point. Return a hash of its inputs."""
+        """Let other threads run, and then call `attempt`, which executes `sql` with `parameters`.
+
+        Return a hash of the statement, its parameters and the database state that it saw.
+        """
         self.check_thread()
         if (threads := threads_here()) is not None:
             threads.switch_before_io()
@@ -206,7 +209,11 @@ class Session:
     def _run_recorded(
         self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
     ) -> str:
-        """Call `attempt`, which runs `sql`, and update the history. Return a hash of its inputs."""
+        """Call `attempt`, which executes `sql`, and add it to the open transaction's history.
+
+        `word` is its first keyword. Return a hash of the statement, its parameters and the database
+        state that it saw.
+        """
         inputs = _hashed(self.view(connection), sql, _text_of(parameters))
         is_locked_out = False
         self.keeps_history |= word == "create" and bool(_TEMPORARY.search(sql))
@@ -244,7 +251,10 @@ class Session:
     def _run_contended(
         self, connection: Any, word: str, sql: str, parameters: Any, attempt: Callable[[], Any]
     ) -> str:
-        """Retry a statement that was locked out: after waiting, unless that could deadlock."""
+        """Retry a statement that found the database locked. Wait first, unless that may deadlock.
+
+        The result is that of `_run_recorded`: a hash of the statement and the data that it saw.
+        """
         again = partial(self._run_recorded, connection, word, sql, parameters, attempt)
         is_exclusive = is_write(word, sql) or (word == "begin" and "exclusive" in sql.lower())
         if is_exclusive and not connection.in_transaction:
@@ -254,10 +264,10 @@ class Session:
         return self._retry_while_busy(connection, again)
 
     def _run_exclusively(self, connection: Any, statement: Callable[[], str]) -> str:
-        """Run `statement`, which waits first for writers and then, keeping its lock, for readers.
+        """Wait for an exclusive lock as SQLite would, and return the result of `statement()`.
 
-        SQLite releases that lock when it reports "busy". So an empty write transaction does the
-        waiting.
+        SQLite waits for writers, and then for readers while it keeps its write lock. It releases
+        that lock when it reports "busy", so an empty write transaction does the waiting here.
         """
 
         def control(sql: str) -> str:
