@@ -102,14 +102,17 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> SearchStrategy[
 
 
 def nodes_after_runs(scenario: Any, steps: int) -> SearchStrategy[list[NodeView]]:
-    """Return a strategy for the nodes at the end of a run of `scenario`, in any order."""
+    """Return a strategy for the shuffled nodes of `scenario` after a run of up to `steps` steps."""
     from hypothesis import strategies as st  # noqa: PLC0415 - slow to load, and seldom needed
 
     return runs(scenario, steps=steps).flatmap(lambda run: st.permutations(run.world.nodes()))
 
 
 def _run_of(first: DrawnRun, picks: list[int]) -> DrawnRun:
-    """Return the run in which each of `picks` selects an enabled choice, until none is enabled."""
+    """Return the run that starts in the state of `first`, and takes one step for each of `picks`.
+
+    Each pick is an integer that selects an enabled choice. The run ends early if there is none.
+    """
     schedule: list[Choice] = []
     worlds = [first.world]
     for pick in picks:

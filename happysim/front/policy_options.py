@@ -124,7 +124,7 @@ def budgets_of(options: argparse.Namespace) -> dict[str, Any]:
 
 @dataclass(frozen=True)
 class PolicyOptions:
-    """The search options of a command: the policy `by`, and the parameters that were `given`."""
+    """The search options of a command: the strategy named by `--by`, and its `given` parameters."""
 
     by: str | None
     given: Mapping[str, Any]
@@ -173,7 +173,10 @@ class PolicyOptions:
         return own if made == own and not given.keys() & {"workers", "executor"} else made
 
     def for_default(self, own: Policy | None) -> Policy | None:
-        """Apply these options to the policy `own`, but let `by` replace it only if it is None."""
+        """Return a scenario's policy `own` with these options applied; `--by` is only a default.
+
+        If the scenario declares another policy than `--by` names, `own` is returned unchanged.
+        """
         is_other = own is not None and self.by not in (None, _name_of(own))
         return own if is_other else self.applied(own)
 
@@ -190,7 +193,7 @@ class PolicyOptions:
                 )
 
     def _name_for(self, own: Policy | None) -> str:
-        """Return the name of the policy to use for a scenario that declares `own`."""
+        """Return the name of the policy to use for a scenario that declares the policy `own`."""
         name = _name_of(own)
         if self.by is None and name in ("portfolio", "dfs"):
             lacking = (self.given.keys() & _OF_BFS).difference(_taken_by(POLICIES[name]))
@@ -271,7 +274,7 @@ def _arguments(policy: Any, unless_default: bool = False) -> dict[str, Any]:
 
 
 def check_shared(options: argparse.Namespace, searches: int) -> None:
-    """Raise `UsageError` if `options` name a checkpoint, but there are several `searches`."""
+    """Raise `UsageError` for `--checkpoint` or `--resume` if `searches` is more than 1."""
     if searches > 1 and (options.checkpoint or options.resume):
         raise UsageError(
             f"a checkpoint holds one search, but these properties need {searches}; "

@@ -200,7 +200,10 @@ def pytest_pycollect_makeitem(
 
 
 def _may_hold(value: Any, defining: ModuleType) -> bool:
-    """Return whether `value` is or contains a property, or results from a bare `@always`."""
+    """Return whether `value` is or contains a property, or results from a bare `@always`.
+
+    `defining` is the module that defines the class `Property`.
+    """
     kind = type(value)
     if kind is FunctionType:
         return str(value.__module__).startswith(DECORATORS)
@@ -273,7 +276,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Redirect drivers to the servers of `--every-order`, before `conftest.py` imports them."""
+    """Redirect database drivers to the private servers that the `--every-order` options ask for.
+
+    This has to happen before `conftest.py` imports the drivers.
+    """
     given = early_config.known_args_namespace
     if getattr(given, "every_order", False):
         lines = [*early_config.getini("every_order_options"), *given.every_order_option]
@@ -333,7 +339,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, object, object]:
-    """Let drivers reach real servers again, once the fixtures of a marked test have ended."""
+    """Stop redirecting database drivers to private servers, once the test's fixtures have ended."""
     try:
         return (yield)
     finally:

@@ -75,8 +75,8 @@ def explore_for(
     """Call `explore` for at most `turn` seconds; `seconds` is the search's own time limit.
 
     The report's `stopped` is "turn" if the search ran out of time and its own limits allow more. A
-    policy that does not declare `can_pause`, such as a solver, ignores `turn`. So does the sample
-    of a suite, because it is short and would only be started again.
+    policy that does not declare `can_pause`, such as a solver, ignores `turn`. So do the random
+    runs that a suite declares, because they are short and would only be started again.
     """
     can = capabilities(Portfolio() if by is None else by)
     is_own_sample = by is scenario.bounds.by and (can.is_sampling or can.is_timed)

@@ -30,7 +30,7 @@ _STATES_MAX = 2000
 
 
 class UnusedCodeWarnings:
-    """Filters the warnings of each report by what the other scenarios of `properties` cover."""
+    """Drops a warning about unused code if another scenario of `properties` uses that code."""
 
     def __init__(self, properties: Iterable[Property]) -> None:
         self._scenarios: dict[str, _ScenarioUsage] = {}
@@ -42,7 +42,10 @@ class UnusedCodeWarnings:
                 other.properties.append(prop)
 
     def applied(self, report: Report) -> Report:
-        """Record `report`, and return it without the warnings that other scenarios refute."""
+        """Record which handlers ran in `report`, and return it without the false alarms.
+
+        Those are its warnings about unused code that another scenario may use.
+        """
         own = self._scenarios.get(_key(report.scenario))
         if own is not None:
             own.note(report)
@@ -72,7 +75,10 @@ class _ScenarioUsage:
         self._runs = dict.fromkeys(idle, False) | self._runs | ran
 
     def refutes(self, note: Note, of: Scenario) -> bool:
-        """Return whether this scenario may use what the warning `note` finds unused in `of`."""
+        """Return whether this scenario may use the handler or class that `note` warns is unused.
+
+        `of` is the scenario that has the warning.
+        """
         detail = note.detail
         if isinstance(detail, Absent):
             asked = (group for prop in self.properties for group in classes_asked_for(prop))
@@ -88,7 +94,7 @@ class _ScenarioUsage:
         return probe is None or any(probe.handlers.get(name) for name in detail.handlers)
 
     def _names(self, kind: type) -> bool:
-        """Return whether the scenario names `kind` or a subclass, without running it."""
+        """Return whether the scenario's code or arguments name the class `kind` or a subclass."""
         family = [kind]
         for each in family:
             family += type.__subclasses__(each)

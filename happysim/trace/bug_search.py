@@ -93,11 +93,14 @@ class BugSearch:
 
     @property
     def _has_fixed_runs(self) -> bool:
-        """Whether the scenario's runs may have user-defined faults, which no trace holds."""
+        """Whether the scenario's simulations may have user-defined faults, which traces omit."""
         return capabilities(self.prop.scenario.bounds.by).has_fixed_runs
 
     def _nearby(self) -> tuple[NearbySearch, int, int]:
-        """Return the search near the schedule, its first state budget, and its total budget."""
+        """Return the search near the saved schedule, and two limits on the states that it visits.
+
+        The first is for a quick first attempt, and the second for all attempts together.
+        """
         world, any_failure = self.run.worlds[0], self.effort is not Effort.MATCH
         budget = NEARBY_PROGRAM_STATES if world.tables.has_programs else NEARBY_STATES
         if self.trace.loose:
@@ -158,7 +161,10 @@ class BugSearch:
         return self.exact and self.run.wrong is not None
 
     def _by_scenario(self, searched: BugSearchResult, steps_per_run: int) -> BugSearchResult:
-        """Add the result of the scenario's own simulated runs to `searched`."""
+        """Return `searched` with the result of simulating the whole scenario added.
+
+        `steps_per_run` is the expected length of a run, which limits the number of runs.
+        """
         scenario = self._scenario_of_simulation(steps_per_run)
         if scenario.found is None:
             return replace(searched, scenario=scenario, is_impossible=self.run.wrong is not None)

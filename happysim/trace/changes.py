@@ -72,7 +72,10 @@ def changes(before: World, after: World) -> tuple[Change, ...]:
 
 
 def _texts(world: World, slot: int, other: World) -> list[tuple[str, str]]:
-    """Return the field texts of `slot`, adding the optional fields that only `other` shows."""
+    """Return the name and text of each field of the process with index `slot` in `world`.
+
+    An optional field is normally omitted if it is None, but is included if `other` has a value.
+    """
     own, others = (
         list(each.tables.state_text(slot, each.tables.state(slot, each.cells[slot])))
         for each in (world, other)
@@ -87,7 +90,10 @@ def _texts(world: World, slot: int, other: World) -> list[tuple[str, str]]:
 
 
 def fields_of(world: World, slot: int) -> dict[str, Frozen]:
-    """Return the frozen fields of the process in `slot`, by name. A script has none."""
+    """Return the fields of the process with index `slot`, by name and in their hashable form.
+
+    A script has none.
+    """
     process = world.tables.processes[slot]
     if not isinstance(process, NodeProcess):
         return {}

@@ -44,7 +44,10 @@ def undelivered(run: Run) -> tuple[tuple[Choice, int], ...]:
 
 
 def _sent(run: Run) -> tuple[tuple[int | None, ...], _Sent]:
-    """Return the sending step of each choice's message, and the messages left in flight."""
+    """Return for each step of `run` the number of the step that sent its message, or None.
+
+    The second result has the sending steps of the messages that are still in flight at the end.
+    """
     kind = run.worlds[0].tables.network.kind
     keeps = kind == "duplicating"
     is_timed = any(choice.at is not None for choice in run.schedule) and kind != "ordered"
@@ -74,7 +77,8 @@ def _take(sent: _Sent, choice: Choice, keeps: bool, newest: bool) -> int:
 def _match(sent: _Sent, world: World, number: int, before: World | None = None) -> None:
     """Update `sent` to the messages in flight in `world`, the state after step `number`.
 
-    New copies were sent in that step, and missing ones were lost.
+    `sent` has the sending step of each message, by receiver. New copies were sent in this step, and
+    missing ones were lost. `before` is the previous state, if there is one.
     """
     tables = world.tables
     for slot, name in enumerate(tables.names):

@@ -53,7 +53,10 @@ def shrink_and_prove(
     progress: Callable[[tuple[Choice, ...]], None] | None = None,
     seconds: float | None = None,
 ) -> Broken:
-    """Shrink a counterexample for about `seconds`. `progress` is called with each shorter run."""
+    """Shrink a counterexample for about `seconds`. `progress` is called with each shorter run.
+
+    For an untimed run, a bounded search then tries to prove that no shorter one exists.
+    """
     if verdict.schedule is None:
         return verdict
     if is_timed(verdict):

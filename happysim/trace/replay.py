@@ -79,9 +79,10 @@ def replay(
 ) -> Replayed:
     """Take the choices of `trace` again, and search beyond them as far as `effort` says.
 
-    Only with `Effort.FULL` is a replay without a violation evidence of a fix. Replays of unchanged
-    code may pass the same `shared`, so that a scenario is searched once for each property. A run
-    that leads to an error of a handler, or of the property, is a violation.
+    `root` is the project's folder. A replay that finds no violation is evidence of a fix only with
+    `Effort.FULL`. Replays of unchanged code may pass the same cache `shared`, so that a scenario is
+    searched once for each property. A run that leads to an error of a handler, or of the property,
+    is a violation.
 
     Raises `TraceError` as `resolve` does, if the scenario lacks the trace's initial state, and if
     the trace names something that no longer exists and no violation is found.
@@ -153,7 +154,10 @@ def _replay(trace: Trace, prop: Property) -> Replayed:
 
 
 def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:
-    """Describe the first line that names something that no longer exists."""
+    """Describe the first step of `trace` that names something that no longer exists, or return "".
+
+    `taken` are the texts of the choices that the replay could take.
+    """
     for step in trace.steps:
         why = missing_process(step.choice, world)
         if why or (step.choice not in taken and (why := stale_name(step.choice, world))):
@@ -162,7 +166,10 @@ def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:
 
 
 def _followed(trace: Trace, prop: Property, world: World) -> Run:
-    """Follow `trace` from `world`. Raises `TraceError` if its digests contradict its cycle."""
+    """Take the steps of `trace` from `world`, checking `prop`, and return the run.
+
+    Raises `TraceError` if the trace claims a cycle, but its recorded states do not form one.
+    """
     if trace.cycle is None:
         return _with_times(follow(world, _choices_of(trace), prop, skip_missing=True), trace)
     where = trace.where("hot" if trace.hot else "cycle")
@@ -193,9 +200,10 @@ def _choices_of(trace: Trace) -> Sequence[Choice | str]:
 
 
 def _advised(drift: str, missing: Sequence[str]) -> str:
-    """Return `drift`, adding the advice on set order if one of the `missing` choices has it.
+    """Return the divergence message `drift`, with the hint on set order if one of `missing` has it.
 
-    A trace has only a digest of the initial messages in flight, so their order shows at delivery.
+    `missing` describes the choices that could not be taken. A trace has only a digest of the
+    initial messages in flight, so a difference in order shows only at their delivery.
     """
     return drift + ADVICE * (ADVICE not in drift and any(ADVICE in each for each in missing))
 

@@ -43,8 +43,9 @@ class ScenarioSearchResult:
 def search_worlds(prop: Property, has_programs: bool) -> ScenarioSearchResult:
     """Search the states of the scenario of `prop`, without virtual time.
 
-    A depth-first policy of the scenario is used as it is. Otherwise the portfolio is used, after
-    the scenario's own random runs if it declares some.
+    A depth-first policy of the scenario is used as it is. Otherwise the default mix of strategies
+    (`Portfolio`) is used, after the scenario's own random runs if it declares some. `has_programs`
+    selects the limit on states for scenarios with programs.
     """
     declared = prop.scenario.bounds
     limit = PROGRAM_WORLDS_MAX if has_programs else WORLDS_MAX
@@ -75,8 +76,8 @@ def search_simulated(
 ) -> ScenarioSearchResult:
     """Check `prop` in the simulated runs that its scenario declares.
 
-    If it declares none, make some without faults, as long as the saved run's `course`. Longer runs
-    (`steps_per_run`) mean fewer of them.
+    If it declares none, simulate runs without faults until `course.until`, the end time of the
+    saved run. The more `steps_per_run` are expected, the fewer runs are made.
     """
     declared = prop.scenario.bounds
     runs = max(_RUNS_MIN, min(_RUNS_MAX, SIMULATED_STEPS_MAX // max(steps_per_run, 1)))
@@ -113,7 +114,10 @@ def search_worlds_if_possible(prop: Property, has_programs: bool) -> ScenarioSea
 def _explore(
     prop: Property, policy: Policy, worlds_max: int | None
 ) -> tuple[Report, Broken | Holds | None]:
-    """Check `prop`. Return the report, and a verdict with a schedule if there is one."""
+    """Search for a violation of `prop` in at most `worlds_max` states.
+
+    Returns the report, and the counterexample or witness that was found, or None.
+    """
     given = prop.scenario
     scenario = Scenario(given.function, given.arguments, errors=given.errors)
     asked = replace(prop, scenario=scenario, case_of=prop.case_of or prop)

@@ -76,7 +76,10 @@ class CheckResults:
     def listener_of(
         self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
     ) -> SearchListener:
-        """Return the listener that prints violations during one time slice of `search`."""
+        """Return the listener that prints violations during one time slice of `search`.
+
+        `scenario_copy` is the copy of the scenario that this slice searches.
+        """
         return SearchListener(progress, _Turn(self, search, scenario_copy), self.began)
 
     @property
@@ -122,7 +125,7 @@ class CheckResults:
                 _log(f"{search.path}::{prop.name}: {row.headline}")
 
     def growth(self, search: ScenarioSearch, scenario_copy: Scenario) -> str:
-        """Describe the part of the state that keeps growing in `search`.
+        """Describe the part of the state that keeps growing in `scenario_copy` during `search`.
 
         Returns "" if nothing grows, or if this was already reported.
         """
@@ -167,9 +170,9 @@ class CheckResults:
             _log(f"\nhappysim: {self.traced_errors[key]}")
 
     def _is_new_in_suite(self, search: ScenarioSearch, verdict: Broken) -> bool:
-        """Return True the first time that `verdict` violates this invariant of a suite.
+        """Return True unless the invariant of `verdict` has already failed in the same way.
 
-        One bug usually violates an invariant in many of the suite's scenarios.
+        One bug usually violates an invariant in many scenarios of a suite, but is drawn once.
         """
         key = search.path, invariant_of(verdict.of.name), site_of(verdict.reason)
         is_new = key not in self.drawn
@@ -181,7 +184,10 @@ class CheckResults:
         self.reporter.write([shown.text])
 
     def result(self, prop: Property, report: Report) -> PropertyResult:
-        """Return the result of `prop` in `report`, applying `xfail` unless Ctrl-C stopped it."""
+        """Return the result of `prop` in `report`.
+
+        An `xfail` mark of `prop` is applied, unless Ctrl-C stopped the search.
+        """
         result = result_of(prop, report, strict=self.options.strict)
         if prop not in self.expected or report.stopped == "interrupt":
             return result
@@ -274,7 +280,7 @@ class CheckResults:
 
 @dataclass
 class _Turn:
-    """Forwards the events of one time slice of `search` to `results`; an `SearchEvents`."""
+    """The `SearchEvents` of one time slice of `search`: forwards each event to `results`."""
 
     results: CheckResults
     search: ScenarioSearch

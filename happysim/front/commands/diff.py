@@ -46,7 +46,10 @@ def _diff(options: argparse.Namespace, console: Console) -> int:
 def _divergence_lines(
     found: Divergence | None, runs: Sequence[Run], paths: Sequence[Path]
 ) -> Iterator[str]:
-    """Yield the lines that describe where `runs` diverge."""
+    """Yield the lines that describe `found`, the first difference between the two `runs`.
+
+    `found` is None if they are the same. `paths` are their trace files.
+    """
     if found is None:
         yield "The runs are the same."
         return

@@ -137,7 +137,7 @@ def _server(kind: type[Engine]) -> Fact:
 
 
 def report() -> tuple[str, bool]:
-    """Return the results as text, and whether everything required is installed."""
+    """Return the text of `happysim doctor`, and whether everything required is installed."""
     facts = examine()
     width = max(len(fact.what) for fact in facts)
     lines = []

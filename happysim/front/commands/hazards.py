@@ -22,7 +22,10 @@ TRACES = "traces"
 
 
 def hazards_in(modules: Iterable[ModuleType]) -> list[Hazard]:
-    """Return the hazards that `modules` define, alone or in a sequence, sorted by number."""
+    """Return the known bugs (`Hazard`) in the globals of `modules`, sorted by catalogue number.
+
+    Those in a global list or tuple are included.
+    """
     found: dict[int, Hazard] = {}
     for module in modules:
         for value in vars(module).values():
@@ -35,7 +38,11 @@ def hazards_in(modules: Iterable[ModuleType]) -> list[Hazard]:
 def show_hazards(
     console: Console, hazards: Sequence[Hazard], properties: Sequence[Property], root: Path
 ) -> bool:
-    """Print the table of `hazards`. Return True if each has a trace that replays as recorded."""
+    """Print a table of the known bugs `hazards`, and of the properties that catch them.
+
+    Returns True if each such property has a saved trace below `root` that replays as recorded.
+    `properties` are searched for their counterparts on the correct code.
+    """
     table = Table(box=None, pad_edge=False, header_style="bold")
     for name in ("", "protocol", "bug", "property", "caught by", "trace"):
         table.add_column(name)

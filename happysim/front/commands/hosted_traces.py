@@ -17,7 +17,7 @@ _T = TypeVar("_T")
 
 
 def add_host_options(command: argparse.ArgumentParser) -> None:
-    """Add the option `--pytest`."""
+    """Add `--pytest`, the options for the pytest session that replays the trace of a test."""
     command.add_argument(
         "--pytest",
         default="",
@@ -39,7 +39,7 @@ def in_host(trace: Trace, options: argparse.Namespace, use: Callable[[Trace], _T
 
 
 def replay_trial(trace: Trace, options: argparse.Namespace, reporter: Reporter) -> Outcome:
-    """Rerun the trial of `happysim try` that `trace` was saved from, and print its result."""
+    """Rerun the test of an app from which `happysim try` saved `trace`, and print its result."""
     if options.pdb is not None or options.watch or options.in_time or options.json:
         raise UsageError(
             f"{trace.source} is of `happysim try`, so --pdb, --watch and --in-time do not apply; "

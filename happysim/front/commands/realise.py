@@ -40,7 +40,7 @@ from happysim.worlds.world import World
 class RealisedTrace:
     """The outcome of looking for times at which the untimed `trace` can happen.
 
-    `found` is the solver's result. If that is `Realised`, `run` is the timed run.
+    `found` is the SMT solver's result. If it has found times, `run` is the run at those times.
     """
 
     trace: Trace
@@ -63,10 +63,12 @@ class RealisedTrace:
 def realise_trace(
     trace: Trace, root: Path, timing: Timing, *, seconds: float = 60.0, reorder: bool = False
 ) -> RealisedTrace:
-    """Find times within `timing` at which `trace` can happen, or why there are none.
+    """Find times for the steps of `trace` within the bounds `timing`, or why there are none.
 
-    See `realise`. Times already in the trace are ignored. Raises `TraceError` if the trace no
-    longer violates or reaches its property, and any error of `happysim.trace.replay.replay`.
+    `root` is the project's folder, and `seconds` limits the solver. With `reorder`, independent
+    steps may change places. Times already in the trace are ignored. Raises `TraceError` if the
+    trace no longer violates or reaches its property, and any error of
+    `happysim.trace.replay.replay`.
     """
     replayed = replay(trace, root)
     if not replayed.broken:

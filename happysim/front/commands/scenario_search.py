@@ -33,7 +33,10 @@ class Observer(Protocol):
     def listener_of(
         self, search: ScenarioSearch, scenario_copy: Scenario, progress: ProgressLog
     ) -> SearchListener:
-        """Return the listener for the violations that one time slice of `search` finds."""
+        """Return the listener for the violations that one time slice of `search` finds.
+
+        `scenario_copy` is the copy of the scenario that this slice searches.
+        """
 
     def on_report(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario) -> None:
         """Handle the `report` with which one time slice of `search` has ended."""
@@ -47,7 +50,7 @@ class Observer(Protocol):
 
 @dataclass
 class ScenarioSearch:
-    """The search of one scenario. It is `Pausable`, so it shares time with the others."""
+    """The search of one scenario. It runs in time slices, which alternate with other searches."""
 
     observer: Observer
     number: int
@@ -107,7 +110,11 @@ class ScenarioSearch:
     def _explore(
         self, turn: float | None, progress: SearchListener, scenario_copy: Scenario
     ) -> Report:
-        """Search with the chosen policy, then with the declared one if that injects more faults."""
+        """Search `scenario_copy` for `turn` seconds with the policy that the command line selects.
+
+        If the scenario's own policy injects faults that the selected one cannot, it runs
+        afterwards.
+        """
         declared = self.scenario.bounds
         options = {**self.budgets, "progress": progress}
         options["seconds"] = self.budgets["seconds"] or declared.seconds

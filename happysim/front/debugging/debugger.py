@@ -160,7 +160,8 @@ class _Stop(_Tracer):
 def debug_step(run: Run, prop: Property, tap: OutputTap, step: int) -> None:
     """Repeat `run`, and open pdb at the first line of the user's code in `step`.
 
-    Raises `NoCodeInStep` if there is none, and `DebuggerQuit`.
+    `prop` is checked on the way, and `tap` intercepts the output. Raises `NoCodeInStep` if there is
+    no such line, and `DebuggerQuit` if the user quits.
     """
     stop = _Stop(run, prop, tap, step)
     with closing(Repetition(run, prop, stop)) as repetition:
@@ -199,7 +200,7 @@ class _LastFrames(_Tracer):
 
 
 def _explains_an_assertion(frame: FrameType) -> bool:
-    """Return whether `frame` runs only because a failed assertion is evaluated again."""
+    """Return whether `frame` runs only because we re-evaluate a failed assertion to explain it."""
     return any(each.f_globals is vars(explanation) for each, _ in traceback.walk_stack(frame))
 
 

@@ -65,7 +65,10 @@ class OutputTap:
 
     @contextmanager
     def recording(self, step: int, stops: bool) -> Iterator[None]:
-        """Record output under `step`. Breakpoints are skipped unless `stops`."""
+        """Record the output of the block as that of step number `step`.
+
+        `breakpoint()` in the user's code is skipped unless `stops`.
+        """
         self._step, self._stops, self._echoes = step, stops, False
         try:
             yield
@@ -82,7 +85,10 @@ class OutputTap:
 
     @property
     def is_recording(self) -> bool:
-        """Whether the running code belongs to a recorded step, and not to a program's rebuild."""
+        """Whether output is being recorded for a step.
+
+        It is not while a program re-executes earlier steps to restore its state.
+        """
         return self._step is not None and not getattr(here.sandbox, "is_replayed", False)
 
     @property

@@ -21,7 +21,8 @@ from happysim.spec.property import Property
 class Expectation:
     """A property's mark: skip it, or expect it to fail.
 
-    If `is_strict`, an unexpected pass fails, and strict mode rejects a skip.
+    `is_strict` on an xfail makes an unexpected pass fail. On a skip it means that the property
+    cannot be checked, which `--strict` rejects.
     """
 
     is_skipped: bool

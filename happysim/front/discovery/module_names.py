@@ -38,10 +38,10 @@ class ModuleNames:
 def names_of(source: str, properties: Container[str]) -> ModuleNames:
     """Return the names that the module `source` imports and uses.
 
-    The names in `properties` are properties. Functions, classes and statements that bind nothing
-    use the names that they read. A property or a variable uses them only if it is used itself:
-    `big = small.over(...)` alone is not a use of `small`. `must_break(small)` is, because it says
-    that `small` is broken on purpose.
+    `properties` are the names of the module's properties. Functions, classes and statements that
+    bind nothing use the names that they read. A property or a variable uses them only if it is used
+    itself: `big = small.over(...)` alone is not a use of `small`. `must_break(small)` is, because
+    it says that `small` is broken on purpose.
     """
     imported: set[str] = set()
     reads: dict[str, set[str]] = {}

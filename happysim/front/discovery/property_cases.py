@@ -20,7 +20,7 @@ from happysim.spec.scenario import scenario_of
 
 
 def with_arguments(prop: Property, arguments: Mapping[str, Any]) -> Property:
-    """Return the case of `prop` whose scenario also gets `arguments`."""
+    """Return a copy of `prop` whose scenario also gets the `parametrize` values `arguments`."""
     return replace(prop, scenario=scenario_of(prop.scenario, arguments), case_of=prop)
 
 

@@ -115,8 +115,9 @@ def properties_in(
 ) -> Iterator[Property]:
     """Yield the properties that `module` defines, in order, each named after its variable.
 
-    Those without a variable come last, except the attributes of a class for which `is_left_out` is
-    true. Raises `CollectError` for a function whose decorator was given no scenario.
+    Those without a variable come last. The attributes of a class are skipped if
+    `is_left_out(class)` is true. Raises `CollectError` for a function whose decorator was given no
+    scenario.
     """
     seen: set[int] = set()
     unnamed = unnamed_in(module)
@@ -140,7 +141,7 @@ def properties_in(
 
 
 def named(found: Unnamed) -> Property:
-    """Return a copy of the property in `found`, which has no variable, with its generated name."""
+    """Return a copy of `found.prop`, a property in no variable, under the name generated for it."""
     return replace(found.prop, name=found.name, case_of=found.prop, is_in_suite=found.is_in_suite)
 
 
@@ -182,7 +183,10 @@ def check_has_scenario(name: str, value: object, module: ModuleType) -> None:
 
 
 def _holds_scenario(value: object, name: str) -> bool:
-    """Return whether `value` is a property decorator whose scenario is the function `name`."""
+    """Return whether `value` is a property decorator whose scenario is the function `name`.
+
+    That happens if the user writes `@always` without parentheses above that function.
+    """
     if not isinstance(value, FunctionType) or not str(value.__module__).startswith(DECORATORS):
         return False
     return any(
@@ -252,6 +256,6 @@ def _names_of(prop: Property) -> list[str]:
 
 
 def expectations(found: list[tuple[Path, Property]], root: Path) -> dict[Property, Expectation]:
-    """Return the expectation of each property in `found` that is marked skip or xfail."""
+    """Return the skip or xfail mark of each property in `found` that has one."""
     modules = {path: import_file(path, root) for path in dict(found)}
     return {prop: said for path, prop in found if (said := expectation_of(prop, modules[path]))}

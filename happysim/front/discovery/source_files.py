@@ -41,7 +41,7 @@ def has_name_for_properties(path: Path) -> bool:
 
 
 def mentions_happysim(path: Path) -> bool:
-    """Return whether `path` mentions happysim, or uses one of its decorators through a helper."""
+    """Return whether the file `path` contains "happysim", or a decorator named like one of ours."""
     text = _text(path)
     return b"happysim" in text or _DECORATED.search(text) is not None
 

@@ -23,7 +23,10 @@ from happysim.worlds.world import World
 def in_user_code(
     item: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any]
 ) -> Iterator[None]:
-    """Temporarily give `call` the traceback of the user's code that made `item` fail."""
+    """Temporarily give `call` the traceback of the user's code that made `item` fail.
+
+    `call` is pytest's record of the test call, whose traceback `--pdb` opens.
+    """
     excinfo = call.excinfo
     assert excinfo is not None
     failure = item.stash.get(FAILURE, None)

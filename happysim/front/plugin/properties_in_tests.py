@@ -112,7 +112,10 @@ def _unwrapped(value: object) -> object:
 
 
 def _is_used(name: str, names: ModuleNames, kind: type | None) -> bool:
-    """Return whether tests use a global, or an attribute of the test class `kind`."""
+    """Return whether the tests of a module, whose code reads `names`, use the variable `name`.
+
+    It is an attribute of the test class `kind`, or a global if `kind` is None.
+    """
     if kind is None:
         return names.uses(name)
     return names.uses(name, in_class=True) or name in attributes_read_by(kind)

@@ -144,7 +144,10 @@ def collect_mark_of(prop: Property, parent: pytest.Collector) -> bool | None:
 
 
 def _stub_test(prop: Property, of_module: list[pytest.Mark]) -> Any:
-    """Return a stub test function with the marks of `prop` and the parameters that they supply."""
+    """Return a stub test function with the marks of `prop` and the parameters that they supply.
+
+    `of_module` are the marks of its module, which may supply parameters too.
+    """
 
     def test(**arguments: Any) -> None: ...
 
@@ -225,7 +228,7 @@ class PropertyItem(pytest.Function):
         return searches_of(self.session)
 
     def _failure(self, shown: Shown, found: Broken, report: Report) -> str:
-        """Return the text of the counterexample `shown`.
+        """Return the failure message for `shown`, the shrunk and drawn form of `found`.
 
         If a handler also raised in `report`, the scenario's first failing test shows that run too.
         """
@@ -253,7 +256,7 @@ class PropertyItem(pytest.Function):
 
 
 def _described(row: Row, report: Report, reporter: Reporter) -> str:
-    """Return the text of a failure that has no counterexample."""
+    """Return the failure message for the verdict in `row`, which has no counterexample."""
     screen = reporter.screen
     details = (*row.details, f"scenario: {report.scenario}")
     lines = [screen.styled(f"{row.name}: {row.headline}")]

@@ -25,7 +25,10 @@ class _Parser(argparse.ArgumentParser):
 
 
 def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any]]:
-    """Return the settings for policies, and the budgets. Raises `pytest.UsageError`."""
+    """Return the options for search strategies and the limits of a search from pytest's `config`.
+
+    Raises `pytest.UsageError` for an invalid setting.
+    """
     given = {name: config.getini(f"happysim_{name}") for name in SETTINGS}
     if os.environ.get("CI"):
         given.update(map(_name_and_value, config.getini("happysim_ci")))

@@ -55,7 +55,7 @@ class PropertyTest(Protocol):
 
 @dataclass(frozen=True)
 class _Turn:
-    """Forwards the events of one time slice of a search to `shared`; an `SearchEvents`."""
+    """The `SearchEvents` of one time slice of a search: forwards each event to `shared`."""
 
     shared: SharedSearches
     scenario_copy: Scenario
@@ -75,7 +75,7 @@ class _Turn:
 
 @dataclass(frozen=True)
 class _GroupSearch:
-    """The search for the properties of one scenario. It is `Pausable`, so it shares time."""
+    """The search for the properties of one scenario. It alternates with others in time slices."""
 
     shared: SharedSearches
     scenario: Scenario
@@ -110,7 +110,8 @@ class _GroupSearch:
     ) -> Report:
         """Search `properties` for `turn` seconds. The scenario's bounds override pytest's settings.
 
-        If the search takes long, the `known` violations are announced like those that it finds.
+        `known` are the violations from saved traces. If the search takes long, they are printed
+        early like those that it finds.
         """
         shared, declared = self.shared, self.scenario.bounds
         scenario_copy = replace(self.scenario, errors={})
@@ -188,7 +189,7 @@ class SharedSearches:
     def _report_before_exit(self, item: PropertyTest) -> Report:
         """Return the report for `item` if `-x` or `--maxfail` is about to end the session.
 
-        If `item` is not among the violations that end it, it is skipped.
+        Skips `item` unless the violation of its property is one of those that end the session.
         """
         if (verdict := self.fatal.get(item.prop)) is None:
             first = next(iter(self.fatal)).name
@@ -213,7 +214,10 @@ class SharedSearches:
         return self.drawn[id(found)][1]
 
     def is_new(self, raised: Broken) -> bool:
-        """Return True only the first time for `raised`, so that it is not shown per property."""
+        """Return True only the first time for `raised`, a run in which a handler raised.
+
+        Such a run fails all properties of its scenario, but is shown once.
+        """
         is_new = not any(each is raised for each in self.raised)
         self.raised.append(raised)
         return is_new
@@ -241,7 +245,7 @@ class SharedSearches:
             yield scenario, alike
 
     def policy_note(self, scenario: Scenario) -> str:
-        """Return the effective policy of `scenario` if a setting has changed it, else nothing."""
+        """Return a line that names the policy of `scenario` if a setting changed it, else ""."""
         own = scenario.bounds.by
         policy = self.chosen.for_default(own)
         if policy is None or policy is own or is_of_suite(scenario):
@@ -257,8 +261,8 @@ class SharedSearches:
     def announce(self, properties: Sequence[Property], prop: Property, verdict: Broken) -> None:
         """Print the violation `verdict` of `prop` early, while its test waits for a search.
 
-        Only the first in a session is drawn. An exception in a handler fails all `properties` of
-        its scenario.
+        Only the first violation in a session gets a diagram. An exception in a handler fails all
+        `properties` of its scenario.
         """
         concerned = properties if prop.sort is Sort.NO_RAISE else [prop]
         failing = [

@@ -34,7 +34,10 @@ _SHARED = pytest.StashKey[SharedResults]()
 
 
 def trace_file(path: Path, parent: pytest.Collector, given: bool) -> TraceFile | None:
-    """Return a collector for `path`, or None if it is neither a trace nor `given` explicitly."""
+    """Return a collector for the trace at `path`, or None if the file is not a trace.
+
+    A file that was `given` on the command line always gets a collector.
+    """
     made: TraceFile | None = None
     if given or is_trace(path):
         made = TraceFile.from_parent(parent, path=path)

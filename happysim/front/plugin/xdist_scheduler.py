@@ -45,7 +45,10 @@ class XdistScheduler(LoadScheduling):  # type: ignore[misc]
 
     @cached_property
     def _searches(self) -> list[tuple[int, str] | None]:
-        """For each test, the search that it needs, or None if it is not a property."""
+        """For each collected test, a key of the search that it needs; None if it is not a property.
+
+        The key is the number of its scenario and the id of its `parametrize` case.
+        """
         names = [each.partition("::")[::2] for each in self.collection]
         stated: dict[tuple[str, str], Property] = {}
         for path in dict.fromkeys(path for path, _ in names):

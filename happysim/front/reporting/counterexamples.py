@@ -44,8 +44,8 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
 
     Args:
         verdict: The result of `check`.
-        fold: Let the steps of programs share a row if they only continue it. In a simulated run,
-            leave out the middle of each long stretch before a fault.
+        fold: Draw related steps of programs, such as a request and its reply, in one row. In a
+            simulated run, leave out the middle of each long stretch before a fault.
         **look: `width` is the longest line, in characters; by default that of the terminal.
             `ascii=True` uses only ASCII characters, and `color=True` adds ANSI colors.
     """
@@ -70,7 +70,10 @@ def show(verdict: Verdict, *, fold: bool = True, **look: Any) -> str:
 
 
 def _shown(run: Run, fold: bool) -> tuple[Container[int] | None, str]:
-    """Return the numbers of the steps to draw, or None for all, and a note for the title."""
+    """Return the numbers of the steps to draw, or None for all, and a note for the title.
+
+    With `fold`, the middle of each long stretch of steps before a fault is left out.
+    """
     count, steps = len(run.schedule), [*steps_of(run)]
     pairs = zip(run.schedule, steps, strict=True)
     drawn = (drawn_as(choice, step) if step else choice for choice, step in pairs)
@@ -95,7 +98,7 @@ def _shown(run: Run, fold: bool) -> tuple[Container[int] | None, str]:
 def save_trace(verdict: Broken | Holds, folder: Path, options: str = "") -> str:
     """Save the trace of `verdict`. Return a text with its file and the command that replays it.
 
-    `options` are those of the command. The text is empty if there is nothing to replay.
+    `options` are added to that command. The text is empty if there is nothing to replay.
     """
     return saved_trace(verdict, folder, options)[1]
 

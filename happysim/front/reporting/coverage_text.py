@@ -24,7 +24,7 @@ def never_ran(reports: Sequence[Report]) -> str:
 
 
 def _is_whole(report: Report) -> bool:
-    """Return whether the search finished without an error, which would hide later handlers."""
+    """Return whether the search ran to its end and no handler raised, so its coverage is whole."""
     return report.stopped is None and raised_in(report) is None
 
 

@@ -65,7 +65,10 @@ class Document:
         trace: Path | None = None,
         details: Mapping[str, Any] | None = None,
     ) -> None:
-        """Add a result. `details` are the fields that only this command has."""
+        """Add the result for one property, trace or other checked thing to the JSON document.
+
+        Each argument becomes a field of it. `details` are the fields that only this command has.
+        """
         self.results.append(
             {
                 "name": name,

@@ -51,7 +51,10 @@ class Reporter:
             self.has_written = True
 
     def announce(self, verdict: Broken, then: str) -> None:
-        """Print at once that the counterexample `verdict` was found; `then` says what follows."""
+        """Print at once that the counterexample `verdict` was found.
+
+        `then` ends the line and says what happens next, such as "shrinking the counterexample".
+        """
         steps = count_of(len(verdict.schedule or ()), "step")
         self.write(self.screen.wrapped(f"{verdict.of.name}: violated in {steps}; {then}", 0, "red"))
 
@@ -83,8 +86,8 @@ class Reporter:
     ) -> Shown:
         """Draw the run of `verdict` and save its trace.
 
-        `place` is the file and line of its property. Without `draws`, only the verdict is given.
-        `fold` is as for `show`.
+        `place` is the file and line of its property. Without `draws`, the text has no diagram. With
+        `fold`, the diagram merges related steps and omits long stretches.
         """
         screen = self.screen
         # Saved first, because drawing runs the user's code once more.
@@ -109,17 +112,17 @@ class Reporter:
         self.write(note_lines(notes, self.screen, self.is_verbose, indent=0))
 
     def totals(self, outcomes: Iterable[Outcome], *more: str) -> None:
-        """Print the last line: the counts of `outcomes`, and each of `more`."""
+        """Print the last line of a command: the counts of `outcomes`, then the texts in `more`."""
         self.write(self.screen.wrapped(totals(outcomes, *more)))
 
 
 def warned(rows: Iterable[Row]) -> str:
-    """Return the part of the totals that counts passes with a warning, or an empty string."""
+    """Return "N with a warning" for the passes among `rows` that have one, or "" if none has."""
     passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
     count = sum(row.has_warning and row.outcome in passes for row in rows)
     return f"{count} with a warning" if count else ""
 
 
 def not_checked(errors: int) -> str:
-    """Return the part of the totals that counts `errors`, or an empty string."""
+    """Return "N not checked, see the errors" for this number of `errors`, or "" if it is 0."""
     return f"{errors} not checked, see the errors" if errors else ""

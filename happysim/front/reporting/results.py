@@ -61,7 +61,10 @@ def raised_in(report: Report) -> Broken | None:
 
 
 def with_approximations(verdict: _Verdict, report: Report) -> _Verdict:
-    """Add the approximation notes of `report` to a violation, because one may have caused it."""
+    """Return `verdict`, if it is a violation, with the notes of `report` on approximations.
+
+    Behavior that happysim only approximates may have caused the violation.
+    """
     notes = [note for note in report.notes if note.kind is NoteKind.APPROXIMATION]
     return replace(verdict, notes=(*verdict.notes, *notes)) if notes and verdict.broken else verdict
 
@@ -70,7 +73,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     """Return the result of `prop` according to `report`.
 
     A handler that raised fails every property of its scenario. `strict` makes a pass undecided if
-    it has a note whose kind `fails_strict`.
+    it has a warning, such as a vacuous property or a gap in what was checked.
     """
     verdict = report[prop]
     raised = raised_in(report)

@@ -58,12 +58,15 @@ class Row:
 
 
 def is_warning(note: Note) -> bool:
-    """Return whether a summary must show `note` even if it lists no other passes."""
+    """Return whether `note` is a warning, which a summary shows even for a property that passed."""
     return note.kind.fails_strict or note.kind is NoteKind.NEVER_ENDS
 
 
 def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -> Row:
-    """Return the row of `result`. `place` is the file and line of its property."""
+    """Return the printable form of `result`, to be listed under the heading `home`.
+
+    `place` is the file and line of its property.
+    """
     prop, verdict, outcome = result.prop, result.verdict, outcome_of(result, report)
     row = Row(home, prop.name, outcome, _headline(result, report), _counts(report))
     is_failure = result.status is ResultStatus.FAILED
@@ -85,7 +88,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
 
 
 def outcome_of(result: PropertyResult, report: Report) -> Outcome:
-    """Return the category in which the totals count `result`."""
+    """Return the category of `result` in a command's last line: passed, failed and so on."""
     if result.status is not ResultStatus.PASSED:
         return Outcome.FAILED if result.status is ResultStatus.FAILED else Outcome.INCONCLUSIVE
     if not result.verdict.unknown:

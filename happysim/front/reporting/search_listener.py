@@ -32,7 +32,11 @@ class SearchListener:
     """The `progress` callback of `explore`: shows progress, and reports violations early."""
 
     def __init__(self, progress: ProgressLog, events: SearchEvents, began: float | None = None):
-        """Report to `events`. `PATIENCE` counts from the time `began`, by default now."""
+        """Show progress on `progress`, and report violations to `events`.
+
+        Violations are held back until `PATIENCE` seconds after `began`, by default the start of
+        `progress`.
+        """
         self.progress, self.events = progress, events
         self.began = progress.began if began is None else began
         self.next_look = GROWTH_AFTER
@@ -53,6 +57,6 @@ class SearchListener:
                     self.events.violated(prop, verdict)
 
     def found(self, prop: Property, verdict: Callable[[], Verdict]) -> None:
-        """Queue a violation of `prop` that the search has found; `verdict` builds its run."""
+        """Queue a violation of `prop`, unless one is expected. Calling `verdict` builds its run."""
         if not (prop.must_break or prop.sort is Sort.REACHABLE):
             self.waiting.append((prop, verdict))

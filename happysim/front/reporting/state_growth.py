@@ -76,7 +76,10 @@ def _growth(scenario: Scenario, tables: Tables) -> str:
 
 
 def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
-    """Yield each process with its local states in the order found, except by random runs."""
+    """Yield each process with its local states, in the order in which the search found them.
+
+    States that only random runs have found are left out.
+    """
     for slot, process in enumerate(tables.processes):
         is_node = isinstance(process, NodeProcess)
         yield (
@@ -86,7 +89,7 @@ def _in_order(tables: Tables) -> Iterator[tuple[Process, list[Any]]]:
 
 
 def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
-    """Yield the node and name of each timer whose data grows."""
+    """Yield the node and the name of each timer whose payload keeps growing during the search."""
     for process, states in _in_order(tables):
         sizes: dict[str, list[int]] = {}
         for state in states[:_STATES_MAX]:
@@ -97,7 +100,10 @@ def _growing_timers(tables: Tables) -> Iterator[tuple[str, str]]:
 
 
 def _unbounded_sends(tables: Tables) -> Iterator[tuple[Choice, str]]:
-    """Yield the steps that send a message and that a node can repeat without receiving one."""
+    """Yield each step that can send a message forever, with the text of that message.
+
+    Those are the steps on a cycle of a node's local states in which it receives nothing.
+    """
     for slot, numbering in enumerate(tables.states):
         own = [
             (before, effect)
@@ -116,7 +122,11 @@ def _unbounded_sends(tables: Tables) -> Iterator[tuple[Choice, str]]:
 
 
 def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
-    """Yield the growing fields, largest first: class, name, whether a length, and maximum."""
+    """Yield the node fields that keep growing during the search, the largest first.
+
+    Each is its class, its name, whether its size is a length or else its value, and the largest
+    size.
+    """
     found = []
     for process, visited in _in_order(tables):
         if not isinstance(process, NodeProcess):
@@ -131,7 +141,10 @@ def _growing_fields(tables: Tables) -> Iterator[tuple[str, str, bool, int]]:
 
 
 def _measure(value: Any) -> tuple[int, bool]:
-    """Return the size of a frozen `value`, and whether that size is a length."""
+    """Return the size of `value`, a field in its hashable form, and whether that is a length.
+
+    The size of an integer is its value.
+    """
     if isinstance(value, int):
         return value, False
     if isinstance(value, tuple) and value and isinstance(value[0], type):

@@ -22,7 +22,10 @@ _COLORS = {_FAILED: "red", _UNDECIDED: "yellow", _HOLDS: "green", _SAMPLED: "gre
 
 
 class _Explored(NamedTuple):
-    """How a scenario was explored, and how far. `visited` counts states, or steps of `runs`."""
+    """How a scenario was explored, and how far.
+
+    `visited` counts the states, or the steps if there were random `runs`.
+    """
 
     how: str
     visited: int = 0
@@ -41,7 +44,7 @@ class _Suite:
     scenarios: dict[str, _Explored] = field(default_factory=dict)
 
     def by_kind(self) -> list[tuple[str, str, _Explored]]:
-        """Return the sums over the scenarios that were explored in the same way."""
+        """Return a row for each method of search: its name, "N scenarios", and the total size."""
         rows = []
         for how in sorted({each.how for each in self.scenarios.values()}):
             alike = [each for each in self.scenarios.values() if each.how == how]

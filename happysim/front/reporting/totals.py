@@ -30,7 +30,8 @@ class Outcome(enum.Enum):
 def totals(outcomes: Iterable[Outcome], *more: str) -> str:
     """Return the counts of `outcomes` in one line, followed by the nonempty texts in `more`.
 
-    `ALLOWED` is an inconclusive result that its scenario accepts, so it counts as both.
+    An inconclusive result that its scenario accepts (`ALLOWED`) is counted as inconclusive, and
+    again in parentheses.
     """
     counts = Counter(outcomes)
     allowed = counts[Outcome.ALLOWED]

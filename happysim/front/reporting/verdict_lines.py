@@ -52,7 +52,10 @@ def name_width_of(pairs: Iterable[tuple[str, str]], screen: Screen) -> int:
 def named_lines(
     name: str, text: str, name_width: int, screen: Screen, style: str, counts: Sequence[str] = ()
 ) -> list[str]:
-    """Lay out `text` beside `name`, or else below it, with the first of `counts` that fits."""
+    """Return lines with `text` beside `name`, or below it if the screen is too narrow.
+
+    `counts` are alternative texts for the size of the search. The first that fits is appended.
+    """
     width, lines = _width(screen), []
     start = f"  {plain(name):{name_width}}  "
     if len(start) + len(text) > width:
@@ -74,9 +77,10 @@ def _row_lines(row: Row, name_width: int, screen: Screen, is_verbose: bool) -> I
 def note_lines(
     notes: Iterable[Note], screen: Screen, is_verbose: bool, whose: str = "", indent: int = _INDENT
 ) -> Iterator[str]:
-    """Yield a line for all assumptions, one for all approximations, and one for each warning.
+    """Yield the lines for a verdict's `notes`.
 
-    With `is_verbose`, yield the whole sentence of every note instead. `whose` follows each label.
+    Assumptions share a line, as do approximations; each warning or hint has its own. With
+    `is_verbose`, every note is given in full. `whose` is appended to each label, such as "assumes".
     """
     notes = [*dict.fromkeys(notes)]
     if is_verbose:
@@ -106,7 +110,10 @@ def _briefs(notes: Sequence[Note], kind: NoteKind) -> list[str]:
 
 
 def _assumptions(label: str, briefs: list[str], screen: Screen, indent: int) -> list[str]:
-    """Return as many of `briefs` as fit into two lines, and at least one."""
+    """Return `label` and as many of the short assumptions `briefs` as fit into two lines.
+
+    At least one is given, and the rest are counted.
+    """
     lines = screen.wrapped(label + "; ".join(briefs), indent)
     for count in range(len(briefs) - 1, 0, -1):
         if len(lines) > _ASSUMPTION_LINES:

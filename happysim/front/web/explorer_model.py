@@ -101,9 +101,10 @@ class ExplorerModel:
         }
 
     def find(self, start: str, path: Sequence[str], name: str) -> dict[str, Any]:
-        """Extend `path` to a state that violates or reaches the property `name`.
+        """Search on from `path` for a state that violates or reaches the property `name`.
 
-        If there is no such state, `said` holds the verdict of the search.
+        `path` is a list of choice texts from the initial state `start`. Returns the longer path
+        under the key "path", or if there is none the search's verdict under "said".
         """
         prop, bounds = self._property(name), self.scenario.bounds
         run = self._follow(start, path)
@@ -201,7 +202,7 @@ class ExplorerModel:
             }
 
     def _broken_by(self, before: World, choice: Choice, after: World) -> Iterator[dict[str, Any]]:
-        """Yield the properties that this step alone is enough to violate or reach."""
+        """Yield a JSON record for each property that `choice` alone violates or reaches."""
         for name, prop in self.properties.items():
             if prop.sort.is_of_runs:
                 continue
@@ -212,12 +213,12 @@ class ExplorerModel:
 
 
 def properties_over(scenario: Scenario, stated: Sequence[Property]) -> list[Property]:
-    """Return the `stated` properties, plus the check that no handler raises if there are any."""
+    """Return the user's properties `stated` plus `no_handler_raises`; [] if there are none."""
     return [*stated, no_handler_raises(scenario)] if stated else []
 
 
 def _shown(prop: Property, said: _Finding | None) -> dict[str, Any]:
-    """Return the page's data for `prop`, with the step that violated or reached it, if any."""
+    """Return the page's data for `prop`. `said` is where it was violated or reached, or None."""
     number, reason, lasso = said or (None, "", None)
     return {
         "name": prop.name,

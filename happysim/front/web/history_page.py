@@ -19,7 +19,10 @@ from happysim.histories.render.lanes import marks
 def save_history_page(
     found: FileHistory, verdict: str, part: MinimalViolation | None, path: Path, *, title: str
 ) -> None:
-    """Write the history `found` to `path` as HTML. Raises `UsageError` if that fails."""
+    """Write the history `found` to `path` as HTML. Raises `UsageError` if that fails.
+
+    `part` is a minimal set of calls that shows the violation, or None; these calls are marked.
+    """
     write_page(path, filled("history.html", history_data(found, verdict, part, title)))
 
 
@@ -28,7 +31,8 @@ def history_data(
 ) -> dict[str, Any]:
     """Return the data from which the page draws the history `found`.
 
-    Each call is a list: its lane, start, end or null, text, mark and location in the file.
+    Each call is a list: its client's lane, start, end or null, text, mark and location in the file.
+    Only the calls in `part`, a minimal violation, have a mark.
     """
     names = {} if part is None else marks(part, "×")  # noqa: RUF001
     lanes = list(dict.fromkeys(call.client for call in found.calls))

@@ -41,7 +41,7 @@ def save_page(run: Run, path: Path, *, title: str, ending: str = "broken") -> No
 
 
 def page(run: Run, *, title: str, ending: str = "broken") -> str:
-    """Return `run` as HTML. `ending` labels its last step, as in a diagram."""
+    """Return `run` as HTML. `ending` labels its last step: "broken", or "reached" for a witness."""
     return filled("page.html", page_data(run, title, ending))
 
 
@@ -64,10 +64,11 @@ def write_page(path: Path, text: str) -> None:
 
 
 def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
-    """Return the page's data. A state is a list of indexes into `lines`, as most lines repeat.
+    """Return the JSON data from which the page draws `run`.
 
-    `cells` has the node, field and value of each line, for the state table. `wrong` holds the
-    numbers of the steps, from 1, that violated a property.
+    A state is a list of indexes into the key `lines`, because most lines of text repeat. `cells`
+    has the node, field and value of each line, for the state table. `wrong` holds the numbers of
+    the steps, from 1, that violated a property.
     """
     columns = columns_of(run.worlds[0])
     numbers: dict[str, int] = {}
@@ -118,7 +119,11 @@ def page_data(run: Run, title: str, ending: str) -> dict[str, Any]:
 
 
 def lasso_data(run: Run) -> dict[str, int] | None:
-    """Return the `cycle` and `hot` of a liveness counterexample, or None for any other run."""
+    """Return how the liveness counterexample `run` goes on, or None for any other run.
+
+    `cycle` is the number of final steps that repeat forever. `hot` is the number of further fair
+    steps that did not reach the goal.
+    """
     return None if run.cycle is None else {"cycle": run.cycle, "hot": run.hot}
 
 

@@ -27,7 +27,10 @@ def latest_readings(schedule: Iterable[Choice]) -> Iterator[str]:
 def find_with_extra_reads(
     world: World, choice: Choice, latest: str
 ) -> tuple[Choice, int, Move | int] | None:
-    """Look up `choice` in `world`, appending the clock reading `latest` until it is enabled."""
+    """Find an enabled choice that is `choice` with some extra clock reads that return `latest`.
+
+    Returns None if `world` has none.
+    """
     for extra in range(_EXTRA_READS_MAX + 1):
         readings = [*filter(None, [choice.reading]), *[latest] * extra]
         if found := find(world, replace(choice, reading=", ".join(readings))):

@@ -16,13 +16,13 @@ _OF_ONE_NODE = re.compile(r"fire (\S+) next( choosing .*)?")
 
 
 def programs_of(world: World) -> frozenset[str]:
-    """Return the names of the nodes in `world` that run a program; its events are their timer."""
+    """Return the names of the nodes that run a program, whose events appear as timer firings."""
     nodes = [each for each in world.tables.processes if isinstance(each, NodeProcess)]
     return frozenset(each.name for each in nodes if is_searched_program(each.kind))
 
 
 def as_saved(prop: Property, trace: Trace) -> Property:
-    """Return `prop` with all programs in a single node, if `trace` was saved in that form.
+    """Return `prop` with all its programs run by one node, if the steps of `trace` expect that.
 
     Earlier versions also used that form in simulations, and in worlds with ordinary nodes.
     """

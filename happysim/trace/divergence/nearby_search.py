@@ -153,7 +153,10 @@ class NearbySearch:
         return None
 
     def _confirm(self, prop: Property | None, state: _State) -> tuple[Property, Run] | None:
-        """Follow the schedule that leads to `state` as any replay does, and check `prop` on it."""
+        """Follow the schedule that leads to `state` as any replay does, and check `prop` on it.
+
+        Returns `prop` and the run if that confirms the violation, and otherwise None.
+        """
         if prop is None:
             return None
         schedule, cycle = state.schedule(), self._trace.cycle
@@ -212,7 +215,10 @@ class NearbySearch:
         return list(self._saved_step(state))
 
     def _saved_step(self, state: _State) -> Iterator[_Enabled]:
-        """Yield the saved step or its nearest substitute, without computing every other step."""
+        """Yield the enabled choice that is, or most resembles, the trace's next step at `state`.
+
+        This avoids computing all enabled choices. Nothing is yielded if none is similar.
+        """
         if state.position < len(self._steps):
             wanted, latest = self._steps[state.position].choice, self._latest[state.position]
             found = find_with_extra_reads(state.world, wanted, latest)

@@ -41,7 +41,10 @@ def new_fields(trace: Trace, world: World) -> frozenset[str]:
 
 
 def _left_over(fields: Iterable[Field], total: _Sums) -> tuple[str, ...]:
-    """Return a few declared fields whose checksums add up to `total`, or none if that fails."""
+    """Return the names of a few of `fields` whose checksums add up to `total`; empty if none do.
+
+    A field of a class is taken for all nodes of that class together.
+    """
     by_kind: dict[str, list[Field]] = {}
     for each in fields:
         by_kind.setdefault(each.declared, []).append(each)

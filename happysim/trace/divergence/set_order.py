@@ -22,14 +22,14 @@ _PART = re.compile(r"'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\"|-?[\w.]+|\S")
 
 
 def advice_on(was: str | None, now: str | None) -> str:
-    """Return `ADVICE` if `was` and `now` have the same tokens in another order, and else ""."""
+    """Return a hint on set order if the texts `was` and `now` differ only in order, else ""."""
     if was is None or now is None or was == now or _parts(was) != _parts(now):
         return ""
     return ADVICE
 
 
 def advice_on_first(trace: Trace, world: World) -> str:
-    """Return `ADVICE` if `world` differs from the initial state of `trace` only in order."""
+    """Return a hint on set order if `world` is the initial state of `trace` reordered, else ""."""
     now = [(each.name, each.text) for each in fields_of(world) if not each.is_default]
     was = list(trace.first.changed)
     if was == now or _fields(was) != _fields(now):
@@ -38,7 +38,7 @@ def advice_on_first(trace: Trace, world: World) -> str:
 
 
 def _fields(named: Iterable[tuple[str, str]]) -> Counter[tuple[str, tuple[str, ...]]]:
-    """Count the fields by name and sorted tokens, ignoring which node has them."""
+    """Count the pairs of `node.field` and text in `named`, ignoring the node and the word order."""
     return Counter((name.rpartition(".")[2], _parts(text)) for name, text in named)
 
 

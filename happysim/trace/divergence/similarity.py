@@ -103,7 +103,10 @@ class Matcher:
         self._tokens: dict[str, frozenset[object]] = {}
 
     def distance(self, index: int, action: Action) -> int | None:
-        """Return 0 if `action` is step `index`, more if it resembles it, and otherwise None."""
+        """Return how much the enabled choice `action` differs from the saved step number `index`.
+
+        That is 0 if they are the same, and None if they are not similar at all.
+        """
         step = self._steps[index]
         found = self._distance(step.action, step.is_stale, action)
         if not found:

@@ -16,7 +16,7 @@ _LINE_MAX = 100
 
 
 def dot(graph: StateGraph) -> str:
-    """Return `graph` as DOT. States show only the facts that are not the same in all of them."""
+    """Return `graph` as DOT. A state's label omits the values that are the same in all states."""
     facts = [_facts(each) for each in graph.states]
     constant = set.intersection(*map(set, facts)) if len(facts) > 1 else set()
     is_goal = graph.prop is not None and graph.prop.sort is Sort.REACHABLE

@@ -141,7 +141,7 @@ def _message(message: Frozen) -> Any:
 
 
 def value_of(frozen: Frozen) -> Any:
-    """Return a frozen value as an ITF expression."""
+    """Return `frozen`, a value in the hashable form that states store, as an ITF expression."""
     if type(frozen) is tuple:
         return _composite(frozen)
     if isinstance(frozen, str):
@@ -171,7 +171,7 @@ def _composite(frozen: tuple[Any, ...]) -> Any:
 
 
 def _contents(kind: type, parts: list[Any]) -> Any:
-    """Return the payload of an ITF variant for a frozen value of class `kind` with `parts`.
+    """Return the payload of an ITF variant for an object of class `kind` that is stored as `parts`.
 
     It is a string or a record, because all readers accept those.
     """

@@ -57,7 +57,10 @@ def _step(caption: Caption, ids: Mapping[str, str]) -> Iterator[str]:
 
 
 def _note(ids: Mapping[str, str], text: str, name: str = "") -> str:
-    """Return a note over the participant `name`, or over all of them."""
+    """Return a Mermaid note with `text` over the process `name`, or over all if that is "".
+
+    `ids` maps the names of processes to their ids in the diagram.
+    """
     everyone = list(ids.values())
     over = ids.get(name) or ",".join(dict.fromkeys([everyone[0], everyone[-1]]))
     return f"Note over {over}: {_escaped(text)}"

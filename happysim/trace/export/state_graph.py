@@ -60,7 +60,11 @@ class StateGraph:
 
     @property
     def marks(self) -> Property | None:
-        """The property whose violations are marked; None if it is about whole runs."""
+        """The property whose violations the graph shows.
+
+        It is None if there is no property, or one that cannot be checked on single states and
+        steps.
+        """
         return None if self.prop is None or self.prop.sort.is_of_runs else self.prop
 
 

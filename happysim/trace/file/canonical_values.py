@@ -26,7 +26,7 @@ def message_as_described(text: str) -> str:
 
 
 def as_described(text: str) -> str:
-    """Return the value `text` as `describe` writes it, or "" if it is not a value."""
+    """Return `text`, a value in Python syntax, as a trace spells it; "" if it is not a value."""
     try:
         return _described(ast.parse(text.strip(), mode="eval").body)
     except (SyntaxError, ValueError):
@@ -37,7 +37,7 @@ def as_described(text: str) -> str:
 
 
 def _described(node: ast.expr) -> str:
-    """Write `node` as `describe` would. Raises `ValueError` for syntax that it never writes."""
+    """Return the expression `node` as a trace spells it. Raises `ValueError` if no trace can."""
     match node:
         case ast.Constant(value=value):
             made = ascii(value)

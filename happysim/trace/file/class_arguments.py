@@ -38,7 +38,10 @@ def name_of(key: str, kind: type) -> ClassName:
 
 
 def class_of(key: str, name: ClassName, root: Path, where: str) -> type:
-    """Return the class that `name`, the argument `key`, refers to, or raise `TraceError`."""
+    """Return the class `name` that a trace gives as the scenario's argument `key`.
+
+    Raises `TraceError`, which starts with the location `where`, if it is missing or not allowed.
+    """
     where = f"{where}: argument {key} = {name}"
     if _is_ours(name.module):
         with suppress(ImportError):

@@ -25,9 +25,10 @@ _Command = tuple[str, ...]
 def check_commands(
     trace: Trace, module: ModuleType, prop: Property, arguments: Mapping[str, Any]
 ) -> None:
-    """Raise `TraceError` if `arguments` make the scenario of `prop` run an undeclared command.
+    """Raise `TraceError` if the scenario `arguments` of `trace` select an external command.
 
-    The scenario is called to find out, but `external` stops it before such a command starts.
+    The scenario of `prop` may start only the commands that it starts with the values that `module`
+    declares. It is called to find out, but is stopped before any other command starts.
     """
     function = prop.scenario.function
     declared = {key: list(_declared(key, module, prop)) for key in arguments}
@@ -71,7 +72,7 @@ def _is_among(value: Any, values: list[Any]) -> bool:
 
 
 def _declared(key: str, module: ModuleType, prop: Property) -> Iterator[Any]:
-    """Yield the values that the source gives the argument `key`, those of `prop` first."""
+    """Yield the values that `module` gives the scenario argument `key`, those of `prop` first."""
     function = prop.scenario.function
     parameter = inspect.signature(function).parameters.get(key)
     default = [] if parameter is None else [parameter.default]
@@ -100,7 +101,7 @@ def _parametrized(key: str, argnames: Any, argvalues: Any, *_: Any, **__: Any) -
 
 
 def _literals(key: str, module: ModuleType) -> list[Any]:
-    """Return the literals in calls such as `check(prop.over(scenario, key="value"))`."""
+    """Return the literals that `module` passes as `key` in calls like `prop.over(s, key="a")`."""
     try:
         tree = ast.parse(inspect.getsource(module))
     except (OSError, TypeError, SyntaxError):

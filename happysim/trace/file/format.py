@@ -106,9 +106,9 @@ class Step:
 class Trace:
     """A saved run: the names of its property and its scenario, and its schedule.
 
-    With `loose`, the scenario's fault budgets do not apply. `defaults` is a checksum of the fields
-    that `first` leaves out; it is empty if `first` names all of them. `course` says how a simulated
-    run would have continued; only a completely recorded run has it.
+    With `loose`, the scenario's fault budgets do not apply. `first` is the initial state, and
+    `defaults` a checksum of the fields that it leaves out, or empty if it names all. `course` says
+    how a simulated run would have continued; only a completely recorded run has it.
     """
 
     prop: str
@@ -163,7 +163,10 @@ class Trace:
 
 
 def file_name(prop: str, digits: str) -> str:
-    """Return the relative path for a trace of `prop`, which is `module:name`."""
+    """Return the relative path for a trace of `prop`, which is `module:name`.
+
+    `digits` is the digest of the trace's text.
+    """
     module, _, name = prop.partition(":")
     return f"{project_of(module).folder_of(module)}/{name}--{digits}.trace"
 

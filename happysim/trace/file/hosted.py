@@ -31,15 +31,18 @@ def is_hosted(trace: Trace) -> bool:
 
 
 def property_name(module: str, name: str) -> str:
-    """Return a valid `module:name` for a trace. It only decides where the file is saved."""
+    """Return `module:name` with unsafe characters replaced, as the property of a test's trace.
+
+    No such property exists; the name only decides where the file is saved.
+    """
     return ":".join(re.sub(r"[^\w-]+", "_", each).strip("_")[:80] or "_" for each in (module, name))
 
 
 def hosted_trace(verdict: Broken, prop: str, host: str, arguments: Mapping[str, Any]) -> Trace:
     """Return the trace of `verdict`, a failure of a test or of `happysim try` (the `host`).
 
-    States are left out, because they may hold the real time or a temporary path, so that each
-    session would save a new file. Raises `TraceError` if one of `arguments` is not a literal.
+    States are left out, because they may hold the real time or a temporary path, which would make
+    each pytest session save a new file. Raises `TraceError` if one of `arguments` is not a literal.
     """
     trace = record(
         run_of(verdict),

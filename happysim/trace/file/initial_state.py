@@ -60,7 +60,7 @@ def fields_of(world: World) -> tuple[Field, ...]:
 
 
 def is_of_engine(field: Field) -> bool:
-    """Return whether `field` is the engine's and not a class's: status, timers or disk."""
+    """Return whether happysim adds `field` to a node: its status, timers or disk."""
     return field.declared in _FRESH
 
 
@@ -126,7 +126,7 @@ def difference(trace: Trace, world: World) -> str:
 
 
 def _new(fields: Iterable[Field]) -> list[Field]:
-    """Return the `fields` that a trace of version 1 would name."""
+    """Return the `fields` that format version 1 lists: all but happysim's own at their defaults."""
     return [each for each in fields if not (each.is_default and is_of_engine(each))]
 
 

@@ -128,7 +128,11 @@ class _Parser:
         )
 
     def lasso(self, headers: dict[str, str], choices: int) -> tuple[int | None, int]:
-        """Return the values of the headers `cycle` and `hot`."""
+        """Return how a liveness counterexample goes on: the headers `cycle` and `hot`.
+
+        `cycle` counts the final steps that repeat, of `choices` in all, and is None for other
+        traces. `hot` counts further steps that did not reach the goal.
+        """
         for name, least, most in (("cycle", 0, choices), ("hot", 1, _HOT_MAX)):
             text = headers.get(name, str(least))
             if not re.fullmatch(r"[0-9]{1,9}", text) or not least <= int(text) <= most:

@@ -34,9 +34,10 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     loose: bool = False,
     course: Course | None = None,
 ) -> Trace:
-    """Return the trace of `run`. With a `course`, it also records when each message was sent.
+    """Return the trace of `run`. The other arguments become the lines of its header.
 
-    Raises `TraceError` for an argument that a trace cannot hold.
+    `course` says how a simulated run would have continued; with it, the trace also records when
+    each message was sent. Raises `TraceError` for a scenario argument that a trace cannot hold.
     """
     given = tuple(
         (key, name_of(key, value) if isinstance(value, type) else value) for key, value in arguments
@@ -115,7 +116,10 @@ def home_of(prop: Property) -> str:
 def _loaded_properties(
     prop: Property, classes: Sequence[type]
 ) -> Iterator[tuple[str, str, Property]]:
-    """Yield each loaded property with its module and name, from the likely homes of `prop` on."""
+    """Yield the module, name and value of the properties in imported modules.
+
+    The modules of `prop`, of its scenario and of `classes` come first, as likeliest to define it.
+    """
     likely = [prop.scenario.function.__module__, prop.module, *(c.__module__ for c in classes)]
     # Most searches end here, before all modules have to be sorted into groups.
     yield from _variables_in([*dict.fromkeys(likely)])
@@ -129,7 +133,7 @@ def _loaded_properties(
 
 
 def _module_groups(likely: list[str]) -> Iterator[list[str]]:
-    """Yield the names of all loaded modules: `likely` and the project's, then the installed."""
+    """Yield two lists of imported modules: `likely` and the project's, then the installed ones."""
     own, installed = list[str](), list[str]()
     for name, module in list(sys.modules.items()):
         file = getattr(module, "__dict__", {}).get("__file__")
@@ -164,13 +168,19 @@ def _properties_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
 
 
 def no_raise_beside(member: str) -> str:
-    """Return the name of `no_handler_raises` for the scenario of the suite's property `member`."""
+    """Return the name of `no_handler_raises` for the scenario of the suite's property `member`.
+
+    `no_handler_raises` is the implicit property that no handler raises an exception.
+    """
     invariant = invariant_of(member)
     return f"{invariant.rpartition('.')[0]}.{NO_RAISE}{member.removeprefix(invariant)}"
 
 
 def _is_loosened(prop: Property, value: Property) -> bool:
-    """Return whether `prop` is a simulation's copy of `value`, without fault budgets."""
+    """Return whether `prop` is the copy of the property `value` that a simulation checks.
+
+    In that copy the scenario's fault budgets do not apply.
+    """
     return (
         prop.scenario.loose
         and value.function is prop.function

@@ -33,7 +33,10 @@ class Renames:
             self.current(old)
 
     def _completed(self, old: str, new: object) -> str:
-        """Return `new`, with a side of the colon that is left empty taken from `old`."""
+        """Validate the rename of `old` to `new`, and return the new name in full.
+
+        In `:name` the module is taken from `old`, and in `module:` the name.
+        """
         if not _OLD.fullmatch(old):
             raise SettingsError(f'{self._where}: {old!r:.80} is not "module" or "module:name"')
         module, colon, name = old.partition(":")
@@ -82,7 +85,10 @@ class Renames:
 
 
 def _heads(name: str) -> Iterator[str]:
-    """Yield the keys that match `m:a.b[c]`, best first: itself, `m:a.b`, `m:a` and `m`."""
+    """Yield the prefixes of `name` that a rename may apply to, the longest first.
+
+    For `m:a.b[c]` they are that name itself, `m:a.b`, `m:a` and `m`.
+    """
     module, colon, _ = name.partition(":")
     if colon:
         yield name

@@ -89,9 +89,10 @@ def _bound(trace: Trace) -> Property:
 
 
 def _check_not_reused(written: Trace, prop: Property, root: Path) -> None:
-    """Raise `TraceError` if the old name now belongs to another property than `prop`.
+    """Raise `TraceError` if the trace `written` names a renamed property whose old name is reused.
 
-    The trace may then be of either, and would pass if it were replayed against the wrong one.
+    `prop` is the renamed property. The trace could be of either one, and would pass if it were
+    replayed against the wrong one.
     """
     module_name, _, name = written.prop.partition(":")
     try:

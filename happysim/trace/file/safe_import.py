@@ -17,7 +17,8 @@ from happysim.trace.file.source_check import SourceCheck, file_of
 def import_below(root: Path, module_name: str, where: str, name: str = "") -> ModuleType:
     """Import `module_name`, if it is already imported or is a property file below `root`.
 
-    Raises `TraceError` for other modules. `name` is the property that it should define.
+    Raises `TraceError`, which starts with the location `where`, for other modules. `name` is the
+    property that it should define.
     """
     if module_name not in sys.modules:
         _check_location(module_name, _import_root(root, module_name), where, name)

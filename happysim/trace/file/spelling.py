@@ -95,9 +95,9 @@ def suggested_spelling(text: str) -> str:
 
 
 def canonical_choice(choice: Choice) -> Choice:
-    """Return `choice` with its values in canonical form. A recorded choice is unchanged.
+    """Return `choice` with its values spelled as happysim writes them, such as `7` for `0x7`.
 
-    `what` is empty in the result if it is not a valid message.
+    The result's `what`, the text of its message, is empty if that message is not valid.
     """
     target, what = "", choice.what
     if choice.kind is Kind.INVOKE:

@@ -38,7 +38,10 @@ class ActorNames:
         self._mentioned: set[object] = set()
 
     def peek(self, actor: Actor) -> str:
-        """Return the name of `actor`. This does not count as a mention."""
+        """Return the short name of the task or thread `actor`, without using up its first mention.
+
+        The first mention of a task in a diagram has more detail.
+        """
         if actor.role is Role.CALLBACK:
             return "a callback"
         if actor.role is Role.TASK:
@@ -48,7 +51,10 @@ class ActorNames:
         return f"thread {actor.name or actor.number}" if actor.number else "the main thread"
 
     def actor(self, actor: Actor) -> str:
-        """Return the name of `actor`, the first time with its function and its arguments."""
+        """Return the name of the task or thread `actor`.
+
+        The first mention of a task also has its function and its arguments.
+        """
         name = self.peek(actor)
         if actor.role is not Role.TASK or not self._is_first(actor):
             return name

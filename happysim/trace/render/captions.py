@@ -57,7 +57,7 @@ class Caption:
 
     @property
     def lengths(self) -> tuple[int, int]:
-        """The widths of the event and of the notes."""
+        """The widths, in terminal cells, of the step's description and of its list of changes."""
         return cells(self.event + self.suffix), cells(", ".join(self.notes))
 
 
@@ -86,7 +86,7 @@ class Look(NamedTuple):
 
 
 def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
-    """Yield the captions of the steps of `run`."""
+    """Yield the text for each row of a diagram of `run`, whose processes are `columns`."""
     programs = _Programs(run, columns, look)
     moved: dict[str, int] = {}  # the last step of each process
     for number, (choice, sent) in enumerate(zip(run.schedule, sent_at(run), strict=True), 1):
@@ -169,7 +169,7 @@ class _Programs:
         yield replace(caption, suffix=picks_text(first.step), details=text.details)
 
     def _is_reply_shown(self, reply: Observed) -> bool:
-        """Return whether the row of an earlier step shows this reply."""
+        """Return whether the diagram already shows a server's `reply` beside its request."""
         earlier = (self.steps.get(each) for each in range(reply.number - 1, 0, -1))
         return any(each and reply.step.detail in each.reply for each in earlier)
 
@@ -199,7 +199,11 @@ class _Programs:
         return replace(caption, details=((why, "dim"),)) if failure else caption
 
     def _values_read(self, number: int, paths: Sequence[str]) -> Iterator[str]:
-        """Yield the values read by the property that step `number` changed, except at `paths`."""
+        """Yield `expression = value` for each value that step `number` changed.
+
+        Only values that the property reads count. The variables in `paths` are skipped, because the
+        row shows their changes already.
+        """
         for name, source, text in self._read.get(number, ()):
             if not any(f"{path}.".startswith((f"{source}.", f"{source}[")) for path in paths):
                 prefix = "" if name == self.steps[number].program else f"{name}: "
@@ -225,14 +229,20 @@ def _event(choice: Choice) -> str:
 
 
 def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
-    """Return the status of the node in each of `columns`."""
+    """Return `UP`, `DOWN` or `CUT` for each process named in `columns`.
+
+    `CUT` means that it is on the smaller side of a partition.
+    """
     cut = min(world.happysim_sides(), key=len, default=())
     down = {node.name for node in world.own_nodes() if not node.is_up} | down_programs(world)
     return tuple(DOWN if each in down else CUT if each in cut else UP for each in columns)
 
 
 def _notes(choice: Choice, before: World, after: World, becomes: str, dots: str) -> Iterator[str]:
-    """Yield the changes of fields and timers that `choice` made, except the obvious ones."""
+    """Yield the changes of fields and timers that `choice` made, except the obvious ones.
+
+    `becomes` is the symbol between an old and a new value, and `dots` the ellipsis.
+    """
     found = [*field_edits(before, after)]
     for slot, name in enumerate(before.tables.names):
         prefix = "" if name == choice.node else f"{name}."

@@ -68,7 +68,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ending: What the last step did to the property: "broken", or "reached" for a witness.
         shown: The numbers of the steps to draw, from 1; by default all.
         below: Lines to print in full under a step, by its number. 0 is the initial state.
-        fold: Let the steps of programs share a row if they only continue it.
+        fold: Draw related steps of programs, such as a request and its reply, in one row.
     """
     if width is None:
         width = shutil.get_terminal_size((_WIDTH, 24)).columns
@@ -106,7 +106,10 @@ class _Diagram:
         self._place(max(pitches, key=self._quality))
 
     def _quality(self, pitch: int) -> tuple[bool, int, int]:
-        """Score `pitch`. Prefer one row per step, then unwrapped texts, then long arrows."""
+        """Score the layout with columns `pitch` characters apart; higher is better.
+
+        It prefers one row per step, then unwrapped texts, then long arrows.
+        """
         self._place(pitch)
         one_row = all(self._fits(event, notes, self.note) for event, notes in self.lengths)
         whole = sum(max(event, notes + 2) <= self.room for event, notes in self.lengths)
@@ -126,7 +129,10 @@ class _Diagram:
         return sum(self._fits(event, notes, place) for event, notes in self.lengths)
 
     def _fits(self, event: int, notes: int, place: int) -> bool:
-        """Return True if texts of lengths `event` and `notes` fit in a row, notes at `place`."""
+        """Return whether a step's description and its notes fit in one row.
+
+        `event` and `notes` are their widths, and `place` is the offset at which the notes start.
+        """
         if not notes:
             return event <= self.room
         return event + 2 <= place and place + notes <= self.room
@@ -160,14 +166,20 @@ class _Diagram:
         return rows + self._conclusion()
 
     def _rows_below(self, lines: Sequence[str], states: Sequence[int]) -> list[list[Span]]:
-        """Return rows for `lines` beside the columns. They are wrapped, so nothing is cut off."""
+        """Return the rows that print `lines` under a step, wrapped so that nothing is cut off.
+
+        `states` says for each column whether its node is up, partitioned or down.
+        """
         texts = "\n".join(lines).expandtabs().split("\n") if lines else ()
         return self._beside([(each, "") for each in texts], states)
 
     def _beside(
         self, texts: Sequence[Span], states: Sequence[int], indent: int = 2
     ) -> list[list[Span]]:
-        """Return rows with only the vertical lines, and the wrapped `texts` beside them."""
+        """Return rows with only the vertical lines, and the wrapped `texts` beside them.
+
+        `states` says for each column whether its node is up, partitioned or down.
+        """
         margin = self._margin(states) + " " * indent
         return [
             [(margin, ""), (line, style)]
@@ -205,7 +217,7 @@ class _Diagram:
         return rows
 
     def _bare(self, glyphs: str, states: Sequence[int]) -> str:
-        """Return a row with only the lines of the columns."""
+        """Return a row with only the vertical line of each column, which is `glyphs[state]`."""
         marks = [" "] * (self.at[-1] + 1)
         for at, state in zip(self.at, states, strict=True):
             marks[at] = glyphs[state]
@@ -253,7 +265,7 @@ class _Diagram:
         return lines
 
     def _note_lines(self, caption: Caption, room: int) -> list[str]:
-        """Return the notes as lines. One is only broken if it does not fit into a line alone."""
+        """Pack the notes of `caption` into lines of width `room`, splitting only a longer note."""
         lines: list[str] = []
         notes, is_open = caption.notes, False
         for at, note in enumerate(notes):
@@ -322,7 +334,11 @@ class _Diagram:
         cross: str,
         states: Sequence[int],
     ) -> None:
-        """Draw a horizontal line between the columns `ends`, crossing those in between."""
+        """Draw into the row `marks` a horizontal line of `flat` between the two columns `ends`.
+
+        Where it crosses a column, the character is that of `cross` for the column's status in
+        `states`.
+        """
         low, high = min(ends), max(ends)
         for at in range(self.at[low] + 1, self.at[high]):
             marks[at] = flat

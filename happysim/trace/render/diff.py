@@ -57,7 +57,7 @@ def first_divergence(one: Run, other: Run) -> Divergence | None:
 
 
 def differences(one: World, other: World) -> tuple[Difference, ...]:
-    """Return the differences between two states in line order. Their nodes may differ."""
+    """Return the values that differ between two states, which need not have the same nodes."""
     facts, others = _facts(one), _facts(other)
     names = dict.fromkeys([*facts, *others])
     return tuple(
@@ -68,7 +68,10 @@ def differences(one: World, other: World) -> tuple[Difference, ...]:
 
 
 def _facts(world: World) -> dict[str, str]:
-    """Return the parts of `world` as texts by name. A message in flight is its own name."""
+    """Return the text of each value in `world`, by a name such as `n1.log`.
+
+    A message in flight has its description as the name, and "yes" as the value.
+    """
     found = {}
     for fact in facts_of(world.tables, world.cells, world.ledger):
         if fact.node is not None:

@@ -16,7 +16,10 @@ _IMPLIED = frozenset({STATUS, SYNCED, DISK, "answers", "unsynced", "timers"})
 
 
 class FieldEdit(NamedTuple):
-    """One `edit` of a `field` of a `node`. Its path starts with the field's name."""
+    """One change (`edit`) inside a `field` of a `node`, such as to one key of a dict.
+
+    The path of `edit` starts with the field's name.
+    """
 
     node: str
     field: str
@@ -35,7 +38,7 @@ def field_edits(before: World, after: World) -> Iterator[FieldEdit]:
 
 
 def timers_of(world: World, name: str) -> list[str]:
-    """Return the timers that are set at the process `name`, as a choice writes them."""
+    """Return the pending timers of the process `name`, as text in the form that traces use."""
     slot = world.tables.slot_of[name]
     state = world.tables.states[slot].values[world.state_number(slot)]
     return [*map(str, state.timers)] if isinstance(state, NodeState) else []

@@ -36,7 +36,10 @@ class Observed(NamedTuple):
 
 
 def with_origins(steps: Iterable[Observed]) -> dict[int, Observed]:
-    """Match each packet that arrives to the step that sent it. Return the steps by number."""
+    """Return `steps` by number, each with the task or thread that sent the packet it delivers.
+
+    Requests that never reach their server are noted in the step that sent them.
+    """
     found: dict[int, Observed] = {}
     flying: dict[Hashable, deque[tuple[int, Actor, Sent]]] = defaultdict(deque)
     lost: list[tuple[int, Actor, Sent]] = []
@@ -74,7 +77,7 @@ def is_setup(first: Observed) -> bool:
 
 
 def continues(group: Sequence[Observed], following: Observed) -> bool:
-    """Return whether `following` can share the row of the steps in `group`, which precede it."""
+    """Return whether the step `following` can join the preceding steps `group` in a diagram row."""
     first, last, step = group[0], group[-1], following.step
     if step.picks:
         return False
@@ -96,7 +99,8 @@ def continues(group: Sequence[Observed], following: Observed) -> bool:
 def repetitions(keys: Sequence[Hashable]) -> Iterator[range]:
     """Find long periodic stretches in `keys`, one for each step, and yield the steps to omit.
 
-    The first two periods and the last one are kept.
+    Each result is a range of step numbers, from 1, that a diagram can leave out. The first two
+    periods and the last one are kept.
     """
     start = 0
     while start < len(keys):

@@ -9,7 +9,10 @@ from happysim.model.choice import Kind
 
 @dataclass(frozen=True)
 class _Stroke:
-    """The characters of a message's arrow. Three-character strings are indexed by column status."""
+    """The characters of a message's arrow.
+
+    A string of three has one for each status of a column's node: up, partitioned and down.
+    """
 
     flat: str
     cross: str
@@ -20,7 +23,10 @@ class _Stroke:
 
 @dataclass(frozen=True)
 class Glyphs:
-    """The characters of a diagram. Three-character strings are indexed by column status."""
+    """The characters of a diagram.
+
+    A string of three has one for each status of a column's node: up, partitioned and down.
+    """
 
     line: str
     end: str

@@ -95,7 +95,11 @@ class Narrator:
         return f"{event}; it {_listed(clauses)}" if clauses else event
 
     def _lines(self, slices: Sequence[Slice], sender: Actor | None) -> Iterator[Span]:
-        """Yield a sentence and the effects for each of `slices`. Equal neighbors share them."""
+        """Yield a sentence and the effects for each of `slices`.
+
+        A slice is a task's work between two switches. Adjacent tasks that do the same share them.
+        `sender` is the task that the row already names.
+        """
         groups = [[*same] for _, same in groupby(slices, lambda each: each[1:])]
         middle = range(_SLICES_MAX // 3, len(groups) - _SLICES_MAX * 2 // 3)
         left_out = [
@@ -116,7 +120,7 @@ class Narrator:
             yield from ((f"  {text}", style) for text, style in below)
 
     def _interrupted(self, program: str) -> list[Span]:
-        """Return where the tasks and threads of `program` were when it crashed."""
+        """Return lines that say where the tasks and threads of `program` were when it crashed."""
         sites = self._selection.sites
         lost = [(each, sites.pop(each)) for each in [*sites] if each.program == program]
         texts = (f"{self._actor(e)} was {self._names.site(at, e)}" for e, at in lost if at.own)
@@ -175,7 +179,7 @@ class Narrator:
         return f"a {cause.seconds} timer fires, which {actor} set {site}".rstrip()
 
     def _origin(self, first: Observed) -> list[str]:
-        """Describe the sender and call site of the packet in the step `first`."""
+        """Return notes on which task sent the packet of the step `first`, and from which line."""
         if first.origin is None:
             return [f"({first.step.line})"] if first.step.line else []
         actor, site = first.origin

@@ -106,7 +106,10 @@ def _draw_axis(axes: Any, axis: TimeAxis) -> None:
 
 
 def _draw_ending(axes: Any, made: Timeline, run: Run, ending: str) -> str:
-    """Mark the step that violated or reached the property. Return the reason as one line."""
+    """Mark the step that violated or reached the property. Return the reason as one line.
+
+    `ending` is "broken" or "reached". The result is "" if there is no reason to show.
+    """
     reason = run.wrong if run.wrong is not None else raised(run)
     if reason is None:
         return ""
@@ -145,7 +148,7 @@ class _Row:
 
 
 def _rows(made: Timeline) -> int:
-    """Return the number of rows that the network faults need."""
+    """Return the number of rows that the labels of the network faults in `made` need."""
     return 1 + max((row for *_, row in _above(made)), default=-1)
 
 
@@ -221,7 +224,7 @@ def _draw_messages(axes: Any, messages: list[Message]) -> None:
 
 
 def _write_beside(axes: Any, made: Timeline, at: int) -> None:
-    """Label lane `at`: its own events above it, and the arriving messages below it."""
+    """Label the process with index `at`: its events above its lane, arriving messages below."""
     moments = made.lanes[at].moments
     own = (Kind.FIRE, Kind.ACT, Kind.INVOKE)
     faults = [each for each in moments if each.kind not in own]
@@ -234,7 +237,10 @@ def _write_beside(axes: Any, made: Timeline, at: int) -> None:
 def _write(
     axes: Any, end: float, height: float, side: str, events: Iterable[Moment | Message]
 ) -> None:
-    """Label `events` in one row. Without room, cut a label at its parenthesis, or omit it."""
+    """Label `events` in one row at `height`, with the vertical alignment `side`.
+
+    `end` is the plot's right edge. A label that does not fit loses its arguments, or is omitted.
+    """
     row = _Row(end)
     for each in events:
         for text in dict.fromkeys((_short(each.text), each.text.partition("(")[0])):

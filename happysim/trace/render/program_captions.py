@@ -51,9 +51,9 @@ def program_caption(choice: Choice, before: World, after: World | None) -> Progr
 
 
 def drawn_as(choice: Choice, step: ProgramStep) -> Choice:
-    """Return the choice by which a diagram draws `step`, with programs in place of their node.
+    """Return a choice that names the programs of `step`, so that a diagram can draw its arrow.
 
-    Several programs share one node, so `choice` itself does not name them.
+    Several programs may run in one node, and the real `choice` then names only that node.
     """
     if choice.kind is not Kind.FIRE or (step.program == choice.node and not step.peer):
         return choice
@@ -69,9 +69,9 @@ def picks_text(step: ProgramStep) -> str:
 def state_notes(
     step: ProgramStep, before: World, after: World, observed: Container[str] = ()
 ) -> Iterator[str]:
-    """Yield the tasks that moved and the errors that were logged in `step`, for each program.
+    """Yield a line for each task that `step` advanced, and for each error that it logged.
 
-    For the programs in `observed`, only the errors are yielded.
+    For the programs in `observed`, whose tasks are described elsewhere, only errors are yielded.
     """
     for name in programs_in(before):
         was, now = details_of(before, name), details_of(after, name)
@@ -83,7 +83,10 @@ def state_notes(
 
 
 def _named(texts: Iterable[str], was: Details, now: Details) -> Iterator[str]:
-    """Prefix each of `texts`, which describe tasks, with the name of its task if it has one."""
+    """Prefix each of `texts`, which describe tasks, with the name of its task if it has one.
+
+    `was` and `now` hold the program's task names before and after the step.
+    """
     moved = [each for each in now.names if each not in was.names]
     for text in texts:
         pair = next((each for each in moved if each[0] == text), None)

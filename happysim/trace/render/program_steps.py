@@ -20,7 +20,10 @@ _RUN_CODE = (Kind.FIRE, Kind.DELIVER, Kind.RESTART, Kind.START)
 
 
 def step_of(choice: Choice, before: World, after: World | None) -> ProgramStep | None:
-    """Return the program event behind `choice`, or None if it is not a step of a program."""
+    """Return what `choice` means for a program, such as a packet or a timer.
+
+    Returns None if it is not a step of a program.
+    """
     tables = before.tables
     if tables.programs is None:
         return None
@@ -48,10 +51,10 @@ def _node(world: World | None, name: str) -> Any:
 
 
 def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Activity], str]:
-    """Repeat `run`, and return what its programs did in each step, by number.
+    """Repeat `run`. Return what its programs did in each step, by number, and an error text.
 
-    Only the steps in `shown` have the changes of variables. If the repetition fails, the later
-    steps are missing, and the second result says why.
+    Changes of variables are recorded for the steps in `shown`, or for all if that is None. If the
+    repetition fails, the later steps are missing and the text says why; otherwise it is "".
     """
     tables, found = run.worlds[0].tables, dict[int, Activity]()
     if tables.programs is None:
@@ -72,13 +75,13 @@ def activities_of(run: Run, shown: Container[int] | None) -> tuple[dict[int, Act
 
 
 def columns_of(world: World) -> tuple[str, ...]:
-    """Return the column names for `world`: its processes, with a node's programs in its place."""
+    """Return a diagram's column names: one for each process, or for each program that it runs."""
     members = {node.name: members_of(node) for node in world.own_nodes()}
     return tuple(each for name in world.tables.names for each in members.get(name) or (name,))
 
 
 def down_programs(world: World) -> set[str]:
-    """Return the names of the crashed programs in `world`, among those that share a node."""
+    """Return the names of the crashed programs in `world`, of those that run in a shared node."""
     begun = [node for node in world.own_nodes() if members_of(node) and node.state]
     views = [world[name] for node in begun for name in members_of(node)]
     return {each.name for each in views if not each.is_up and not each.is_done}
@@ -96,7 +99,7 @@ def programs_in(world: World) -> list[str]:
 
 
 def servers_in(world: World) -> list[str]:
-    """Return the names of the real servers of `world`."""
+    """Return the names of the programs in `world` that are real servers: Redis or PostgreSQL."""
     return [each for each in programs_in(world) if hasattr(type(world[each]), "happysim_data")]
 
 

@@ -29,9 +29,10 @@ class ServerEdits:
         self._known: dict[str, tuple[str, dict[str, Hashable]]] = {}
 
     def notes(self, after: World, event: str, column: str) -> list[str]:
-        """Describe the changes of data up to the state `after`, except those `event` spells out.
+        """Return a line for each change of the servers' data in `after` since the last call.
 
-        A change in a server other than `column` is prefixed with the server's name.
+        Changes that are obvious from the command `event` are left out. A change in a server other
+        than `column`, whose step this is, is prefixed with the server's name.
         """
         found: list[str] = []
         for name in self._names:

@@ -20,9 +20,10 @@ _ENDED = (Ending.RETURNS, Ending.RAISES, Ending.CANCELLED)
 
 
 class SliceSelection:
-    """Selects the informative slices of `steps`, which must be passed to `of` in order.
+    """Selects the slices of `steps` that a diagram shows. Call `of` with the steps in order.
 
-    `sites` has the code location at which each task or thread has stopped.
+    A slice is what one task or thread does between two switches. `sites` has the code location at
+    which each has stopped.
     """
 
     def __init__(self, steps: Sequence[Observed]) -> None:
@@ -44,7 +45,10 @@ class SliceSelection:
         self._clients = {each.actor.program for each in slices if _requests(each)}
 
     def of(self, group: Sequence[Observed]) -> list[Slice]:
-        """Return the slices in the steps `group` that are worth showing, merged by actor."""
+        """Return the work of tasks and threads in the steps `group` that is worth showing.
+
+        Consecutive slices of work by the same task or thread are merged.
+        """
         parts = [part for each in group for part in each.activity.slices]
         unserved = [sent for each in group for sent in each.unserved]
         has_room = sum(len(each.library_edits) for each in parts) <= _FEW_EDITS
@@ -73,7 +77,10 @@ class SliceSelection:
         return [e for e in found if e.effects or e.edits or e.ending in _ENDED or has_place(e.site)]
 
     def _moves(self, part: Slice) -> bool:
-        """Record where the actor of `part` has stopped. Return whether that is worth a line."""
+        """Record where a task or thread stopped after its work `part`.
+
+        Returns whether that is news that the diagram should show.
+        """
         actor, before = part.actor, (self.sites.get(part.actor), self._endings.get(part.actor))
         if part.ending in _ENDED:
             self.sites.pop(actor, None)
@@ -98,7 +105,7 @@ class SliceSelection:
 
 
 def has_place(site: Site) -> bool:
-    """Return whether `site` is in the user's code or in a library's."""
+    """Return whether the call stack `site` has a line of the user's code or of a library."""
     return bool(site.own or site.library)
 
 
@@ -113,7 +120,10 @@ def _is_thread(part: Slice) -> bool:
 
 
 def _awaits_answer(part: Slice) -> bool:
-    """Return whether `part` waits for a reply. The row of its packet shows that location."""
+    """Return whether a task's work `part` ends by waiting for the reply to a request that it sent.
+
+    The diagram shows that code location in the row of the request instead.
+    """
     sites = (each.site for each in part.effects if type(each) is Sent)
     is_in_call = any(each.library and each.own and each.own == part.site.own for each in sites)
     return part.ending not in _ENDED and (is_in_call or _requests(part))
@@ -124,7 +134,10 @@ def _requests(part: Slice) -> bool:
 
 
 def _joined(first: Slice, second: Slice) -> Slice:
-    """Merge two slices of one actor. A function in which a thread paused counts as called."""
+    """Merge two consecutive slices of work by one task or thread.
+
+    A library function in which the thread was preempted between them is listed as a call.
+    """
     line = first.site.library[-1] if first.site.library else None
     passed = (Called(line),) if line and first.ending is Ending.PREEMPTED else ()
     edits = [*first.edits]

@@ -44,7 +44,10 @@ class TimeAxis:
         return self.places[at] + part * (self.places[at + 1] - self.places[at])
 
     def ticks(self, room: float) -> list[tuple[float, str]]:
-        """Return ticks with their labels, at least `room` apart. The last event has one."""
+        """Return the position and label of each tick. The last event has one.
+
+        Ticks are at least `room` apart, as a fraction of the axis.
+        """
         kept = [(self.places[-1], self.times[-1])]
         for place, time in zip(self.places[-2::-1], self.times[-2::-1], strict=True):
             if kept[-1][0] - place >= room:

@@ -65,7 +65,10 @@ def _stack_lines(stack: Stack) -> Iterator[str]:
 
 
 def _frame_lines(lines: Sequence[Line], library_max: int) -> Iterator[str]:
-    """Format the stack frames `lines`, from the first in user code; shorten long stretches."""
+    """Format the stack frames `lines`, starting at the first one in the user's code.
+
+    Long stretches lose their middle; of library frames, about `library_max` in a row are kept.
+    """
     first = next((at for at, each in enumerate(lines) if each.is_own), 0)
     repeated = [(line, len([*same])) for line, same in groupby(lines[first:])]
     for is_own, group in groupby(repeated, lambda each: each[0].is_own):

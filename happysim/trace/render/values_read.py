@@ -46,7 +46,7 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
 
 
 def last_queries(run: Run) -> list[str]:
-    """Return each query that the property makes in the last state of `run`, with its result."""
+    """Return the property's database queries in the last state of `run`, as `query = result`."""
     prop, programs = run.judged, run.worlds[0].tables.programs
     if prop is None or programs is None or prop.sort not in _OF_ONE_STATE:
         return []
@@ -63,7 +63,10 @@ def last_queries(run: Run) -> list[str]:
 
 
 def _evaluate(prop: Property, run: Run, number: int) -> None:
-    """Evaluate `prop` around step `number` of `run`, to record what it reads. Ignore errors."""
+    """Evaluate `prop` before and after step `number` of `run`, ignoring its result and errors.
+
+    The caller records which values it reads.
+    """
     before, after = run.worlds[number - 1 : number + 1]
     if prop.sort is Sort.STEP_ALWAYS:
         with suppress(PropertyError):

@@ -31,7 +31,7 @@ class ClockChange(NamedTuple):
 
     @property
     def inverse(self) -> ClockChange:
-        """The change that ends this one."""
+        """The change that undoes this one."""
         return self._replace(jump=-self.jump, drift=-self.drift, stops=-self.stops)
 
     def apply(self, clocks: dict[tuple[str, bool], Clock], at: int) -> str:
@@ -68,7 +68,10 @@ def clock_changes(choices: Iterable[Choice]) -> dict[int, ClockChange]:
 
 
 def retimed(choices: Sequence[Choice], times: Mapping[int, int]) -> list[Choice]:
-    """Return the `choices` whose `id` is in `times`, at those times and in order of time."""
+    """Move each of `choices` to the time `times[id(choice)]`, and drop those without an entry.
+
+    The result is sorted by time, and the clock states in its clock faults are recomputed.
+    """
     changes = clock_changes(choices)
     clocks: dict[tuple[str, bool], Clock] = {}
     found = []

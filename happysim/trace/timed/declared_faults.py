@@ -51,18 +51,19 @@ class DeclaredFaults:
                 yield start, inf if plan.lasting is None else start + ns_of(plan.lasting)
 
     def is_fixed(self, episode: Episode) -> bool:
-        """Return whether all events of `episode` must stay at their times."""
+        """Return whether shrinking must keep all events of the fault `episode` at their times."""
         times = [each.at or 0 for each in episode.choices]
         return any(low <= at <= high for at in times for low, high in self._fixed)
 
     def is_rigid(self, episode: Episode) -> bool:
-        """Return whether `episode` may move only as a whole."""
+        """Return whether shrinking may shift the fault `episode`, but must keep its duration."""
         return self._swizzles and episode.first.kind is Kind.CLOG
 
     def off_step(self, schedule: Sequence[Choice]) -> set[tuple[Kind, str]]:
-        """Return the faults in `schedule` that do not start right after a step.
+        """Return the kind and node of each movable fault that does not start right after a step.
 
-        The result is empty unless some fault is declared with `at_work`, which requires that.
+        The result is empty unless a fault is declared with `randomly(at_work=True)`, which requires
+        such a start.
         """
         if not self._at_work:
             return set()
@@ -71,7 +72,10 @@ class DeclaredFaults:
         return {(each.kind, each.node) for each in starts if each.at not in busy}
 
     def sync_seconds(self, node: str) -> tuple[float, float] | None:
-        """Return the range of a slow sync on `node`; None unless exactly one is declared."""
+        """Return the least and most seconds that a sync takes on `node` while its disk is slow.
+
+        Returns None unless exactly one `SlowDisk` fault is declared for it.
+        """
         faults = (each.fault for each in self._plans)
         slow = [e.seconds for e in faults if isinstance(e, SlowDisk) and e.node in ("", node)]
         if len(slow) != 1:

@@ -26,10 +26,10 @@ _STEPS_MIN, _LONGER_MAX = 20_000, 4
 
 @dataclass(frozen=True)
 class GuidedReplay:
-    """The result of a guided replay: its schedule, and the failure message or None in `wrong`.
+    """The result of simulating a recorded run again: its new schedule, and whether it failed.
 
-    `coming` are the deliveries of the messages in flight at the end. `has_raised` is true if an
-    exception ended the run.
+    `wrong` is the failure message, or None. `coming` are the deliveries of the messages in flight
+    at the end. `has_raised` is true if an exception ended the run.
     """
 
     schedule: tuple[Choice, ...]
@@ -49,10 +49,11 @@ def guided_replay(
     draws_timers: bool = False,
     steps_max: int | None = None,
 ) -> GuidedReplay:
-    """Simulate `world` under `guide`, up to a violation of `prop` or the end of `course`.
+    """Simulate `world` with the recorded delays, losses and faults of `guide`, and check `prop`.
 
-    The run also ends if a handler raises, or after `steps_max` steps, which by default is far more
-    than the guide has. With `draws_timers`, timers ignore the guide.
+    The run ends at a violation, at the time `course.until`, if a handler raises, or after
+    `steps_max` steps, which by default is far more than the recorded run has. With `draws_timers`,
+    timers get random delays instead of the recorded ones.
     """
     steps_max = steps_max or steps_allowed(guide.schedule)
     kind = WithDrawnTimers if draws_timers else GuidedSimulation
@@ -85,10 +86,10 @@ def steps_allowed(schedule: Sequence[Choice]) -> int:
 def replay_like(
     broken: Broken, world: World, guide: Guide, course: Course, steps_max: int | None = None
 ) -> GuidedReplay:
-    """Simulate `world` under `guide`, and check for the kind of failure that `broken` has.
+    """Simulate `world` with the recorded timing in `guide`, and look for a failure like `broken`.
 
-    If `broken` ended in an error, only an error counts. A simulation checks some rules only
-    periodically, so its steps are then repeated as in a search.
+    If `broken` ended in an error, only an error is a failure. The steps are then repeated as a
+    search takes them, because a simulation detects some errors only periodically.
     """
     made = guided_replay(world, broken.of, guide, course, steps_max=steps_max)
     errors = broken.of.scenario.errors or {}
@@ -99,9 +100,9 @@ def replay_like(
 
 
 def trips_of(run: Run, later: Sequence[Choice] = ()) -> list[Trip]:
-    """Return the messages of a simulated `run`: delivered, lost, or still in flight.
+    """Return the send and arrival times of the messages of a simulated `run`, even lost ones.
 
-    `later` are the choices that would have followed.
+    `later` are the choices that would have followed; they time the messages still in flight.
     """
     is_ordered = run.worlds[0].tables.network.kind == "ordered"
     found = list(_trips(run.schedule, times_of_sending(run), is_ordered))
@@ -127,7 +128,8 @@ def _trips(
 def _still_in_flight(run: Run, known: Sequence[Trip], later: Sequence[Choice]) -> Iterator[Trip]:
     """Yield the messages that were still in flight at the end of `run`, newest first.
 
-    One whose arrival time is unknown arrives right after the end.
+    Each arrives when the later choices `later` deliver it. Otherwise it arrives right after the
+    end, or is taken as lost if it is older than the longest delay among the messages `known`.
     """
     times = [0, *(choice.at or 0 for choice in run.schedule)]
     longest = max((trip.came - trip.sent for trip in known if trip.came is not None), default=0)
@@ -151,5 +153,5 @@ def guide_of(trace: Trace, world: World) -> Guide:
 
 
 def course_of(schedule: Sequence[Choice]) -> Course:
-    """Return a `Course` that ends the run at the last choice of `schedule`."""
+    """Return a continuation of `schedule` that is empty: the run ends at its last choice."""
     return Course(schedule[-1].at or 0 if schedule else 0)

@@ -85,7 +85,7 @@ def shrink_in_time(
 
 
 class _Best(NamedTuple):
-    """A candidate that still fails: its run, and the timeline that guided it."""
+    """A shrunk run that still fails (`made`), and the edited recording that produced it."""
 
     made: GuidedReplay
     timeline: Timeline
@@ -173,8 +173,8 @@ class _Shrinker:
     def fewer_faults(self, best: _Best, last: int, report: Callable[[_Best], None]) -> _Best:
         """Remove from `best` the faults and duplicates, then the losses, that it does not need.
 
-        This is delta debugging. Candidates run up to the time `last`, and `report` gets each
-        improvement.
+        This is delta debugging. Each candidate is simulated up to `last` nanoseconds, and `report`
+        gets each improvement.
         """
         whole, effort_max = best.timeline, self.effort + _REMOVAL_STEPS
         copies = [each for each in whole.schedule if each.kind is Kind.DUPLICATE]
@@ -200,7 +200,10 @@ class _Shrinker:
     # -- cutting out time ------------------------------------------------------------------------
 
     def shortened(self, best: _Best, report: Callable[[_Best], None]) -> _Best:
-        """Cut spans of time out of the run for as long as that shortens it."""
+        """Cut spans of time out of the failing run `best` for as long as that shortens it.
+
+        `report` is called with each improvement.
+        """
         uncut, effort_max = best, self.effort + _CUT_STEPS + 2 * len(self.schedule)
         while best.made.schedule and self.may_go_on(effort_max):
             found = self.first_cut(best, effort_max)
@@ -219,7 +222,10 @@ class _Shrinker:
         return best
 
     def first_cut(self, best: _Best, effort_max: int) -> _Best | None:
-        """Return the first run with a span cut out that is shorter and fails in the same way."""
+        """Try cutting spans of time out of `best`. Return the first shorter run that fails alike.
+
+        Returns None if there is none, or once the shrinker has simulated `effort_max` steps in all.
+        """
         schedule = best.made.schedule
         whole, last = self.timeline_of(schedule, self.course_after(best)), schedule[-1].at or 0
         # The arrival time of a message that was still in flight is a guess, and may be too early.
@@ -261,9 +267,10 @@ class _Shrinker:
         return self.effort < effort_max and not self.deadline.has_passed()
 
     def attempt(self, timeline: Timeline, last: int, steps_max: int | None = None) -> _Best | None:
-        """Simulate `timeline`, and return the result if it fails at the same place; else None.
+        """Simulate `timeline`. Return the run if it fails as the original did, else None.
 
-        It runs up to the time `last`, or for a liveness property to its end.
+        An exception must come from the same handler. It runs up to `last` nanoseconds, or for a
+        liveness property to its end.
         """
         course = timeline.course
         end = course if course.calm is not None else replace(course, until=last)

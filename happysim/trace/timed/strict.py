@@ -43,11 +43,12 @@ def replay_trace(
     *,
     timers: Mapping[str, tuple[Seconds, Seconds | None]] | None = None,
 ) -> StrictReplay:
-    """Replay the choices of a timed `trace` at their recorded times: see `replay_in_time`.
+    """Replay the choices of a timed `trace` at their recorded times, in a simulation.
 
-    An `eventually` property is checked at the end. A trace lacks the deliveries that change
-    nothing, so no timer counts as overdue. Raises `TraceError` as `resolve` does, if the trace has
-    no times, and if a choice cannot happen at its time.
+    `timers` overrides the range of seconds of each named timer. An `eventually` property is checked
+    at the end. A trace lacks the deliveries that change nothing, so no timer counts as overdue.
+    Raises `TraceError` as `resolve` does, if the trace has no times, and if a choice cannot happen
+    at its time.
     """
     schedule = tuple(_choice(trace, step) for step in trace.steps)
     prop = resolve(trace, root)

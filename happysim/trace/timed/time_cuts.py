@@ -27,7 +27,10 @@ _SPONTANEOUS = frozenset({Kind.FIRE, Kind.ACT, Kind.INVOKE})
 
 
 def cuts_of(timeline: Timeline, declared: DeclaredFaults) -> Iterator[Timeline]:
-    """Yield `timeline` with one span of time cut out, in each way that `declared` allows."""
+    """Yield copies of the run `timeline`, each with one span of time cut out.
+
+    Only cuts are made that the scenario's `declared` faults allow.
+    """
     last = timeline.schedule[-1].at or 0
     # The fault-free period of a liveness check keeps its length.
     end = last if timeline.course.calm is None else timeline.course.calm
@@ -54,7 +57,8 @@ def cuts_of(timeline: Timeline, declared: DeclaredFaults) -> Iterator[Timeline]:
 def _cut(timeline: Timeline, declared: DeclaredFaults, start: int, stop: int) -> Timeline | None:
     """Return `timeline` without the time from `start` to `stop` and the faults that begin in it.
 
-    Returns None if `declared` does not allow that.
+    Returns None if the cut would remove part of a fault, or change one that the scenario has
+    `declared` with a fixed duration.
     """
     inside = [each for each in timeline.episodes if start <= each.start < stop]
     if any(map(declared.is_rigid, inside)):
@@ -77,7 +81,10 @@ class _Gap:
         self._times = sorted({*map(_at, self.steps), high})
 
     def spans(self, windows_max: int | None = None) -> Iterator[Span]:
-        """Yield the spans to try, long ones first."""
+        """Yield the start and end times of the spans to try cutting from this gap, long ones first.
+
+        At most `windows_max` ranges of steps are considered.
+        """
         count = len(self._times) - 1
         for first, last in islice(_windows(count), windows_max):
             start, stop = self._times[first], self._times[last]
@@ -87,9 +94,10 @@ class _Gap:
                 yield start, stop
 
     def _in_phase(self, start: int, stop: int) -> list[Span]:
-        """Return spans from `start` to `stop` that lie between two repetitions of one event.
+        """Return spans to cut between `start` and `stop` that keep periodic timers in phase.
 
-        They are those of the rarest event and the longest span.
+        Each runs from the first to the last occurrence of a repeated event. One is that of the
+        rarest event, and the other is the longest.
         """
         steps = self._ends
         steps = steps[bisect_left(steps, start, key=_at) : bisect_right(steps, stop, key=_at)]

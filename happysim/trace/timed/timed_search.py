@@ -29,10 +29,11 @@ _VARIATIONS_MIN, _VARIATIONS_MAX, _STEPS_MAX = 4, 100, 30_000
 
 
 class TimedSearch:
-    """Looks for a violation of `prop` in guided runs, and counts `runs` and their `steps`.
+    """Simulates the run of `trace` and variations of it, looking for a violation of `prop`.
 
     `run` is what the choices of `trace` do without a clock, and `exact` whether that is as
-    recorded. With `any_failure`, a handler that raises counts too.
+    recorded. With `any_failure`, a handler that raises is a violation too. `runs` and `steps` count
+    what was simulated.
     """
 
     def __init__(
@@ -45,7 +46,10 @@ class TimedSearch:
         self.course: Course | None = None
 
     def as_recorded(self) -> tuple[Property, Run] | None:
-        """Repeat the recorded run, with its faults, delays and losses."""
+        """Repeat the recorded run, with its faults, delays and losses.
+
+        Returns the violated property and its run, or None.
+        """
         # Timers that are not in the trace fire late here, which would fail a liveness property
         # unfairly.
         for seed in range(1 if self._prop.sort is Sort.EVENTUALLY else _SEEDS):

@@ -19,9 +19,9 @@ from happysim.trace.timed.fault_episodes import Episode, episodes_of, link_of
 class Timeline:
     """An editable simulated run: its steps, its continuation (`course`) and its messages.
 
-    The steps are as `crashes_apart` returns them. Choices and trips are identified by `id`, because
-    equal ones may occur at several times. `resumes` is the time of the last cut, if one was made
-    since the run was recorded.
+    A crash inside a step is a choice of its own. Choices and messages (`trips`) are identified by
+    `id()`, because equal ones may occur at several times. `resumes` is the time of the last cut, if
+    one was made since the run was recorded.
     """
 
     schedule: tuple[Choice, ...]
@@ -35,13 +35,16 @@ class Timeline:
         return episodes_of((*self.schedule, *self.course.ends))
 
     def guide(self, slow_syncs: Mapping[str, tuple[float, float]]) -> Guide:
-        """Return a guide that repeats this run as closely as possible."""
+        """Return the timings and choices that make a simulation repeat this run closely.
+
+        `slow_syncs` has, by node, the range of seconds that a sync takes on a slow disk.
+        """
         if self.resumes is None:
             return Guide(self.schedule, self.trips, self.course.ends, slow_syncs=slow_syncs)
         return _ByTime(self, slow_syncs)
 
     def without(self, items: Collection[Episode | Choice | Trip]) -> Timeline:
-        """Return the run without these faults, duplications and losses."""
+        """Return a copy of the run without the faults, duplications and losses in `items`."""
         episodes = [each for each in items if isinstance(each, Episode)]
         gone = {*map(id, items), *(id(choice) for each in episodes for choice in each.choices)}
         healthy = [each for each in episodes if each.first.kind is Kind.LINK]
@@ -91,11 +94,11 @@ class Timeline:
 
 
 class _ByTime(Guide):
-    """A guide that delays or loses each message like the recorded one sent nearest in time.
+    """Makes a simulation delay or lose each message like the recorded one sent nearest in time.
 
-    After a cut, counters and terms in messages differ, so only their class is compared. A delay
-    stays on its route, and a link fault's delays stay inside that fault. A loss or a duplication is
-    used once, and stays between the same two fault events.
+    After time is cut out of a run, counters and terms in messages differ, so only their class is
+    compared. A delay is reused only between the same sender and receiver, and a link fault's delays
+    only during that fault. A loss or a duplication is used once, between the same two fault events.
     """
 
     def __init__(self, timeline: Timeline, slow_syncs: Mapping[str, tuple[float, float]]) -> None:
@@ -122,7 +125,10 @@ class _ByTime(Guide):
         return trip.source, trip.target, phase
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
-        """Return whether a recorded message matches this one, and its delay or None."""
+        """Return whether a recorded message matches the one sent `now`, and the latency to use.
+
+        None means that the match was lost or, without a match, that no latency is known.
+        """
         new, self._copies_due = Trip(source, target, text, now, None), 0
         near = _nearest(self._sent.get((*self._route(new), new.sort), []), now)
         unused = [each for each in near if id(each) not in self._used and self._fits(each, now)]
@@ -142,7 +148,7 @@ class _ByTime(Guide):
         return min(trip.sent, now) >= self._resumes and len(phases) == 1
 
     def copies(self, source: str, target: str, text: str, now: int) -> int:
-        """Return the number of copies of the message that `trip` was last asked about."""
+        """Return how often to duplicate the message that was last passed to `trip`."""
         return self._copies_due
 
 
@@ -151,7 +157,10 @@ def _sent(trip: Trip) -> int:
 
 
 def _nearest(trips: Sequence[Trip], now: int) -> Sequence[Trip]:
-    """Return all `trips` that were sent at the time nearest to `now`; they are sorted by it."""
+    """Return the recorded messages in `trips` that were sent nearest to the time `now`.
+
+    `trips` must be sorted by the time of sending.
+    """
     if not trips:
         return ()
     at = bisect_left(trips, now, key=_sent)

@@ -32,10 +32,10 @@ class _Fate(NamedTuple):
 
 
 class Variation(Guide):
-    """A guide for the variation `number` of the run `recorded`, which continues as `course` says.
+    """Steers a simulation along a variation of the run `recorded`; `number` seeds the variation.
 
-    Faults are moved only if `may_move_faults`. Variation 0 only matches messages by position
-    instead of by text.
+    `course` says how the recorded run would have continued. Faults are moved only if
+    `may_move_faults`. Variation 0 only matches messages by position instead of by text.
     """
 
     def __init__(self, recorded: Guide, course: Course, number: int, may_move_faults: bool) -> None:
@@ -77,7 +77,11 @@ class Variation(Guide):
         return source, target, bisect_right(self._fault_times, now)
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
-        """Return whether the next recorded delay or loss on this route applies, and the delay."""
+        """Return whether a recorded message matches the one sent `now`, and the latency to use.
+
+        Messages from `source` to `target` are matched by position. A latency of None means that the
+        match was lost or, without a match, that no latency is known.
+        """
         fates = self._fates.get(self._key(source, target, now))
         fate = fates.popleft() if fates else None
         self._copies_due = 0 if fate is None else fate.copies
@@ -86,7 +90,7 @@ class Variation(Guide):
         return (False, None) if self._draws_delays else super().trip(source, target, text, now)
 
     def copies(self, source: str, target: str, text: str, now: int) -> int:
-        """Return the number of copies of the message that `trip` was last asked about."""
+        """Return how often to duplicate the message that was last passed to `trip`."""
         return self._copies_due
 
     def picks(self, node: str, now: int) -> str:
@@ -116,7 +120,7 @@ def _moved_course(course: Course, offset: int) -> Course:
 
 
 def _reorder(random: Random, fates: deque[_Fate]) -> None:
-    """Randomly keep, rotate or shuffle `fates`, the delays and losses of one route."""
+    """Randomly keep, rotate or shuffle `fates`, the delays and losses from one node to another."""
     way = random.below(3)
     if way == 1:
         fates.rotate(random.choice((-2, -1, 1, 2)))

@@ -55,7 +55,10 @@ class _Alternative(NamedTuple):
 
 
 def reading_of(options: argparse.Namespace, own: OwnModel | None) -> Reading:
-    """Return the settings for interpreting a history file, taken from `options`."""
+    """Return the settings for interpreting a history file, taken from `options`.
+
+    `own` is the user's sequential specification, or None if a built-in model is used.
+    """
     return Reading(
         dict(options.columns),
         None if options.keys is None else options.keys == "pairs",
@@ -73,7 +76,8 @@ def check_table(
 ) -> tuple[Contents, HistoryResult]:
     """Interpret and check the parsed history `table`, and try its other interpretations.
 
-    Raises `FileError` if the verdict depends on the interpretation, and `LimitReached`.
+    `own` is the user's model, if any. Raises `FileError` if the verdict depends on the
+    interpretation, and `LimitReached` if the check exceeds `limits`.
     """
     contents = contents_of(table, reading_of(options, own), limits)
     try:
@@ -113,7 +117,10 @@ def check_table(
 
 
 def _hint(error: FileError, contents: Contents) -> str:
-    """Return a hint if an ignored column may hold the data whose absence caused `error`."""
+    """Return a suffix for the message of `error` that suggests a `--column` option, or "".
+
+    The data that is missing may be in a column of `contents` that was ignored.
+    """
     for heading in ignored_headings(contents.records):
         cells = set(contents.records.table.columns.get(heading, ())) - {None, ""}
         if isinstance(error, NoAnswer) and cells and set(map(word_of, cells)) <= YES | NO:
@@ -127,7 +134,10 @@ def _hint(error: FileError, contents: Contents) -> str:
 
 
 def _has_delete_results(found: Recording) -> bool:
-    """Return whether a delete has a result, or an error that may mean that the key was missing."""
+    """Return whether some delete operation in `found` may say whether its key existed.
+
+    It may do so by its result, or by an error.
+    """
     calls = zip(found.kinds, found.returned, strict=True)
     return ("delete", None) in calls or bool(delete_results(found))
 
@@ -135,7 +145,10 @@ def _has_delete_results(found: Recording) -> bool:
 def _result_alternatives(
     contents: Contents, result: HistoryResult, options: argparse.Namespace
 ) -> Iterator[_Alternative]:
-    """Yield the interpretations of the file in which the calls' results mean something else."""
+    """Yield the interpretations of the file in which the calls' results mean something else.
+
+    For example, some result text may mean that nothing was found. `result` is the verdict so far.
+    """
     if texts := contents.maybe_absent:
         yield _Alternative(
             f"{texts[0]!r} may mean that nothing was found",

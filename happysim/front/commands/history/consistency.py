@@ -31,7 +31,10 @@ LINEARIZABLE = ("linearizable", "linearizability")
 def check_calls(
     found: FileHistory, object: SequentialObject, options: argparse.Namespace, limits: Limits
 ) -> HistoryResult:
-    """Check the calls in `found` against `object`, by the consistency model of `--contract`."""
+    """Check the history `found` against the sequential specification `object`.
+
+    The consistency model is that of `--contract`, by default linearizability.
+    """
     if options.contract is None or options.contract.lower() in LINEARIZABLE:
         verdict = check_linearizability(
             found, object, options.budget, limits.seconds_left, limits.memory_mib

@@ -73,7 +73,10 @@ def reading_lines(contents: Contents, result: HistoryResult, counts: dict[str, i
 def details_of(
     contents: Contents, result: HistoryResult, calls: list[dict[str, Any]]
 ) -> dict[str, Any]:
-    """Return how a history file was read and checked, as the `details` of `--json`."""
+    """Return how a history file was read and checked, as the `details` of `--json`.
+
+    `calls` are the JSON records of the calls to list in it.
+    """
     records, found = contents.records, contents.recording
     return {
         "format": records.table.format,
@@ -90,7 +93,10 @@ def details_of(
 
 
 def call_records(found: Recording, rows: Sequence[int]) -> list[dict[str, Any]]:
-    """Return the calls in `rows` for `--json`. Values are text, because JSON lacks their types."""
+    """Return a JSON record for each call of the history `found` whose index is in `rows`.
+
+    Values are text, because JSON lacks their types.
+    """
     return [
         {
             "line": found.lines[row],

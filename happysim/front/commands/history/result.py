@@ -11,9 +11,9 @@ from happysim.histories.files import FileHistory
 
 
 class Proof(NamedTuple):
-    """The evidence for a violation: an explanation, and the calls to draw, if any.
+    """The evidence that a history is invalid: an explanation (`why`), and the calls involved.
 
-    `rows` are calls of the recording that was checked, for machine-readable output.
+    `rows` are the indexes of those calls, for `--json`. `part` is a minimal violation to draw.
     """
 
     why: str

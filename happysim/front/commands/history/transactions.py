@@ -71,7 +71,11 @@ def _proof(found: FileTransactions, verdict: Isolation) -> Proof:
 
 
 def _model(model: str | None, found: FileTransactions) -> str:
-    """Return the model for `found`. Raise `FileError` if its writes do not fit `model`."""
+    """Return the name of the data model for the transactions `found`, such as "rw".
+
+    That is `model`, the value of `--model`, or if None the one that their writes imply. Raises
+    `FileError` if their writes do not fit `model`.
+    """
     if model is not None and model not in TRANSACTIONS:
         raise UsageError(
             f"--model {model}: the file has transactions; "

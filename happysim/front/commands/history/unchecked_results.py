@@ -17,7 +17,7 @@ def unchecked_results(
 ) -> list[str]:
     """Return a note for each operation in `found` whose results `model` does not check.
 
-    A result that only says "ok" needs no note.
+    `own` is the user's model, if any. A result that only says "ok" needs no note.
     """
     kinds = {*STANDARD}.difference(READS, ATTEMPTS).intersection(found.kinds)
     if model in COUNTERS and options.add_results in ("new", "old"):

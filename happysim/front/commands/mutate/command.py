@@ -163,5 +163,5 @@ def _read(file: Path) -> str:
 
 
 def _default_target(file: Path) -> Target:
-    """Return the default location of the properties for `file`."""
+    """Return where to look for properties: in `file` if it defines some, else in `properties/`."""
     return Target(file) if seems_to_define_properties(file) else parse_target(FOLDER)

@@ -35,7 +35,7 @@ class Job:
 
 @dataclass(frozen=True)
 class JobResult:
-    """The outcome of a job: its `result`, or the `fault` that prevented one."""
+    """The outcome of a job in a child process: its `result`, or in `fault` why there is none."""
 
     job: Job
     result: Any = None

@@ -79,7 +79,10 @@ class Mutant:
 
 
 def mutants(source: str, assignments: bool = False) -> list[Mutant]:
-    """Return all mutants of `source` in source order. Raises `SyntaxError` for invalid Python."""
+    """Return all mutants of `source` in source order. Raises `SyntaxError` for invalid Python.
+
+    With `assignments`, they include the deletion of each assignment to a field or an item.
+    """
     starts = [0]
     for line in source.encode().splitlines(keepends=True):
         starts.append(starts[-1] + len(line))
@@ -101,7 +104,7 @@ def mutants(source: str, assignments: bool = False) -> list[Mutant]:
 
 
 def sample(found: list[Mutant], count: int, seed: int) -> list[Mutant]:
-    """Return at most `count` mutants in source order, chosen by a hash of `seed` and the name."""
+    """Return at most `count` of `found`, in order, chosen by a hash of `seed` and their names."""
 
     def draw(mutant: Mutant) -> bytes:
         return hashlib.sha256(f"{seed} {mutant.name}".encode()).digest()
@@ -146,7 +149,7 @@ def _children(node: ast.AST) -> Iterator[tuple[str, ast.AST]]:
 
 
 def _inner(node: ast.AST, field: str, scope: _Scope) -> _Scope:
-    """Return the scope in which `field` of `node` is evaluated."""
+    """Return the scope of the child `field` of the AST `node`, which itself is in `scope`."""
     if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef) and field == "body":
         name = f"{scope.function}.{node.name}" if scope.function else node.name
         on_import = scope.on_import and isinstance(node, ast.ClassDef)

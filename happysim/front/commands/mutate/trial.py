@@ -44,7 +44,7 @@ class MutantStatus(enum.Enum):
 
 @dataclass(frozen=True)
 class Search:
-    """The baseline search of one scenario: its cost, and the lines of the file that it covers."""
+    """The search of one scenario on unmutated code: its cost, and the lines that it covers."""
 
     number: int
     steps: int
@@ -67,7 +67,10 @@ class Baseline:
 
 
 def substitute(file: Path, source: str) -> list[str]:
-    """Make later imports of `file` load `source`. Return a list that collects the module names."""
+    """Make later imports of `file` load `source` instead.
+
+    Returns a list that collects the module name of each such import.
+    """
     usual, imported = SourceFileLoader.get_code, []
 
     def get_code(loader: SourceFileLoader, name: str) -> CodeType | None:
@@ -81,7 +84,10 @@ def substitute(file: Path, source: str) -> list[str]:
 
 
 def status_of(properties: Sequence[Property], report: Report) -> tuple[MutantStatus, str]:
-    """Return whether `report` kills the mutant, and which of `properties` does."""
+    """Return whether the search with `report` killed the mutant, and the property that says so.
+
+    The text has the name and the verdict of one of `properties`; it is "" if all have passed.
+    """
     results = [result_of(prop, report) for prop in properties]
     fates = {
         ResultStatus.FAILED: MutantStatus.KILLED,
@@ -98,7 +104,11 @@ def status_of(properties: Sequence[Property], report: Report) -> tuple[MutantSta
 
 
 def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) -> Baseline | str:
-    """Run all searches on the original `source`. Return the baseline, or why there is none."""
+    """Check the properties in `targets` on `source`, the unmutated text of `file`.
+
+    Returns the cost and coverage of their searches, or an error message if they cannot test
+    mutants, for example because one fails already.
+    """
     imported, began = substitute(file, source), time.process_time()
     try:
         with tracing(str(file).__eq__) as on_import:
@@ -135,7 +145,10 @@ def baseline(file: Path, source: str, targets: list[Target], memory_mib: float) 
 def trial(
     file: Path, source: str, targets: list[Target], searches: Sequence[Search], memory_mib: float
 ) -> tuple[MutantStatus, str]:
-    """Run `searches` on the mutated `source` until one of them kills the mutant."""
+    """Run `searches` with `source`, a mutant of `file`, until one of them kills the mutant.
+
+    `targets` name the properties. Returns the mutant's status and the reason, "" if it survived.
+    """
     substitute(file, source)
     outcome = MutantStatus.SURVIVED, ""
     try:

@@ -50,7 +50,10 @@ _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 
 
 class Failed(Exception):
-    """Raised if a trial fails. `story` describes the run; a search adds a `counterexample`."""
+    """Raised if a test of the app fails. `story` describes the failing run for the user.
+
+    `counterexample` is set if an exhaustive search found the failure, and not a random run.
+    """
 
     def __init__(self, story: FailureText, counterexample: Broken | None = None) -> None:
         self.story, self.counterexample = story, counterexample
@@ -169,7 +172,10 @@ class Checker:
         return self._run(send_rounds, in_turn([request]), Draw(), records=True).databases
 
     def _answers(self, scene: Sequence[Request], rounds: Rounds, draw: Draw) -> Sample:
-        """Run the app on the requests `scene` and then `rounds`. Raises `Failed` if it raises."""
+        """Run the app on the setup requests `scene`, then on `rounds` of concurrent requests.
+
+        `draw` determines the schedule. Raises `Failed` if the app raises.
+        """
         sample = self._run(clients, (*in_turn(scene), *rounds), draw)
         is_sequential = draw.interrupted is None and all(len(each) == 1 for each in rounds)
         if is_sequential and (missing := missing_table(sample.error, self.has_setup)):
@@ -181,7 +187,11 @@ class Checker:
     def _failure(
         self, scene: Sequence[Request], rounds: Rounds, draw: Draw, first: Sample, why: str = ""
     ) -> Failed:
-        """Repeat a run that has failed, to confirm it and to record its steps."""
+        """Repeat the failed run `first` to confirm it, and return a `Failed` with its steps.
+
+        `scene`, `rounds` and `draw` are its setup requests, its other requests and its schedule.
+        `why` is the reason to give if the app raised nothing.
+        """
         again = self._run(clients, (*in_turn(scene), *rounds), draw, records=True)
         outcomes = [each.result or (each.raised and each.raised.where) for each in (first, again)]
         if outcomes[0] != outcomes[1]:
@@ -211,7 +221,10 @@ class Checker:
         return found
 
     def sample(self, trial: Trial) -> None:
-        """Make the next random run of `trial`. Raises `Failed` and `OutOfTime`."""
+        """Make the next random run of `trial`, check the app's responses, and update `trial`.
+
+        Raises `Failed` and `OutOfTime`.
+        """
         skipped, draw = len(self.before) + len(trial.scene), Draw(trial.runs)
         if trial.is_interrupted:
             draw = Draw(interrupted=skipped, crashes=trial.kind is Kind.CRASH, at=trial.runs)
@@ -228,9 +241,9 @@ class Checker:
             raise self._failure(trial.scene, trial.rounds, draw, sample, why)
 
     def _mismatch(self, trial: Trial, answers: Answers) -> str:
-        """Say why no sequential order gives `answers`, or return "" if one does.
+        """Say why no sequential order of the requests of `trial` gets the responses `answers`.
 
-        Sequential runs are made only as needed.
+        Returns "" if one does. Sequential runs are made only as needed.
         """
         for runs in ((1, 0), (1, 1), _ALL_RUNS):
             if not (why := trial.mismatch(answers, self._oracle(trial, runs), self.volatile)):

@@ -52,7 +52,7 @@ def run(options: argparse.Namespace, console: Console) -> int:
 
 
 def replay(trace: Trace, reporter: Reporter) -> Outcome:
-    """Rerun the trial of `trace` with the options saved in it, and print its result."""
+    """Rerun the test of the app that `trace` records, with its saved options; print the result."""
     return _OUTCOMES[_replayed(trace, options_of(trace), reporter).status]
 
 
@@ -116,7 +116,10 @@ def _exit_code(trials: Sequence[Trial], rejected: Sequence[Plan]) -> int:
 
 
 def _plan(planner: Planner, budget: TimeBudget) -> list[Trial]:
-    """Plan a request for each route. Return an undecided trial for each route that gets none."""
+    """Let `planner` find a request that the app accepts for each route.
+
+    Returns an undecided trial for each route whose planning failed or ran out of time.
+    """
     unplanned = {
         each: Trial(Kind.ALONE, (), (each.given or Request(each.method, each.path),))
         for each in planner.routes

@@ -97,7 +97,10 @@ def _function(text: str) -> Callable[[], Any]:
 
 
 def missing_table(error: BaseException | None, has_setup: bool) -> MissingTable | None:
-    """Return the set-up error to raise if `error`, or a cause of it, reports a missing table."""
+    """Return an error with advice if `error`, or a cause of it, reports a missing SQL table.
+
+    Otherwise return None. `has_setup` says whether the user has passed `--setup`.
+    """
     for each in _causes(error, set()):
         code = getattr(each, "sqlstate", None) or getattr(each, "pgcode", None)
         # SQLite has no code for it.
@@ -172,7 +175,7 @@ def after_sql(sql: str, path: str) -> SetUpFile:
 
 
 def after_function(function: Callable[[], Any], servers: Sequence[Program]) -> list[SetUpFile]:
-    """Run `function` as a program, and return the files on its virtual disk."""
+    """Run the `--setup` `function` as a program beside `servers`; return the files it wrote."""
     made = program("setup", function, latency=0)
     config, *served = in_one_world([each.happysim_config for each in (made, *servers)])
     isolation = Isolation(config)
@@ -215,7 +218,10 @@ def _hash(content: bytes) -> str:
 
 
 async def serve_with_files(app: Any, files: tuple[tuple[str, bytes, tuple[str, ...]], ...]) -> None:
-    """Write `files` to the run's disk, unless they have survived a crash. Then serve `app`."""
+    """Write `files` to the run's disk, unless they have survived a crash. Then serve `app`.
+
+    Each file is a path, its content, and the hashes of the real file that it replaces.
+    """
     for name, content, real in files:
         path = Path(name)
         if not path.exists() or _hash(path.read_bytes()) in real:

@@ -99,7 +99,10 @@ class ExampleValues:
                 yield name, self.of(field, name, depth + 1)
 
     def _is_filled(self, name: str, field: Any) -> bool:
-        """Return whether to fill the optional field `name`. An invented id or flag does harm."""
+        """Return whether an example request should set the optional field `name`.
+
+        `field` is its schema. Flags and invented ids are left out, because they do harm.
+        """
         if words_of(name)[-1:] in (["id"], ["ids"]):
             return self.refer(name, field) is not None
         is_plain = field.get("type") in ("string", "integer", "number")
@@ -151,7 +154,10 @@ def _matches(pattern: str, text: str) -> bool:
 
 
 def _matching(pattern: str, item: int) -> str:
-    """Return a text that matches the first alternative of a simple regular expression."""
+    """Return a text that matches the first alternative of a simple regular expression.
+
+    Different `item` numbers select different characters.
+    """
     first = re.sub(r"\|[^()]*|\?:", "", pattern)
     text = ""
     for atom, count, optional in _ATOM.findall(first):

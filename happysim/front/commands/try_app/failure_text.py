@@ -20,7 +20,8 @@ _ROUTINE = (StepKind.START, StepKind.CONTINUE, StepKind.THREAD, StepKind.CONNECT
 class Step(NamedTuple):
     """An `event` that reached the app, with `notes` on what it changed.
 
-    `is_request` is true for the arrival of a request. A routine step is shown only if it has notes.
+    `is_request` is true for the arrival of a request. A step that `is_routine`, such as a task that
+    merely continues, is shown only if it has notes.
     """
 
     event: str

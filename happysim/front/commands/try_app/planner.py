@@ -29,9 +29,9 @@ _PASSWORD = "password"
 class Plan:
     """A `request` for one route, with its setup requests and the response that it got.
 
-    `answer` is None if the app raised. The request uses values from the responses to `needs`.
-    `scene` is all the setup requests, which include those. The two `halves` of an update set
-    different optional fields.
+    `answer` is None if the app raised. `scene` is all the setup requests, and `needs` those whose
+    responses supply values for `request`. For an update, `halves` are two variants of `request`
+    that set different optional fields.
     """
 
     request: Request
@@ -91,9 +91,9 @@ class Planner:
         return plan
 
     def retry(self, route: Route) -> bool:
-        """Try the rejected `route` again after each other write, as `ship` after `pay`.
+        """Resend the rejected request of `route` after each successful write to another route.
 
-        Returns True if its request then succeeds.
+        For example, `ship` may work only after `pay`. Returns True if the request then succeeds.
         """
         plan = self.plans[route]
         for other, first in self.plans.items():
@@ -107,7 +107,7 @@ class Planner:
         return False
 
     def _as_step(self, route: Route, plan: Plan) -> Plan:
-        """Return `plan` with a label, so that later requests can use it as a setup step."""
+        """Return `plan` with its request numbered, so that it can be a setup request."""
         if (known := self._items.get((route, 0))) is None:
             known = self._items[route, 0] = self._labelled(plan)
         return known
@@ -121,10 +121,10 @@ class Planner:
         return self._answers[requests]
 
     def _best(self, route: Route, item: int, styles: Sequence[Style]) -> Plan:
-        """Return the first request for `route` that the app accepts, or else the best rejected.
+        """Return the first request for `route` that the app accepts, or else the best rejected one.
 
-        One is guessed in each of `styles`. A rejection by the handler is better than a 401 or a
-        422.
+        One is generated in each of `styles`, with the example values numbered `item`. A rejection
+        by the handler is better than a 401 or a 422.
         """
         rejected = []
         for plan in self._guesses(route, item, styles):
@@ -184,7 +184,11 @@ class Planner:
     def _find(
         self, name: str, schema: Any, route: Route, used: dict[Route, int]
     ) -> tuple[Plan, Any] | None:
-        """Create the resource that the field `name` refers to. Return its plan and its id."""
+        """Create the resource that the field `name` of `route` refers to, such as an account.
+
+        Returns the plan that creates it and its id, or None. `used` counts, by creating route, the
+        resources that this request already refers to.
+        """
         for creator in resource_ids.creators_of(name, route, self.routes):
             # `PUT /users/{id}` has a `username`, which is not that of another user.
             is_own = route.shape.startswith(f"{creator.shape}/{{}}")
@@ -209,7 +213,8 @@ class Planner:
     def _id_in(self, plan: Plan, route: Route, name: str, schema: Any) -> tuple[Plan, Any] | None:
         """Find the id of the resource that `plan` creates: in the response, request or a listing.
 
-        Returns the plan whose response has the id, and the id or a reference to it.
+        The id is for the field `name`, and has to fit `schema`. Returns the plan that reveals the
+        id, and the id or a reference to it; or None.
         """
         assert plan.answer is not None
         noun, is_text = resource_ids.noun_of(route), schema.get("type") == "string"
@@ -231,7 +236,10 @@ class Planner:
         return None
 
     def _listings(self, created: Plan) -> Iterator[Plan]:
-        """Yield a plan for each GET route without parameters that succeeds after `created`."""
+        """Yield a plan for each GET route without parameters that may list a new resource.
+
+        Only those are yielded that succeed after the plan `created` has created the resource.
+        """
         for route in self.routes:
             if route.method == "GET" and not route.parameters:
                 key = route, -created.request.label
@@ -245,7 +253,10 @@ class Planner:
                     yield listing
 
     def _login(self) -> tuple[Plan, Reference] | None:
-        """Register a user and log in. Return the plan for that, and where the token is."""
+        """Register a user and log in. Return the plan for that and a reference to the token.
+
+        Returns None if no login is wanted, or none succeeds.
+        """
         if self.logs_in and not self._logins:
             self._logins.append(None)  # Logging in cannot depend on itself.
             self._logins[0] = next(filter(None, map(_with_token, self._login_guesses())), None)
@@ -280,7 +291,7 @@ def _with_token(plan: Plan) -> tuple[Plan, Reference] | None:
 
 
 def _filled(form: Request, registered: Request) -> Iterator[Request]:
-    """Yield the login `form` filled with the fields that were sent in `registered`.
+    """Yield the login request `form` with the values of the sign-up request `registered`.
 
     Each name and email address is also tried as `username`, because OAuth 2 uses that field for
     both.

@@ -27,9 +27,9 @@ from happysim.programs.servers.relay import redirected
 
 @contextmanager
 def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker, list[Route]]]:
-    """Set up the app, and yield its checker and the routes to test.
+    """Set up the app that `options` name, and yield a `Checker` for it and the routes to test.
 
-    If the trial `only` is given, the routes are those of its requests.
+    If one test of the app is given in `only`, the routes are those of its requests.
     """
     given, before = (tuple(map(parse_request, e)) for e in (options.request, options.before))
     given = given if only is None else (*only.scene, *only.focus, *only.later)
@@ -73,7 +73,7 @@ def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker,
 
 
 def _call(setup: Callable[[], Any], app: Any) -> Any:
-    """Call `setup`. Passing `app` makes the run isolate the app's globals too.
+    """Call `setup`. `app` is unused, but as an argument it gets its globals isolated in the run.
 
     That is needed because a migration may use the app's connection pool from code that it loads.
     """
@@ -97,7 +97,10 @@ def _app(options: Any) -> Any:
 def _with_files(
     checker: Checker, setup: str | Callable[[], Any], routes: Sequence[Route]
 ) -> Checker:
-    """Return a copy of `checker` whose app starts with the files that `setup` writes."""
+    """Return a copy of `checker` whose app starts with the files that `setup` writes.
+
+    `setup` is a function or SQL. For SQL, requests to `routes` reveal which SQLite file to set up.
+    """
     if callable(setup):
         return replace(checker, files=(*database_setup.after_function(setup, checker.servers),))
     requests = (each.request(Style(), 0, lambda *_: None) for each in routes)

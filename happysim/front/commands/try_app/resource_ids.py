@@ -125,9 +125,9 @@ def find_id(name: str, noun: str, schema: Any, value: Any) -> tuple[Keys, str | 
 
 
 def find_row(value: Any, texts: set[str]) -> tuple[Keys, Any] | None:
-    """Return the last object or list in the JSON `value` that contains one of `texts`.
+    """Find the last object or list in the JSON `value` that directly contains one of `texts`.
 
-    It is returned after the keys that lead to it.
+    Returns the keys that lead to it and the object or list, or None.
     """
     found = [keys[:-1] for keys, each in leaves_of(value) if keys and each in texts]
     if not found:

@@ -26,7 +26,7 @@ _UPDATED = 8
 class Route:
     """One endpoint of the app: an `operation` of the OpenAPI document `api`.
 
-    If the user has named a request instead, it is `given`.
+    `given` is the request to send if the user has supplied one, so that none is generated.
     """
 
     method: str
@@ -52,7 +52,10 @@ class Route:
         return self.method in ("PUT", "PATCH")
 
     def halves(self, request: Request) -> tuple[Request, ...]:
-        """Split the optional fields of `request` between two requests, if it has at least two."""
+        """Split the optional fields of `request` between two requests, if it has at least two.
+
+        Both keep the required fields. Otherwise the result is empty.
+        """
         kind, schema = self.body
         if kind != JSON or schema is None or not isinstance(body := json.loads(request.body), dict):
             return ()
@@ -64,7 +67,7 @@ class Route:
         return tuple(request._replace(body=json.dumps(each)) for each in parts if optional[1:])
 
     def before(self, parameter: str) -> str:
-        """Return the part of the path before `parameter`, in the form of `shape`."""
+        """Return the path up to `parameter`, without the names of parameters and a final slash."""
         return _shape(self.path[: self.path.index(f"{{{parameter}")])
 
     @property
@@ -73,7 +76,11 @@ class Route:
         return _shape(self.path)
 
     def request(self, style: Style, item: int, refer: Callable[[str, Any], Any]) -> Request:
-        """Generate a request for this route. See `ExampleValues` for `style`, `item`, `refer`."""
+        """Generate a request for this route, with example values in the given `style`.
+
+        Different `item` numbers give different values. `refer(name, schema)` returns the value of a
+        field that refers to another resource, and None for other fields.
+        """
         if self.given is not None:
             return self.given
         examples = ExampleValues(self.api, style, item, refer)

@@ -45,8 +45,8 @@ class Draw(NamedTuple):
     """The parameters that determine one random run.
 
     Runs with different `entropy` get different UUIDs and tokens. The request with the index
-    `interrupted` is cancelled, or with `crashes` the app crashes while serving it. That happens at
-    the opportunity numbered `at`.
+    `interrupted` is cancelled, or with `crashes` the app crashes while serving it. `at` selects one
+    of the points at which that can happen, counted from 0.
     """
 
     seed: int = 0
@@ -72,7 +72,10 @@ class Sample(NamedTuple):
 
 @dataclass
 class Sampler:
-    """Makes random runs of one `app` with varying clients, collecting its globals only once."""
+    """Makes random runs of one `app` with varying clients.
+
+    The app's global variables, which each run isolates, are searched for only once.
+    """
 
     app: Program
     clients: Program
@@ -155,11 +158,10 @@ class _RandomRun(ServerRun):
         return [each for each in self.app.loop.tasks if type(each) is Task and not each.done()]
 
     def _when(self, least: int, most: int) -> tuple[int, float]:
-        """Return when an event is due, and its rank among simultaneous events.
+        """Return when an event with a delay from `least` to `most` is due, and a tie-breaker.
 
-        Its delay is from `least` to `most`. A thread switch takes no time, so threads interleave
-        only if events are simultaneous. In the first run they alternate, which makes two equal
-        requests both read before either writes.
+        A thread switch takes no time, so threads interleave only if events are simultaneous. With
+        seed 0 they alternate, which makes two identical requests both read before either writes.
         """
         seed = self.draw.seed
         if not seed:
@@ -170,7 +172,10 @@ class _RandomRun(ServerRun):
         return self.now + least, next(self.numbers) + disorder * self.random()
 
     def _enter(self, run: Instance | None) -> None:
-        """Switch to the globals of `run`. The app's stay in place, because swapping is slow."""
+        """Install the global variables of the program `run`, or with None those from outside.
+
+        The app's stay installed while another program runs, because swapping them is slow.
+        """
         if self.inside is run:
             return
         if self.inside is None:
@@ -206,7 +211,10 @@ class _RandomRun(ServerRun):
                 self._take(Step(cancel_text(tasks[0])), CANCEL, tasks[0]._happysim_number)
 
     def _serve(self, name: str, given: Input, line: str = "") -> Move:
-        """Record a request to a server. The app may crash before it gets the reply."""
+        """Pass the input `given` to the database server `name`, and record that as a step.
+
+        `line` is the sender's code location. The app may crash before it gets the reply.
+        """
         move = super()._serve(name, given, line)
         machine: Machine = self.servers[name].server
         if self.records and (given.request or given.event):
@@ -227,13 +235,17 @@ class _RandomRun(ServerRun):
         return () if folder is None else sandboxed(None, folder.image)
 
     def _is_due(self) -> bool:
-        """Count an opportunity to interrupt the request. Return True if it is the chosen one."""
+        """Count a point at which to cancel or crash. Return True if it is the chosen one."""
         self.was_interrupted = self.opportunities == self.draw.at
         self.opportunities += 1
         return self.was_interrupted
 
     def _perhaps_crash(self) -> None:
-        """Offer two crash points after a write or a response: keeping and losing unsynced data."""
+        """Crash the app if this is the chosen crash point of the run.
+
+        Each disk write or response is a crash point, or two if there is unsynced data to keep or
+        lose.
+        """
         folder = self.app.sandbox.disk
         if folder is None or self.app.is_busy:
             return

@@ -30,7 +30,10 @@ _TIMEOUTS_MAX = 2
 
 
 class TimeBudget:
-    """Divides the time of `checker` among trials, and calls `report` with each that fails."""
+    """Divides the time of `checker` among the tests of an app ("trials").
+
+    `report` is called with each trial that fails.
+    """
 
     def __init__(self, checker: Checker, report: Callable[[Trial], None]) -> None:
         self.checker, self.report = checker, report
@@ -53,7 +56,7 @@ class TimeBudget:
             raise missing[0]
 
     def replay(self, trial: Trial, trace: Trace) -> None:
-        """Rerun `trial` as its saved `trace` did. If that passes, try other runs for a while."""
+        """Repeat the failing run of `trial` in `trace`. If it passes, try others for a while."""
         checker = self.checker
         with suppress(OutOfTime, Undecided), self.trying(trial):
             if trace.steps:
@@ -84,13 +87,13 @@ class TimeBudget:
         self.report(trial)
 
     def _weight(self, trial: Trial) -> int:
-        """Return how many runs `trial` gets for each one of an unlikely trial."""
+        """Return the share of random runs for `trial`, where a trial unlikely to fail gets 1."""
         if trial.kind is Kind.CRASH:  # Without a disk or a server, nothing survives a crash.
             return _WEIGHTS[trial.kind] * self.checker.is_durable
         return _WEIGHTS.get(trial.kind, 1) if trial.is_likely else 1
 
     def _sample(self, trials: Sequence[Trial], runs: int) -> None:
-        """Run each of `trials` up to `runs` times its weight.
+        """Give each of `trials` up to `runs` random runs, or a multiple if it is likely to fail.
 
         The runs are interleaved, so that the shares are fair whenever the time runs out.
         """
@@ -106,7 +109,11 @@ class TimeBudget:
                         self.checker.sample(trial)
 
     def _search(self, trials: Sequence[Trial], is_last: bool) -> None:
-        """Search `trials` exhaustively, at first without overlapping events, which is faster."""
+        """Search `trials` exhaustively, letting ever more events reach the app while it is busy.
+
+        Unless this pass `is_last`, it keeps time for later, and skips the kinds of trial that time
+        out.
+        """
         timeouts = Counter[Kind]()
         for overlaps in range(self.checker.overlaps + 1):
             waiting = [each for each in trials if each.is_open and each.searches == overlaps]

@@ -64,7 +64,7 @@ def _is_app_of_project(app: str) -> bool:
 
 
 def save_trial(trial: Trial, options: argparse.Namespace) -> tuple[Path | None, str]:
-    """Save the trace of a broken `trial`. Return its file, and the lines to print."""
+    """Save the trace of the failed `trial`. Return its file or None, and the lines to print."""
     assert trial.story is not None
     named = _changed(options, _NAMED)
     arguments = {"app": options.app, "options": _changed(options, _SAVED), "needs": tuple(named)}
@@ -117,7 +117,7 @@ def _damaged(trace: Trace, error: Exception) -> TraceError:
 
 
 def trial_of(trace: Trace) -> Trial:
-    """Return the trial of `trace`, as it was before the run or search that failed."""
+    """Rebuild the test of the app that `trace` records, ready to repeat its failing run."""
     if trace.scenario != TRIAL:
         raise TraceError(f"{trace.source} is not a trace of `happysim try`; use `happysim replay`")
     given = dict(trace.arguments)

@@ -27,7 +27,7 @@ _DIFFERENT_IDS = (
 
 
 class Kind(enum.Enum):
-    """What a trial does with its requests. The value is the end of the trial's title."""
+    """How a test of the app sends its requests. The value is the end of the test's title."""
 
     ALONE = "alone"
     FIELDS = "at once, with different fields"
@@ -100,7 +100,11 @@ class Trial:
 
     @property
     def orders(self) -> list[tuple[Request, ...]]:
-        """The sequential orders of the requests, whose responses are the oracle."""
+        """The sequences of requests whose responses are the oracle for this trial.
+
+        They are both orders of two concurrent requests, or a run with and one without an
+        interrupted request.
+        """
         if self.kind is Kind.ALONE:
             return []
         other = self.focus[::-1] if self.is_concurrent else ()
@@ -111,7 +115,8 @@ class Trial:
     ) -> str:
         """Say why the responses `answers` are wrong, or return "" if they are allowed.
 
-        `oracle` has the responses to each of `orders`. The `volatile` fields are not compared.
+        `oracle` has the possible responses to each sequential order of the requests. The `volatile`
+        fields are not compared.
         """
         requests, allowed = self.later, {each[1:] for each in oracle[0]} if oracle else set()
         if self.is_concurrent:
@@ -138,15 +143,16 @@ def _statuses(answers: Answers) -> Answers:
 
 
 def in_turn(requests: Sequence[Request]) -> Rounds:
-    """Return the rounds that send `requests` one after another."""
+    """Return a group of one for each of `requests`, so that none are sent concurrently."""
     return tuple((each,) for each in requests)
 
 
 def trials_of(plans: Sequence[Plan], reads: Sequence[Plan]) -> list[Trial]:
-    """Return the trials for the requests in `plans`, the likeliest to fail first.
+    """Return the tests to make with the requests in `plans`, the likeliest to fail first.
 
-    Each ends with those of `reads` whose setup it has. If there are many, an unlikely trial keeps
-    only those that concern its requests, because reads take most of a run's time.
+    Each test ends with those of the read requests `reads` whose setup requests it has sent. If
+    there are many, a test that is unlikely to fail keeps only those about its own resources,
+    because reads take most of a run's time.
     """
     topics = _topics({*plans, *reads})
 
@@ -177,7 +183,11 @@ def _reads(plan: Plan) -> bool:
 
 
 def _topics(plans: Collection[Plan]) -> dict[Plan, set[str | int]]:
-    """Return what each request is about: the nouns in its path and fields, and its items."""
+    """Return what the request of each of `plans` is about, to tell which requests are related.
+
+    That is the nouns in its path and fields, and the numbers of the setup requests that created its
+    resources.
+    """
     found: dict[Plan, set[str | int]] = {}
     for plan in plans:
         request = plan.request
@@ -190,7 +200,10 @@ def _topics(plans: Collection[Plan]) -> dict[Plan, set[str | int]]:
 
 
 def _rank(trial: Trial) -> tuple[bool, int, bool, int]:
-    """Return a sort key. Most races are check-then-write races between two equal requests."""
+    """Return a sort key that puts the trials that are likeliest to fail first.
+
+    Most races are check-then-write races between two identical requests.
+    """
     reads = sum(each.method == "GET" for each in trial.focus)
     kinds = [Kind.TWICE, Kind.FIELDS, Kind.PAIR, Kind.CANCEL, Kind.CRASH]
     kind = kinds.index(trial.kind) + (len(kinds) if reads else 0)

@@ -86,7 +86,10 @@ class VolatileFields:
         ]
 
     def shared(self, requests: Sequence[Request], answers: Answers) -> int:
-        """Return how many volatile values, such as ids, the first two `answers` share."""
+        """Count the generated values, such as ids, that the first two responses have in common.
+
+        `answers` are the responses to `requests`.
+        """
         values = []
         for request, text in zip(requests[:2], answers, strict=False):
             found: dict[_Path, list[str]] = defaultdict(list)
@@ -117,7 +120,10 @@ def _parsed(answer: str) -> Any:
 
 
 def _canonical(value: Any, path: _Path, masks: set[_Path], found: dict[_Path, list[str]]) -> str:
-    """Return `value` as JSON without the fields in `masks`, and add its fields to `found`."""
+    """Return `value` as JSON text, with a placeholder at each of the JSON paths in `masks`.
+
+    `value` lies at `path` in a response. Its leaves are added to `found`, by path.
+    """
     if isinstance(value, _Object):
         found[*path, _KEYS].append(repr(sorted(key for key, _ in value)))
         pairs = [(_MASK if (*path, _KEYS) in masks else key, each) for key, each in value]

@@ -41,7 +41,10 @@ _WIDER = pytest.StashKey[list[Any]]()
 
 
 class _NeedsRun(AttributeError):
-    """Raised if a fixture uses the placeholder that `request.getfixturevalue` gave it."""
+    """Raised if a fixture uses the value of another one that exists only inside each run.
+
+    Outside a run, `request.getfixturevalue` returns a placeholder for such a value.
+    """
 
 
 @dataclass(frozen=True, eq=False)
@@ -107,7 +110,10 @@ def _replaced(definition: Any, function: Any) -> Generator[None, object, object]
 
 
 def evict_placeholders(item: pytest.Item) -> None:
-    """Drop the placeholders that wider scopes have cached, before the ordinary test `item`."""
+    """Drop the cached placeholders of fixtures, so that the ordinary test `item` gets real values.
+
+    They are left by `every_order` tests, for fixtures with a scope wider than a function.
+    """
     wider = item.config.stash.get(_WIDER, [])
     while wider:
         wider.pop().finish(getattr(item, "_request", None))
@@ -137,7 +143,7 @@ def _declared(definition: Any, request: Any) -> tuple[Callable[..., Any], list[s
 
 
 def _unwrapped(function: Any) -> Any:
-    """Before its release 1.0, pytest-asyncio wraps fixtures when it collects them."""
+    """Return the user's fixture inside `function`, if pytest-asyncio before 1.0 has wrapped it."""
     module = getattr(function, "__globals__", {}).get("__name__", "")
     if module.startswith("pytest_asyncio.") and hasattr(function, "__wrapped__"):
         return function.__wrapped__
@@ -169,7 +175,7 @@ def _asserts_after_yield(code: CodeType) -> bool:
 
 
 def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[Any]) -> list[Call]:
-    """Return the calls that one run makes: the deferred fixtures in order, and then `test`.
+    """Return the calls of one run: the fixtures that each run sets up itself, and then `test`.
 
     `given` are the test's arguments, and `others` the values of its other fixtures.
     """

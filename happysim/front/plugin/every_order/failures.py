@@ -41,7 +41,10 @@ class Failure:
 
     @classmethod
     def of(cls, verdict: Broken, traces: Traces, path: Path | None) -> Failure:
-        """Build the failure by repeating the run of `verdict`. `path` is its trace, if saved."""
+        """Build the failure by repeating the run of `verdict`.
+
+        `path` is its trace file if it has one already. Otherwise `traces` builds a trace.
+        """
         with muted(), repeated_failure(run_of(verdict), None) as (raised, frames):
             error = _error_for(verdict.reason) if raised is None else raised
         trace = path or traces.trace_of(verdict, error)

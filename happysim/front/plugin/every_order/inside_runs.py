@@ -51,7 +51,10 @@ class FixtureNeeded(ProgramError):
 
 
 def main_of(calls: list[Call], is_anyio: bool) -> Callable[[], Any]:
-    """Return the main function of a run, which makes `calls`: the fixtures, then the test."""
+    """Return the main function of a run, which makes `calls`: the fixtures, then the test.
+
+    `is_anyio` says that anyio's pytest plugin would run the test.
+    """
     *fixtures, test = (function.func for _, function, _ in calls)
     runs_loop = any(
         mentions(each, "run_until_complete", "run_forever", "new_event_loop") for each in fixtures
@@ -173,7 +176,10 @@ def isolate_counters(factory: Any) -> None:
 
 
 def _close(fixture: Generator[Any, None, None]) -> None:
-    """Close the `fixture` of an abandoned run inside it; garbage collection would be outside."""
+    """Close the generator `fixture` of an abandoned run, ignoring its errors.
+
+    This keeps its cleanup inside the run's sandbox, which garbage collection would not.
+    """
     with suppress(Exception):
         fixture.close()
 

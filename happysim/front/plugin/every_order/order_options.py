@@ -22,7 +22,7 @@ _DEFAULTS |= {"max_worlds": 128, "samples": 10, "seconds": 60}
 
 
 def of_mark(mark: pytest.Mark) -> dict[str, Any]:
-    """Return the options of `mark`. Fails the test for an unknown one."""
+    """Return the options of an `every_order` `mark`. Fails the test for an unknown one."""
     if wrong := [*mark.args, *(name for name in mark.kwargs if name not in _NAMES)]:
         pytest.fail(_unknown(MARK, wrong[0]), pytrace=False)
     return dict(mark.kwargs)
@@ -36,7 +36,7 @@ def of_flag(config: pytest.Config) -> dict[str, Any]:
 
 
 def of_lines(lines: list[str]) -> dict[str, Any]:
-    """Return the default options, overridden by each `NAME=VALUE` in `lines`.
+    """Return the default options of `--every-order`, overridden by each `NAME=VALUE` in `lines`.
 
     Raises `pytest.UsageError` for an unknown name or a bad value.
     """

@@ -18,7 +18,8 @@ _REDIRECTION = pytest.StashKey[ExitStack]()
 def redirect(options: dict[str, Any], until: pytest.Item | pytest.Config) -> None:
     """Redirect database drivers to the private servers that `options` ask for.
 
-    This lasts `until` that test, or that pytest session, has ended.
+    `until` is a test or pytest's configuration: the redirection ends with that test, or with the
+    session.
     """
     stack = ExitStack()
     kinds = [kind for word, kind in ENGINES.items() if options.get(word)]
@@ -35,7 +36,7 @@ def redirect(options: dict[str, Any], until: pytest.Item | pytest.Config) -> Non
 
 
 def end_redirection(item: pytest.Item) -> None:
-    """Undo what `redirect` has done for `item`."""
+    """Stop redirecting database drivers to the private servers of the test `item`."""
     item.stash.get(_REDIRECTION, ExitStack()).close()
 
 

@@ -45,11 +45,11 @@ class ReplayHost:
 
     @property
     def example(self) -> dict[str, Any]:
-        """The arguments that Hypothesis had generated."""
+        """The test's arguments that Hypothesis had generated for the saved run; empty if none."""
         return dict(self._argument("example", dict) or {})
 
     def run(self, options: str) -> Any:
-        """Run pytest with the extra `options`, and return the result of `use`.
+        """Run pytest on the trace's test with extra `options`. Return the replay callback's result.
 
         Raises `TraceError` if pytest does not call the test.
         """
@@ -82,7 +82,7 @@ class ReplayHost:
             raise
 
     def replay(self, prop: Property) -> None:
-        """Bind the trace to `prop`, the test's property, and pass it to `use`."""
+        """Call the replay callback with the trace, bound to `prop`, the test's property."""
         with redirect_stdout(self._streams[0]), redirect_stderr(self._streams[1]):
             self._results.append(self._use(replace(self.trace, bound=prop)))
 

@@ -97,7 +97,7 @@ def _function_of(item: pytest.Function) -> Callable[..., Any]:
 
 
 def _check_examples(test: CheckedTest) -> Result:
-    """Let Hypothesis generate the examples of a test. Return the weakest of their results."""
+    """Check `test` on each example that Hypothesis generates. Return the least thorough result."""
     from hypothesis import settings  # noqa: PLC0415 - it is slow to import
     from hypothesis.strategies import DataObject  # noqa: PLC0415
 
@@ -147,7 +147,8 @@ def _call(
 ) -> Any:
     """Build the `Search` for `test` with the Hypothesis `example`, and return `use(search)`.
 
-    If a run asks for a fixture by `getfixturevalue`, that is set up and the search starts again.
+    `function` is the test's body, by default that of its pytest item. If a run asks for a fixture
+    by `getfixturevalue`, that is set up and the search starts again.
     """
     item, asked = test.item, list[SetUpInEachRun]()
     function = function or _function_of(item)

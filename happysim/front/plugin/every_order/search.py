@@ -183,7 +183,11 @@ class Search:
         raise failure.error
 
     def _reject_outside_server(self) -> None:
-        """Raise `ProgramError` if every random run of an unmarked test finds no server."""
+        """Raise `ProgramError` if the test needs a server that it does not start.
+
+        That is assumed if it fails to connect in each of a few random runs. A test with the
+        `every_order` mark is exempt.
+        """
         if self.test.is_marked:
             return
         with self.test.until_deadline():
@@ -204,7 +208,7 @@ class Search:
         return None
 
     def _compare_with_stock(self, verdict: Broken, failure: Failure) -> None:
-        """Raise `DiffersFromStock` if the test always fails here, but passes on real asyncio."""
+        """Raise `DiffersFromStock` if all schedules fail, but real asyncio passes the test."""
         start, is_different = self.programs[0].happysim_config, False
         # A real run would write to redirected servers, and lack any delay that the test asks for.
         if any(map(relay_of, ENGINES.values())) or start.latency[0] or verdict.of.scenario.loose:

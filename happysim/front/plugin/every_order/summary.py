@@ -22,7 +22,7 @@ _LISTED_MAX = 5
 
 
 class Extent(enum.Enum):
-    """How thoroughly a test was checked. Reports have the value as the property `every_order`."""
+    """How thoroughly a test was checked. pytest's report has it as user property `every_order`."""
 
     ONE_SCHEDULE = "one schedule"
     EXHAUSTIVE = "exhaustive"
@@ -48,7 +48,10 @@ _OUTCOMES = {
 
 
 class Result(NamedTuple):
-    """The result of an `every_order` test. `headline`, if set, is shown instead of `extent`."""
+    """The result of an `every_order` test: how thoroughly it was checked (`extent`), and why.
+
+    `headline`, if set, is printed instead of `extent`.
+    """
 
     extent: Extent
     reason: str = ""
@@ -57,7 +60,7 @@ class Result(NamedTuple):
 
     @classmethod
     def of_all(cls, results: Sequence[Result]) -> Result:
-        """Combine the `results` of a test's Hypothesis examples: the weakest, with all notes."""
+        """Return the least thorough of the `results` of a test's examples, with all notes."""
         if not results:
             return cls(Extent.UNSUPPORTED, "Hypothesis has generated no example")
         weakest = max(results, key=lambda each: [*Extent].index(each.extent))
@@ -65,7 +68,11 @@ class Result(NamedTuple):
 
 
 def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
-    """Record the `result` of `item`, and skip or fail the test if it is too weak to pass."""
+    """Record the `result` of the test `item`, and skip or fail it if it was not checked enough.
+
+    An unsupported test fails if it has the `every_order` mark (`is_marked`), and is skipped
+    otherwise. `--happysim-strict` fails it too, and also rejects an incomplete search.
+    """
     is_strict = item.config.getoption("happysim_strict")
     objections = [f"{result.extent.value}: {result.reason}"] * bool(result.reason)
     objections += [note for note in result.notes if note.kind.fails_strict]
@@ -81,7 +88,10 @@ def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
 
 
 def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) -> None:
-    """Put `result` into the report of `item`, which xdist and JUnit files pass on."""
+    """Put `result` into the report of `item`, which xdist and JUnit files pass on.
+
+    `outcome` overrides the category in which the totals count the test.
+    """
     item.user_properties[:] = [each for each in item.user_properties if each[0] != MARK]
     item.user_properties.append((MARK, result.extent.value))
     if result.reason and result.extent in (Extent.SAMPLED, Extent.UNSUPPORTED):

@@ -38,8 +38,8 @@ _WITH_VALUE = """
 class Traces:
     """Finds and saves the traces of the `every_order` test `item`.
 
-    `flag` has the changed options of `--every-order`, and is None for a marked test. `example` has
-    the arguments that Hypothesis has generated.
+    `flag` has the non-default options of `--every-order`, and is None if the test has the mark
+    instead. `example` has the arguments that Hypothesis has generated.
     """
 
     item: pytest.Function
@@ -78,7 +78,11 @@ class Traces:
         return None
 
     def _saved(self) -> Iterator[tuple[Path, Trace]]:
-        """Yield the untimed traces, newest first. A simulation repeats itself by its seed."""
+        """Yield the saved traces of this test with their files, newest first.
+
+        Traces of simulations are skipped, because a simulation repeats its runs from its seed
+        anyway.
+        """
         paths = saved(self._name, self._folder)
         for path in sorted(paths, key=lambda each: each.stat().st_mtime_ns, reverse=True):
             try:
@@ -102,7 +106,10 @@ class Traces:
         return replace(trace, reason=f"{type(error).__name__} ({raised.where})")
 
     def save(self, trace: Trace | TraceError | Path) -> str:
-        """Save `trace` unless it is a file. Return the lines that say where, and how to replay."""
+        """Save `trace`, and return the lines that say where it is and how to replay it.
+
+        A path is a trace that is saved already. An error says why there is none, and is reported.
+        """
         try:
             if isinstance(trace, TraceError):
                 raise trace
