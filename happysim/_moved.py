@@ -161,7 +161,7 @@ class MovedModules:
         return None
 
     def create_module(self, spec: ModuleSpec) -> None:
-        """Use the default, which `exec_module` replaces."""
+        """Return None, for a default module, which `exec_module` replaces by the moved one."""
 
     def exec_module(self, module: ModuleType) -> None:
         sys.modules[module.__name__] = import_module(new_paths()[module.__name__])

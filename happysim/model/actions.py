@@ -46,7 +46,10 @@ def arguments_of(action: str) -> list[Any]:
 
 
 def chose_too_late(where: str) -> ProtocolError:
-    """Return the error for an action that finds nothing to choose from after a side effect."""
+    """Return the error for an action whose `host.choose` got no options after a side effect.
+
+    A simulation cannot undo that effect. `where` names the action in the message.
+    """
     return ProtocolError(
         f"{where}: nothing to choose from, after a message, a timer or a sync that only a search "
         "can take back; call host.choose before those, or use @action(over=...)"
@@ -158,7 +161,7 @@ def _with_arguments(steps: Iterable[str]) -> tuple[tuple[str, tuple[Any, ...]], 
 
 
 def _rank(step: Any) -> list[tuple[int, str]]:
-    """Order steps by their arguments: integers by size, and other values by their text."""
+    """Return a sort key for a `BoundAction`: integer arguments by size, others by their text."""
     return [(each, "") if type(each) is int else (0, describe(each)) for each in step.arguments]
 
 

@@ -84,7 +84,10 @@ class _AdoptedState:
         return made
 
     def run(self, target: tuple[Any, ...], function: Any, arguments: Any, keywords: Any) -> Any:
-        """Call `function` with the object's virtual clock and randomness, and record the call."""
+        """Call `function` with the object's virtual clock and randomness, and record the call.
+
+        `target` holds the object, as the first argument. It is empty if the call creates it.
+        """
         given = None
         with suppress(FreezeError):  # `now` reports this if the call has to be replayed.
             given = Snapshot.of((function, arguments, keywords), leaves=(Snapshot,))
@@ -231,13 +234,13 @@ class Adopted:
 
     @classmethod
     def happysim_parts(cls, frozen: Frozen) -> dict[str, str]:
-        """Return the text of each attribute by its path, for diagrams and errors."""
+        """Return the text of each attribute of the `frozen` object by its path, for reports."""
         held = cls.__thaw__(thaw(frozen))._happysim
         clock = {".(clock)": repr(held.outside.now_ns / NS_PER_S)}
         return Texts(held.snapshot.tree).by_path | clock
 
     def happysim_settled(self) -> Adopted:
-        """Reset a live node's object to a snapshot between handlers, as a search does."""
+        """Reset the object to a snapshot between a simulated node's handlers, as a search does."""
         self._happysim.settle()
         return self
 
@@ -277,7 +280,10 @@ class Saved(NamedTuple):
 
 
 def assumed_of(frozen: Frozen) -> Iterator[str]:
-    """Yield the assumptions that were made when the adopted objects in `frozen` were created."""
+    """Yield a verdict's assumption for each adopted object in `frozen` that fixed a random draw.
+
+    Such a draw got one outcome instead of being explored.
+    """
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and thaw(frozen)._happysim.outside.draws:
             yield RANDOMNESS_ASSUMED

@@ -63,7 +63,10 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
 
     @cached_property
     def _host(self) -> Host | None:
-        """The calling handler's host. It is found on the stack, so other steps pay nothing."""
+        """The `Host` of the calling handler, or None outside a handler.
+
+        It is found on the stack, so steps without adopted objects pay nothing.
+        """
         frame = self._caller
         while frame is not None:
             code = frame.f_code
@@ -116,7 +119,10 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             super().seed(a, version)
 
     def pid(self) -> int:
-        """Return a fixed id. An object predates its node, and a new id would look like a fork."""
+        """Emulate `os.getpid` with the same id on every node.
+
+        The object is created before its node, and a new id would look like a fork.
+        """
         self._assume(PID_ASSUMED)
         return FIRST_PID
 

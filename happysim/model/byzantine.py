@@ -152,7 +152,11 @@ class DeviantHost:
         return what
 
     def _replacements(self, others: list[Any]) -> dict[str, tuple[str, Any]]:
-        """Return the alternatives to an honest send: one of the altered `others`, or silence."""
+        """Return the alternatives to an honest send: one of the altered `others`, or silence.
+
+        Each is keyed by its text in a trace, and is a pair of the budget that it uses and
+        `(message,)`, or None for silence.
+        """
         node = self._node
         ways: dict[str, tuple[str, Any]] = {}
         if node.equivocates_left:
@@ -163,7 +167,11 @@ class DeviantHost:
         return ways
 
     def _extra_messages(self, to: str, contents: list[Any]) -> dict[str, tuple[str, Any]]:
-        """Return the extra messages that may follow a send, as (sender, receiver, message)."""
+        """Return the forgeries of `contents` and the replays that may follow a send to `to`.
+
+        Each is keyed by its text in a trace, and is a pair of the budget that it uses and `(sender,
+        receiver, message)`.
+        """
         node, host = self._node, self._host
         ways: dict[str, tuple[str, Any]] = {}
         if node.forges_left and to != host.name:

@@ -228,7 +228,10 @@ class Choice:
 
 
 def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
-    """Split `text` at the first `mark` outside quotes. Return the head and the mark's value."""
+    """Split the `text` of a choice at the first match of `mark` outside quotes.
+
+    Return the text before it and the match's group "text", or `text` and "" if nothing matches.
+    """
     found = next((each for each in mark.finditer(text) if each["text"] is not None), None)
     return (text, "") if found is None else (text[: found.start()], found["text"])
 
@@ -400,7 +403,7 @@ class Faults:
 
     @property
     def images_kept(self) -> int:
-        """For the engine: how many older synced images of each disk a fault may fall back to."""
+        """For the engine: how many earlier synced states of each disk to keep for rollbacks."""
         older = int(self.stales > 0 or self.misdirects > 0)
         return max(older, int(min(self.lies, LIES_KEPT)))
 

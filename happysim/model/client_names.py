@@ -14,7 +14,11 @@ _NAME = re.compile(r"client-([0-9a-f]{16})-([0-9]{1,20})")
 
 
 class GeneratedName(NamedTuple):
-    """The parts of a name. `started` is in microseconds, and grows within a slot."""
+    """The parts of a generated client name, `client-SLOT-STARTED`.
+
+    The clients of one `slot` run one after the other. `started` is a client's start time in
+    microseconds, and grows within a slot.
+    """
 
     slot: str
     started: int
@@ -24,7 +28,7 @@ class GeneratedName(NamedTuple):
 
 
 def generated_name(client: str) -> GeneratedName | None:
-    """Return the parts of the name `client`, or None if a user chose it."""
+    """Parse the generated name `client-SLOT-STARTED`. Return None if a user chose the name."""
     return _parsed(client) if client.startswith("client-") else None
 
 

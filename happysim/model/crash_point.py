@@ -42,10 +42,11 @@ Omissions = Callable[[Sequence[Sequence[int]]], Iterable[tuple[int, ...]]]
 
 
 class CrashPoint(NamedTuple):
-    """One crash inside a handler.
+    """One crash inside a handler: at its sync number `sync`, from 1, or at its `RETURN`.
 
     `disk` is the text of a `DiskFault`. `unsent` numbers the handler's sends, from 1, that do not
-    arrive. If `severs`, they are lost with the links of an ordered network, which costs no budget.
+    arrive. If `severs`, they are lost with the links of an ordered network, which uses no fault
+    budget.
     """
 
     sync: int
@@ -80,10 +81,11 @@ class CrashPoint(NamedTuple):
 
 
 class Stop(NamedTuple):
-    """A handler's progress at a sync or at its return, and the disks that a crash may leave.
+    """A sync or the return of a handler, at which its node may crash.
 
-    `sends` counts the messages sent so far. `has_effects` is true if the handler has had any other
-    visible effect, such as an entry in the history.
+    `disks` has the disk contents that such a crash may leave. `sends` counts the messages sent so
+    far. `has_effects` is true if the handler has had any other visible effect, such as an entry in
+    the history.
     """
 
     sends: int
@@ -94,8 +96,8 @@ class Stop(NamedTuple):
 class HandlerRun(NamedTuple):
     """One run of a handler of the node `name`, from which its crash points are computed.
 
-    `stops` are its syncs, then its return. `before` has the disks that a crash before the handler
-    may leave. `receivers` has one name for each send.
+    `stops` are its syncs, then its return. `before` has the disk contents that a crash before the
+    handler may leave. `receivers` names the receiver of each message that it sent.
     """
 
     name: str
@@ -136,7 +138,7 @@ class HandlerRun(NamedTuple):
         return found
 
     def allows(self, point: CrashPoint) -> bool:
-        """Return whether the handler can crash at `point`, with a new outcome or not."""
+        """Return whether the handler can crash at `point`, even if `new_crashes` omits it."""
         if point.sync >= len(self.stops) or point.severs != (
             self.is_ordered and bool(point.unsent)
         ):
@@ -151,7 +153,7 @@ class HandlerRun(NamedTuple):
         return sorted(number - 1 for number in numbers if number not in point.unsent)
 
     def _links(self, stop: Stop) -> list[list[int]]:
-        """Group the numbers of the sends before `stop` by receiver."""
+        """Group the messages sent before `stop` by receiver, as their numbers from 1."""
         links: dict[str, list[int]] = {}
         for number, receiver in enumerate(self.receivers[: stop.sends], 1):
             # On an ordered network a crash empties the node's own inbox.
@@ -161,11 +163,14 @@ class HandlerRun(NamedTuple):
 
 
 def all_omissions(links: Sequence[Sequence[int]]) -> Iterator[tuple[int, ...]]:
-    """Yield each set of sends that a crash can suppress: a suffix of each of `links`."""
+    """Yield each set of a handler's messages that a crash can keep from being sent.
+
+    `links` has the numbers of the messages to each receiver. A crash loses a suffix of each list.
+    """
     suffixes = [[link[at:] for at in range(len(link), -1, -1)] for link in links]
     return (tuple(sorted(chain(*each))) for each in product(*suffixes))
 
 
 def _tail(link: Sequence[int], unsent: Sequence[int]) -> Sequence[int]:
-    """Return the sends of a link from the first one that is in `unsent`."""
+    """Return the suffix of the message numbers `link` from the first one that is in `unsent`."""
     return next((link[at:] for at, number in enumerate(link) if number in unsent), ())

@@ -169,7 +169,10 @@ def changed(names: Sequence[str], old: Sequence[Frozen], new: Sequence[Frozen]) 
 
 
 def _record(names: Sequence[str], values: Sequence[Frozen], address: str) -> tuple[Frozen, ...]:
-    """Return the record at `address` as a 1-tuple, or an empty tuple if there is none."""
+    """Return the disk record at `address`, such as `log[3]`, as a 1-tuple, or () if there is none.
+
+    `names` and `values` are those of the node's durable fields.
+    """
     name, index = place_of(address)
     value: Any = values[names.index(name)]
     if index < 0:
@@ -180,7 +183,10 @@ def _record(names: Sequence[str], values: Sequence[Frozen], address: str) -> tup
 def still_bad(
     names: Sequence[str], image: Image, values: Sequence[Frozen]
 ) -> tuple[BadRecord, ...]:
-    """Return the bad records of `image` that a handler has not rewritten in `values`."""
+    """Return the torn or damaged records of the disk `image` that a handler has not rewritten.
+
+    `names` are the node's durable fields, and `values` their values after the handler.
+    """
     if not image.bad_records:
         return ()
     return tuple(
@@ -208,10 +214,10 @@ def _in_order(
 def unsynced_after(
     unsynced: tuple[Image, ...], before: Image, synced: Sequence[Image], now: Image
 ) -> tuple[Image, ...]:
-    """Return the images that a crash after a handler may fall back to, oldest first.
+    """Return the disk states that a crash after a handler may fall back to, oldest first.
 
-    `before` is the image at the handler's start, and `synced` has the images that it synced. The
-    current image `now` is never included.
+    `unsynced` has those from before the handler, `before` is the state at its start, and `synced`
+    has the states that it synced. The current state `now` is never included.
     """
     older = (synced[-1],) if synced else (*unsynced, before)
     # There are no duplicates, because an image leaves this list whenever it is the current one.
@@ -221,7 +227,7 @@ def unsynced_after(
 def synced_after(
     known: tuple[Image, ...], synced: Sequence[Image], keeps: int
 ) -> tuple[Image, ...]:
-    """Append `synced` to the `known` synced images, keeping the latest and `keeps` older ones."""
+    """Append the newly `synced` disk states to `known`. Keep the latest and `keeps` older ones."""
     for image in synced:
         if not known or image != known[-1]:
             known = (*known, image)[-keeps - 1 :]
@@ -231,7 +237,7 @@ def synced_after(
 def synced_after_restart(
     known: tuple[Image, ...], image: Image, fault: DiskFault
 ) -> tuple[Image, ...]:
-    """Return the synced images after `fault` has changed the disk to `image` at a restart."""
+    """Update `known`, a disk's synced states, after `fault` changed it to `image` at a restart."""
     if fault.budget == "wipes":
         return (image,)
     return known[:-1] if fault.budget == "stales" else (*known[:-1], image)
@@ -241,7 +247,10 @@ def synced_after_restart(
 
 
 def tears(names: Sequence[str], unsynced: tuple[Image, ...], now: Image) -> Iterator[DiskFault]:
-    """Yield each way in which a crash may tear an unsynced write."""
+    """Yield each torn write that a crash may cause on a disk with the durable fields `names`.
+
+    `unsynced` has the disk's state before each unsynced write, and `now` is its current state.
+    """
     for losing in range(1, len(unsynced) + 1):
         older = unsynced[-losing]
         newer = unsynced[1 - losing] if losing > 1 else now
@@ -252,7 +261,7 @@ def tears(names: Sequence[str], unsynced: tuple[Image, ...], now: Image) -> Iter
 
 
 def lies(synced: tuple[Image, ...]) -> Iterator[DiskFault]:
-    """Yield a lost-fsync fault for each number of `synced` images that a crash may roll back."""
+    """Yield a lost-fsync fault for each older state in `synced` that a crash may roll back to."""
     for losing in range(1, len(synced)):
         yield DiskFault("lies", losing)
 
@@ -264,7 +273,11 @@ def crashed(
     now: Image,
     fault: DiskFault,
 ) -> Image:
-    """Return the disk's image after a crash with `fault`."""
+    """Return the contents of a disk with the durable fields `names` after a crash with `fault`.
+
+    `unsynced` has its state before each unsynced write, `synced` its states at the latest syncs,
+    and `now` its current state.
+    """
     if fault.budget == "lies":
         return synced[-1 - fault.losing]
     if fault.budget == "tears":
@@ -304,7 +317,11 @@ def restarts(
     made: Image,
     budgets: Collection[str],
 ) -> Iterator[DiskFault]:
-    """Yield each disk fault of the kinds in `budgets` that can occur at a restart."""
+    """Yield each disk fault that can occur at a restart and uses one of `budgets`, such as "rots".
+
+    `names` are the durable fields. `synced` has the disk's states at the latest syncs, `now` is its
+    current state, and `made` its initial one.
+    """
     if "wipes" in budgets and now != made:
         yield DiskFault("wipes")
     if "stales" in budgets and len(synced) > 1:
@@ -319,7 +336,10 @@ def restarts(
 
 
 def _misdirects(names: Sequence[str], older: Image, now: Image) -> Iterator[DiskFault]:
-    """Yield each way in which a list element of the last sync may overwrite an older one."""
+    """Yield each misdirected write: a list element lands on an older element of its list.
+
+    The write took the disk, with the durable fields `names`, from `older` to `now`.
+    """
     for address in changed(names, older.values, now.values):
         name, index = place_of(address)
         if index < 0:
@@ -337,7 +357,11 @@ def _misdirects(names: Sequence[str], older: Image, now: Image) -> Iterator[Disk
 def restarted(
     names: Sequence[str], synced: tuple[Image, ...], now: Image, made: Image, fault: DiskFault
 ) -> Image:
-    """Return the disk's image after a restart with `fault`."""
+    """Return the contents of a disk with the durable fields `names` after a restart with `fault`.
+
+    `synced` has its states at the latest syncs, `now` is its current state, and `made` its initial
+    one.
+    """
     if fault.budget == "wipes":
         return made
     if fault.budget == "stales":

@@ -9,19 +9,25 @@ from typing import Any, Protocol
 
 
 class ExternalControl(Protocol):
-    """The cached steps of one external node."""
+    """The engine's interface to the step cache of a node that runs in a child process."""
 
     # Whether some state was reached by two histories, so that a verdict depends on the state keys.
     has_merged: bool
 
     def audit(self) -> None:
-        """Test the cached steps and the state keys on a new process. Raises `RunsDiffer`."""
+        """Replay cached steps on a new child process. Raise `RunsDiffer` if it answers differently.
+
+        This also tests that states which were merged as equal behave alike.
+        """
 
     def recording(self) -> AbstractContextManager[dict[str, list[Any]]]:
-        """Record the exchanges with the child process in each handler run, keyed by its choices."""
+        """Collect each handler call's inputs to the child process and its replies, in this context.
+
+        They are keyed by the text of the call's nondeterministic choices.
+        """
 
     def confirm(self, exchanges: Sequence[Any]) -> None:
-        """Repeat the recorded `exchanges` of one run on a new process. Raises `RunsDiffer`."""
+        """Send a run's recorded inputs to a new process; raise `RunsDiffer` if replies differ."""
 
 
 class RunningChild(Protocol):

@@ -151,7 +151,7 @@ class Handlers:
 
     @property
     def receives(self) -> dict[type, str]:
-        """The handler of each message class that the node accepts, including `HostPing`."""
+        """The name of the handler method for each accepted message class, including `HostPing`."""
         return {**self.messages, HostPing: "_answer_host_ping"}
 
 

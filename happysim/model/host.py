@@ -134,7 +134,7 @@ class Host:
         self._sends.append((to, frozen, None))
 
     def _request(self, to: str, message: Any, operation: Operation | None) -> None:
-        """For programs: send `message` to `to`, as the request of `operation` if there is one."""
+        """For programs: send `message` to `to` as the call `operation`, or one-way if None."""
         self._site.check_receiver(to, message, self._where)
         self._sends.append((to, freeze(message), operation))
 
@@ -196,7 +196,10 @@ class Host:
         self._sends.append((process_of(target), frozen, None))
 
     def _respond_to(self, to: Operation | None, where: str) -> Operation | None:
-        """Return the operation to respond to, or None if no client awaits a response."""
+        """Return the client call to respond to: `to`, or by default the one being handled.
+
+        Return None for a one-way message from `post`. `where` names the handler in errors.
+        """
         target = self._operation if to is None else to
         if target is None and self.is_posted:
             return None
@@ -228,7 +231,10 @@ class Host:
         self._events += (("complete", self._site.name, freeze(result, where)),)
 
     def _record_for(self, what: str, client: str, value: Any) -> None:
-        """For programs: record that `client` invokes, completes or abandons a call."""
+        """For programs: add an event of `client` to the history, with its operation or result.
+
+        `what` is "invoke", "complete" or "abandon".
+        """
         self._events += ((what, client, freeze(value, self._where)),)
 
     # -- timers ----------------------------------------------------------------------------------
@@ -367,7 +373,7 @@ class Host:
         return kept[self._picks[at]]
 
     def _record_choice(self, option: object) -> None:
-        """Put `option` into the text of this step's choice, without branching."""
+        """Record `option` in this step's text, as if `choose` had had only that option."""
         self._options.append([freeze(option)])
         if len(self._picks) < len(self._options):
             self._picks.append(0)
@@ -443,7 +449,10 @@ class Host:
 
 
 def process_of(operation: Operation) -> str:
-    """Return the process that gets the response: a script, or the calling task's program."""
+    """Return the name of the script or program that gets the response to `operation`.
+
+    For a call by a program's task, such as `shop~2`, that is the program: `shop`.
+    """
     client = operation.client
     return client.partition("~")[0] if "~" in client else client
 

@@ -118,17 +118,16 @@ class Latency:
 
     @property
     def line(self) -> tuple[int, float] | None:
-        """For the engine.
+        """For the engine: `(minimum, slope)` in nanoseconds if the delay is uniform, or else None.
 
-        The minimum and the slope if the quantile function is a single line, or else None.
-
-        A constant delay has the slope 0, and draws no random number.
+        A delay is then `minimum + slope * u` for `u` in [0, 1). A constant delay has the slope 0,
+        and draws no random number.
         """
         return (self.ns[0], self._slopes[0]) if len(self.ns) == 2 else None
 
     @cached_property
     def _buckets(self) -> list[tuple[float, float, int, float]]:
-        """A lookup table of the linear piece at the start of each `1 / _BUCKETS` of [0, 1)."""
+        """A lookup table of the quantile function: its linear piece at each `i / _BUCKETS`."""
         found: list[tuple[float, float, int, float]] = []
         for piece in self._pieces[1:]:
             found += [piece] * (ceil(piece[1] * _BUCKETS) - len(found))
@@ -254,7 +253,11 @@ def _check_number(value: object, what: str, instead: str) -> None:
 
 
 def _above(middle: float, minimum: float, name: str, text: str) -> tuple[int, int]:
-    """Return `minimum`, and how far the mean or median `middle` exceeds it, in nanoseconds."""
+    """Return `minimum`, and how far the mean or median `middle` exceeds it, in nanoseconds.
+
+    Raises `ScenarioError` if it is smaller, with `name` for `middle` and `text` for the user's
+    call.
+    """
     base, whole = nanoseconds(minimum, text), nanoseconds(middle, text)
     if base > whole:
         raise ScenarioError(

@@ -48,25 +48,37 @@ class Delivery(Protocol):
     consumes_no_ops: bool
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
-        """Return `inbox` with `envelope` added."""
+        """Return `inbox` with the message numbered `envelope`, from the process `source`, added.
+
+        `rank` maps each message's number to its sort key.
+        """
 
     def heads(self, inbox: Inbox) -> tuple[int, ...]:
-        """Return the distinct messages that may be delivered next, in canonical order."""
+        """Return the numbers of the distinct messages that may arrive next, in canonical order."""
 
     def take(self, inbox: Inbox, envelope: int, source: int) -> Inbox:
-        """Return `inbox` after the delivery of `envelope`."""
+        """Return `inbox` after delivering the message numbered `envelope`, sent by `source`."""
 
     def drop(self, inbox: Inbox, envelope: int, source: int) -> Inbox:
-        """Return `inbox` without one copy of `envelope`, or all on a duplicating network."""
+        """Return `inbox` after the loss of the message numbered `envelope`, sent by `source`.
+
+        One copy is lost or, on a duplicating network, all of them.
+        """
 
     def copy(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
-        """Return `inbox` with one more copy of `envelope`, which may be delivered next."""
+        """Return `inbox` with a duplicate of the message numbered `envelope`, which may come next.
+
+        `source` is its sender, and `rank` maps each message's number to its sort key.
+        """
 
     def waiting(self, inbox: Inbox) -> tuple[tuple[int, int], ...]:
         """Return (message, number of copies) for all of `inbox`, in delivery or canonical order."""
 
     def cut(self, inbox: Inbox, source: int | None) -> Inbox:
-        """Return `inbox` after a crash of `source`, or of its owner if that is None."""
+        """Return `inbox` after a crash of the sender `source`, or of its receiver if that is None.
+
+        Only an ordered network loses messages in a crash.
+        """
 
 
 class _Unordered:

@@ -97,7 +97,7 @@ vacuous = partial(Note, NoteKind.VACUOUS)
 
 
 def kind_of(text: str) -> NoteKind | None:
-    """Return the kind of `text` if it is a note."""
+    """Return the `NoteKind` of `text`, or None if it is a plain `str` and not a `Note`."""
     return text.kind if isinstance(text, Note) else None
 
 
@@ -109,7 +109,8 @@ def as_notes(texts: Iterable[str], kind: NoteKind) -> tuple[Note, ...]:
 def joined(gaps: Iterable[str]) -> str:
     """Join `gaps`, the descriptions of unexplored behavior, into one sorted text.
 
-    Empty ones are skipped. The result is a `SAMPLED` note if all the others are.
+    Empty ones are skipped. The result is a `SAMPLED` note (only some values of random draws were
+    tried) if all the others are.
     """
     found = sorted(filter(None, gaps))
     text = "; ".join(found)

@@ -20,7 +20,10 @@ ValuesRead = dict[tuple[str, str], dict[str, str]]
 
 
 class RunsDiffer(DeterminismError):
-    """Two equal runs of a program behaved differently, so no schedule reproduces this error."""
+    """A program behaved differently in two runs with the same inputs and schedule.
+
+    No schedule reproduces this error.
+    """
 
 
 class WrongMerge(HappysimError):
@@ -41,27 +44,30 @@ class ProgramControl(Protocol):
 
     @property
     def has_servers(self) -> bool:
-        """True if the world has a real server."""
+        """True if the programs talk to a real server process, such as a database."""
 
     @property
     def is_alone(self) -> bool:
-        """True if there is one program, and no real server."""
+        """True if there is one program, and no real server process such as a database."""
 
     @property
     def changed_globals(self) -> set[str]:
         """The paths of the globals that programs have changed so far, such as `app.state.sold`."""
 
     def sampling(self, number: int) -> AbstractContextManager[None]:
-        """Use sample `number`, from 1, for random draws that have too many outcomes to explore."""
+        """Use the `number`th set of fixed values, from 1, for large random draws in this context.
+
+        A draw is large if it has too many outcomes to explore.
+        """
 
     def following(self, choosing: str) -> AbstractContextManager[None]:
-        """Restrict a step to the one outcome whose choices match the text `choosing`."""
+        """Give a step in this context only the outcome whose `Choice.choosing` is `choosing`."""
 
     def narrowed(self) -> AbstractContextManager[set[PickKind]]:
         """Reduce branching: fix each random draw and clock read, and let no events overlap.
 
-        The context yields the kinds of choice that were cut off. The steps lack outcomes, so they
-        must be cached in separate tables.
+        The context yields the kinds of choice whose alternatives were skipped. Steps taken in it
+        lack some outcomes, so they must be cached in separate tables.
         """
 
     def drawing(
@@ -85,22 +91,22 @@ class ProgramControl(Protocol):
         """
 
     def repeating(self, decisions: Decisions) -> GuidedRun:
-        """Replay the `decisions` of a random run, this time with the hashed states of a search."""
+        """Replay a random run's recorded `decisions`, this time hashing states as a search does."""
 
     def learned(self) -> object:
-        """Return the data for verdict notes gathered so far, for `learn` in another process."""
+        """Return what this process has gathered for the notes of verdicts, to pass to `learn`."""
 
     def learn(self, learned: Any) -> None:
         """Merge the result of `learned` in another process into the data for verdict notes."""
 
     def confirming(self) -> AbstractContextManager[None]:
-        """Record the steps of one run, and on exit repeat them on new instances.
+        """Record the steps in this context, and on exit repeat them on fresh program instances.
 
         Raises `WrongMerge` or `DeterminismError` if these behave differently.
         """
 
     def reading(self) -> AbstractContextManager[ValuesRead]:
-        """Collect the values that properties read of the programs."""
+        """In this context, collect what properties read of programs: expressions and values."""
 
     def audit(self) -> None:
         """Test state hashing: reach some merged states by both paths, and compare what follows.

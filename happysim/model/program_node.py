@@ -34,11 +34,14 @@ class ProgramNode:
 
     @classmethod
     def happysim_gap(cls) -> str:
-        """Describe the choices that were too many to try, which rules out `Holds`, or return ""."""
+        """Describe the choices that had too many outcomes to explore, or return "" if none had.
+
+        With such a choice, the verdict cannot be `Holds`.
+        """
         return ""
 
     def happysim_member(self, name: str) -> Any:
-        """Return a read-only view of the program `name`, which is in `happysim_members`."""
+        """Return a read-only view of the program `name`, one of several that this node runs."""
         raise KeyError(name)
 
     def happysim_deadlock(self) -> Raised | None:
@@ -57,5 +60,8 @@ def is_searched_program(kind: type | None) -> bool:
 
 
 def members_of(node: object) -> Mapping[str, str]:
-    """Return `happysim_members` of a node or its class. It is empty for an ordinary node."""
+    """Map each program of a multi-program node (or class) to the prefix of its fields there.
+
+    The result is empty for an ordinary node.
+    """
     return getattr(node, "happysim_members", {})

@@ -62,7 +62,10 @@ class Guide(Protocol):
         """Return the index of the offer that happens next."""
 
     def pick(self, kind: PickKind, count: int, site: Hashable) -> int:
-        """Resolve a choice of `kind` to a number below `count`. `site` is a preemption's line."""
+        """Return the outcome, from 0 to `count - 1`, of a nondeterministic choice inside a step.
+
+        If the choice is whether to preempt a thread, `site` identifies its line of code.
+        """
 
 
 class Decisions(NamedTuple):

@@ -67,9 +67,10 @@ class ProgramStep(NamedTuple):
 
 
 def picks_of(choice: Choice, options: tuple[str, ...]) -> tuple[Any, ...]:
-    """Parse `choice.choosing` into the event that was chosen, followed by the random draws.
+    """Return what a program's step `choice` chose: its event, followed by its random draws.
 
-    If `options` has only one event, the text omits it, so it is added here.
+    `options` are the events that were enabled. If there is only one, `choice.choosing` omits it, so
+    it is added here.
     """
     picks: tuple[Any, ...] = literal_eval(f"({choice.choosing},)") if choice.choosing else ()
     return (*options, *picks) if len(options) == 1 else picks
@@ -85,7 +86,7 @@ class Role(enum.Enum):
 
 @dataclass(eq=False)
 class Actor:
-    """A task, thread or callback of a program, after the given number of `restarts`.
+    """A task, thread or callback of a program, which had been restarted `restarts` times.
 
     `number` orders tasks by their creation, and is 0 for the main thread. `name` is the one that
     the program has given it, if any. `arguments` are those of its `function` that are plain data.
@@ -106,8 +107,9 @@ class Actor:
 class Site(NamedTuple):
     """An abbreviated call stack: the innermost line of user code, and the library lines it called.
 
-    `library` is outermost first, and ends above the driver. If the user's code calls the driver
-    itself, those are the driver's lines, and `is_command` says that they only carry out a command.
+    `library` is outermost first, and ends above the database driver. If the user's code calls the
+    driver itself, those are the driver's lines, and `is_command` says that they only carry out a
+    command.
     """
 
     own: Line | None = None
@@ -117,7 +119,7 @@ class Site(NamedTuple):
 
 
 class Called(NamedTuple):
-    """A call from the user's code into a library, or a job or callback, which has returned."""
+    """A library call, executor job or callback at `line` that ran and returned, for reports."""
 
     line: Line
 

@@ -151,9 +151,10 @@ Sides = tuple[tuple[str, ...], tuple[str, ...]]
 
 
 def _splits(one: Quorums, other: Quorums, nodes: Sequence[str], sides: Sides) -> Iterator[Sides]:
-    """Yield the ways to add `nodes` to `sides` so that each side has a quorum of its system.
+    """Yield each way to split `nodes` between the two `sides` so that both contain a quorum.
 
-    Quorums are monotone, so a side that has none even with all remaining nodes is pruned.
+    The first side needs one of the system `one`, and the second of `other`. Quorums are monotone,
+    so a side that has none even with all remaining nodes is pruned.
     """
     here, there = sides
     if not one.holds((*here, *nodes)) or not other.holds((*there, *nodes)):

@@ -31,7 +31,8 @@ class Stack(NamedTuple):
 class Details(NamedTuple):
     """Details of a program's state that are displayed, but never saved or compared.
 
-    `names` pairs the text of a task with its name. `ready` are the tasks that run in the next turn.
+    `names` pairs the text of a task with its name. `ready` are the tasks that run in the event
+    loop's next iteration.
     """
 
     names: tuple[tuple[str, str], ...] = ()
@@ -40,9 +41,10 @@ class Details(NamedTuple):
 
 
 class Place(str):
-    """Where a program failed, with the `stacks` that explain it.
+    """The text of the location at which a program failed, with the `stacks` that explain it.
 
-    They name lines of Python and of libraries, so they are displayed, but never saved or compared.
+    The stacks name lines of Python and of libraries, so they are displayed, but never saved or
+    compared.
     """
 
     stacks: tuple[Stack, ...] = ()

@@ -210,7 +210,11 @@ def _check_yields(name: str, function: ScriptFunction) -> None:
 
 @cache
 def _not_yielded(code: CodeType, makers: frozenset[str]) -> str:
-    """Describe the first call of one of `makers` whose result is discarded, or return ""."""
+    """Return the line and source of the first request that `code` creates and then discards.
+
+    `makers` are the names of the functions that create requests, such as `call`. Return "" if there
+    is no such line, or no source.
+    """
     try:
         tree = ast.parse(dedent(inspect.getsource(code)))
     except (OSError, SyntaxError):

@@ -32,7 +32,7 @@ class Site:
         self.assumed: set[str] = set()
 
     def copy(self) -> Site:
-        """Return a site with the same name and peers, for a node of another class."""
+        """Return a copy with the same name, peers and receivers, for a node of another class."""
         made = Site(self.name, self.peers, self.receivers, self.allows)
         made.assumed = self.assumed
         return made

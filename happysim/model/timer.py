@@ -38,7 +38,10 @@ class DataTimer(str):
 
 
 class _Undeclared(DataTimer):
-    """A timer of `ANY_TIMER`. Its text is its own name, as if it had been declared."""
+    """A timer that only the catch-all handler `@on.timer(ANY_TIMER)` accepts.
+
+    Its text is its own name, as if it had been declared.
+    """
 
     __slots__ = ()
 

@@ -45,11 +45,11 @@ class Controls:
         return self.cluster.nodes
 
     def node(self, name: str, what: str) -> LiveNode:
-        """Internal: return the running node `name`, or raise `ScenarioError` about `what`."""
+        """Internal: return the node `name`, or raise a `ScenarioError` prefixed by `what`."""
         return self.cluster.node(name, what)
 
     def check_names(self, names: Iterable[str], what: str) -> None:
-        """Raise `ScenarioError` about `what` if one of `names` is not a node or a client."""
+        """Raise a `ScenarioError` prefixed by `what` unless all `names` are nodes or clients."""
         self.cluster.check_names(names, what)
 
     def routes(self) -> Iterator[Route]:
@@ -81,13 +81,20 @@ class Controls:
         self._observe_fault(Kind.CRASH, live, taken.text if taken is not None else "")
 
     def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None:
-        """Internal: let `interrupt` crash the node `live` inside its handlers, or stop if None."""
+        """Internal: call `interrupt` after each handler of the node `live`; None removes this hook.
+
+        It may crash the node inside that handler, whose effects are buffered until then.
+        """
         live.watch(interrupt, self.cluster.delivery == "ordered")
 
     def crash_inside(
         self, live: LiveNode, step: StepDetails, run: HandlerRun, point: CrashPoint
     ) -> None:
-        """Internal: crash the node `live` at `point` inside the handler that it has just run."""
+        """Internal: crash the node `live` at `point` inside the handler that it has just run.
+
+        The handler's effects were buffered, and only those before `point` are applied. `step` is
+        the event that it handled, and `run` lists its syncs and sends.
+        """
         kind, source, what, operation = step
         name, held, disk = live.name, live.host.held, live.host.disk
         assert held is not None
@@ -111,7 +118,10 @@ class Controls:
             live.crashing = ""
 
     def crash_at(self, live: LiveNode, step: StepDetails, crashing: str) -> bool:
-        """Internal: crash `live` at the point `crashing`. Return False if it is impossible."""
+        """Internal: crash the node `live` inside the handler that it has just run for `step`.
+
+        `crashing` says where, such as "at sync 2 losing 1". Return False if that is impossible.
+        """
         assert live.host.held is not None
         point, run = CrashPoint.parse(crashing), live.host.held.run(self.disk(live.name), True)
         if point is None or not run.allows(point):
@@ -133,7 +143,10 @@ class Controls:
             self._update_broken()
 
     def upgrade_number(self, live: LiveNode, to: type[Node]) -> int:
-        """Internal: return the number of a pending upgrade, or raise `ScenarioError`."""
+        """Internal: return the position, from 1, of the class `to` among the upgrades of `live`.
+
+        Raises `ScenarioError` unless the node can still be upgraded to it.
+        """
         for number, later in enumerate(live.upgrades_left, live.version + 1):
             if later.kind is to:
                 return number

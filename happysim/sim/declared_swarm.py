@@ -47,7 +47,11 @@ class DeclaredSwarm:
     def run(
         self, number: int, events: int, properties: Sequence[Property]
     ) -> tuple[list[Property], list[Choice]]:
-        """Make run `number`. Return the properties it violates or reaches, and its steps."""
+        """Simulate run `number` for a budget of `events` events.
+
+        Return the properties that it violates or reaches, and its schedule without times. Both are
+        empty if there is no such property.
+        """
         made = self._simulated(number, events, properties, trace=False)
         found = [each for each in properties if each in made.reached]
         if made.broken is not None:

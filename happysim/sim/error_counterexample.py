@@ -13,7 +13,7 @@ from happysim.spec.property import Property, PropertyError, Sort
 
 
 def noted_errors(simulation: Simulation) -> tuple[type[HappysimError], ...]:
-    """Return the error classes that count as counterexamples in `simulation`."""
+    """Return the exception classes that `simulation` reports as violations instead of raising."""
     return () if simulation.initial_world.tables.errors is None else (ProtocolError, PropertyError)
 
 

@@ -25,9 +25,10 @@ Span = tuple[int, int | None]
 
 
 class ClockText(NamedTuple):
-    """The parsed form of `clock n1 by 0.5 s drifting 1/100 stopped`.
+    """The parsed form of a clock fault's text, as in `clock n1 by 0.5 s drifting 1/100 stopped`.
 
-    `ahead` is the offset from true time in seconds. `starts` means that it applies from time 0.
+    `ahead` is the offset from true time in seconds, and `drift` the seconds gained per second.
+    `starts` means that it applies from time 0.
     """
 
     starts: bool
@@ -74,7 +75,11 @@ def clocks_of(
     rates: Mapping[str, Seconds],
     offsets: Mapping[str, Seconds],
 ) -> dict[str, Clock]:
-    """Return the clocks with an initial offset or drift, from the arguments or the `schedule`."""
+    """Return the initial clock of each node that has an offset or a drift, by the node's name.
+
+    They come from `rates` (seconds per true second) and `offsets` (seconds), unless `schedule` sets
+    that node's initial clock.
+    """
     nodes = [each.name for each in world.tables.processes if isinstance(each, NodeProcess)]
     right = ClockText(True, Fraction(0), Fraction(0), False)
     clocks = {name: right._replace(ahead=exactly(each)) for name, each in offsets.items()}

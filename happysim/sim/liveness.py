@@ -24,7 +24,7 @@ CORES = ("quorum", "all")
 
 
 def check_core(core: object) -> str:
-    """Return `core`, or raise `ScenarioError` if it is not one of `CORES`."""
+    """Return the option `core`, or raise `ScenarioError` unless it is "quorum" or "all"."""
     if core not in CORES:
         raise ScenarioError(
             f'core={core!r}: write core="quorum" for a majority of the nodes of each protocol, '
@@ -34,9 +34,10 @@ def check_core(core: object) -> str:
 
 
 def draw_core(simulation: Simulation, random: Random, core: str = "quorum") -> tuple[str, ...]:
-    """Return the nodes to heal: all of them, or a random majority of each class family.
+    """Return the names of the nodes to heal for the fault-free period.
 
-    A family of one or two nodes is included whole.
+    These are all nodes if `core` is "all", and otherwise a random majority of the nodes of each
+    protocol. A protocol with one or two nodes is included whole.
     """
     if core == "all":
         return tuple(live.name for live in simulation.nodes)
@@ -96,7 +97,7 @@ def unmet_after(
 
 
 class _Unmet:
-    """A property that has not become true yet, and its latest message."""
+    """A liveness property that has not become true yet. `said` is its latest failure message."""
 
     def __init__(self, simulation: Simulation, prop: Property) -> None:
         prop.check_in_time()

@@ -39,7 +39,10 @@ def losses(world: World, schedule: Iterable[Choice], at: int) -> Iterator[Choice
 
 
 def _has_effect(tables: Tables, slot: int, state: int, message: int) -> bool:
-    """Return whether delivering `message` would have an effect."""
+    """Return whether delivering `message` to the process at index `slot` would have an effect.
+
+    `message` and the process's local `state` are given by their numbers in `tables`.
+    """
     try:
         return tables.receives(slot, state) and bool(tables.delivery_effects(slot, state, message))
     except NoClock:

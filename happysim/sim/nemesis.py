@@ -131,7 +131,10 @@ def is_built_in(fault: Fault) -> bool:
 
 
 def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
-    """Return whether `plan` can crash `live` inside a handler, and that could make a difference."""
+    """Return whether `plan` can crash the node `live` inside a handler, to any effect.
+
+    That needs durable fields, or a budget for partial broadcasts.
+    """
     fault: Any = plan.fault
     if not getattr(fault, "interrupts", False):
         return False
@@ -200,6 +203,7 @@ class Nemesis:
         """Schedule the next fault of `plan` in `wait` nanoseconds.
 
         A crash may be moved earlier, into a handler, but not into the first `rest` nanoseconds.
+        `draws` are two functions that draw the gap between faults and their duration.
         """
         now = self._event_queue.now
         again: Callable[[], None] = partial(self._inject_and_reschedule, plan, draws, random)
@@ -214,6 +218,7 @@ class Nemesis:
         """Inject the fault of `plan` that is due, and schedule the next.
 
         If `early` is given, it is that fault: a crash that has just happened inside a handler.
+        `draws` are two functions that draw the gap between faults and their duration.
         """
         gap, duration = draws
         lasting = None if duration is None else duration()

@@ -38,7 +38,10 @@ class Simulated:
 
     @property
     def has_fixed_runs(self) -> bool:
-        """True if a replay must repeat these runs; false for a subclass that draws its own."""
+        """True if a trace's replay must repeat these seeded runs, to inject the user's faults.
+
+        It is false for a subclass, which draws its own faults.
+        """
         return type(self) is Simulated
 
     def for_replay(self, runs_max: int | None) -> Simulated:

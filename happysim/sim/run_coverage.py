@@ -71,7 +71,7 @@ class RunCoverage:
 
 
 def actions_taken(nodes: Sequence[LiveNode]) -> dict[str, bool]:
-    """Map each user-defined action of `nodes` to whether it was taken or is scheduled."""
+    """Map the title of each user-defined action of `nodes` to whether it ran or is due to run."""
     declared = {(live.kind, name): False for live in nodes for name in live.guards}
     for live in nodes:
         due = ((live.kind, action_name(step)) for step in live.actions)

@@ -223,7 +223,7 @@ class ScriptedSimulation(Simulation):
         return self.processes[name]
 
     def _apply_to_message(self, wanted: Choice) -> None:
-        """Deliver, drop or duplicate the message of `wanted`."""
+        """Deliver, drop or duplicate a message, as the schedule's choice `wanted` says."""
         live = self._process(wanted.node)
         self._process(wanted.source)
         route = self.route(wanted.source, wanted.node)

@@ -212,7 +212,7 @@ class Simulation(Controls):
             )
 
     def _observe(self) -> None:
-        """Observe steps only if a recorder, a property or the nemesis needs them."""
+        """Install the per-step callback, if the recorder, a property or the nemesis needs it."""
         wanted = self._checker is not None or self.recorder is not None or self._nemesis_watches
         for live in self.processes.values():
             live.observe = self._step if wanted else None
@@ -405,7 +405,10 @@ class LossRecordingSimulation(Simulation):
 
 
 def _of_each_program(plans: Sequence[Any], world: World) -> list[Any]:
-    """Replace each plan for the node "programs" by one plan for each program."""
+    """Replace each fault plan for the node "programs" by one plan for each program.
+
+    A search runs all programs in one node of that name, but a simulation has a node for each.
+    """
     timed = in_form(world)
     if timed is world or "programs" in timed.tables.names:
         return list(plans)

@@ -44,7 +44,10 @@ class Knobs:
 
 
 def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
-    """Return the name and initial state for run or seed `number`, cycling through the states."""
+    """Return the name and the world of the initial state to use for run or seed `number`.
+
+    Consecutive numbers cycle through the scenario's initial states.
+    """
     worlds: Mapping[str, World] = scenario.worlds
     names = list(worlds)
     name = names[number % len(names)]
@@ -92,8 +95,8 @@ def course_of(
 ) -> Course:
     """Return how the run that violated `prop` would have continued, for shrinking and replay.
 
-    `declared` are the faults that the user gave. The others were drawn by a swarm, which could as
-    well have drawn them without `at_work`.
+    `declared` are the faults that the user gave. The others were drawn by a swarm, so shrinking
+    need not keep them right after a node's step (`at_work`).
     """
     drawn = (each for each in knobs.faults[len(declared) :] if isinstance(each, Randomly))
     plans = (*declared, *(replace(each, at_work=False) for each in drawn))

@@ -28,7 +28,7 @@ _PARTS_MAX = 200
 
 
 class CheckedProperty:
-    """A property, and the fields that its last evaluation read, by slot."""
+    """A property, and the fields that its last evaluation read, by the index of their node."""
 
     __slots__ = ("by_slot", "has_moved", "history", "prop", "reads", "wide")
 
@@ -86,7 +86,7 @@ class StepChecker:
                 self._keep_before(slot)
 
     def _keep_before(self, slot: int) -> None:
-        """Snapshot node `slot`, as the state before its next step."""
+        """Snapshot the node at index `slot`, as the `before` state of its next step."""
         fields = self._fields[slot]
         kind = fields.live.kind
         if slot not in self._before or self._before[slot][KIND] is not kind:
@@ -168,10 +168,10 @@ class StepChecker:
         return read is not None and not changed.isdisjoint(read)
 
     def _check_step_properties(self, slot: int, changed: set[str], history_changed: bool) -> None:
-        """Evaluate the step properties on the states before and after a step of `slot`.
+        """Evaluate the `step_always` properties after a step of the process at index `slot`.
 
-        Once a property's inputs stop changing, its two worlds agree on them. So it is evaluated for
-        each step that changes them and for one step more.
+        `changed` names the fields that the step changed. A property is evaluated for each step that
+        changes what it reads, and for one step more, after which its two worlds agree on that.
         """
         fields = self._fields.get(slot)
         past = {} if fields is None else {slot: self._before[slot]}
@@ -205,7 +205,10 @@ class StepChecker:
                 self._record_violation(prop, said)
 
     def _snapshot(self, prop: Property, is_last: bool) -> list[tuple[Any, ...]] | None:
-        """Freeze all nodes before the 1st, 2nd, 4th... and last evaluation of `prop`, else None."""
+        """Return the frozen fields of all nodes, to detect that `prop` modifies one, or None.
+
+        This is slow, so it is done only before the 1st, 2nd, 4th... and last evaluation of `prop`.
+        """
         asked = self._evaluations.get(prop, 0) + 1
         if asked & (asked - 1) and not is_last:
             return None

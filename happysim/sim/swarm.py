@@ -99,7 +99,8 @@ class Swarm(Simulated):
     def drawn(self, number: int, pace: float, is_free: bool, forgets: bool) -> Knobs:
         """Draw the configuration of run `number`, with times in units of `pace` seconds.
 
-        If `is_free`, latencies are drawn too. If `forgets`, a crash may lose unsynced writes.
+        If `is_free`, the world has no `Network` of its own, so latencies are drawn too. If
+        `forgets`, a crash may lose unsynced writes.
         """
         seed = self.seed_of(number)
         random = Random(seed, "knobs")
@@ -125,7 +126,11 @@ class Swarm(Simulated):
     def _faults(
         self, random: Random, pace: float, profile: str
     ) -> tuple[list[At | Randomly], list[str]]:
-        """Draw the faults and their rates. Return the plans and their descriptions."""
+        """Draw the faults and their rates. Return the plans and their descriptions.
+
+        Times are in units of `pace` seconds. `profile` is the run's mix of faults, such as
+        `ONE_AT_A_TIME`.
+        """
         tempo = _scale(random, pace, 10 * pace)
         only = random.below(len(self.menu)) if self.menu else 0
         found: list[At | Randomly] = []
@@ -157,7 +162,11 @@ class Swarm(Simulated):
     def _link(
         self, random: Random, pace: float, profile: str, is_free: bool
     ) -> tuple[Callable[[Link], Link], list[str]]:
-        """Draw the link parameters. Return a function that applies them, and their descriptions."""
+        """Draw the link parameters. Return a function that applies them, and their descriptions.
+
+        Times are in units of `pace` seconds. `profile` is the run's mix of faults, such as
+        `STILL_NETWORK`. The latency is replaced only if `is_free`.
+        """
         median = _scale(random, 0.002 * pace, 0.2 * pace)
         spread = random.below(13) / 10
         rates = {
@@ -224,7 +233,10 @@ def _rate(random: Random, most: float) -> float:
 def _link_transform(
     latency: Latency | None, held_back: Latency, rates: dict[str, float]
 ) -> Callable[[Link], Link]:
-    """Return a function that raises a link's rates to at least `rates`, and sets its delays."""
+    """Return a function that raises a link's loss, duplication and reordering to at least `rates`.
+
+    It also sets the extra delay of reordered messages to `held_back`, and `latency` unless None.
+    """
 
     def remake(link: Link) -> Link:
         changes: dict[str, Any] = {

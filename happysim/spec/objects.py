@@ -280,7 +280,10 @@ def _same(left: Any, right: Any) -> bool:
 
 
 def _never_holds(state: Any, operation: Any, result: Any, others: Sequence[Any]) -> bool:
-    """Return whether a register can never hold the value that `operation` needs for `result`."""
+    """Return whether a register can never hold the value that `operation` needs for `result`.
+
+    It holds `state` now, and any of the operations `others` may run first.
+    """
     match operation:
         case Read():
             needed = result

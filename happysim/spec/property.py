@@ -135,10 +135,10 @@ class Property:
         return guarded_truth(sys._getframe(1), problem)
 
     def prepare(self) -> None:
-        """For the engine: redirect the `type` calls in `function`, and mark the property as used.
+        """For the engine: mark the property as used, and patch the `type` calls in `function`.
 
-        Call this before `function`. It cannot be done at construction, because helper functions may
-        be defined after the property.
+        The patch makes `type(view)` return a node's own class. Call this before `function`. It
+        cannot be done at construction, because helper functions may be defined after the property.
         """
         if self._prepared_in is not _THIS_PROCESS:
             redirect_type_calls([self.function, self.liveness.when, self.liveness.view])
@@ -215,9 +215,9 @@ class Property:
             return noted(error, worlds[0])
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
-        """For the engine.
+        """For the engine: call `function` in this property's sandbox, and interpret its result.
 
-        Call `function` in this property's sandbox, and convert its result as `judge` does.
+        Return None for a pass, and otherwise a message, as `judge` does.
         """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
@@ -228,11 +228,10 @@ class Property:
         return self.meaning(said, arguments[0])
 
     def meaning_of_error(self, error: BaseException, function: object) -> str | None:
-        """For the engine.
+        """For the engine: return the result of `judge` for an `error` that `function` has raised.
 
-        Convert a failed assertion `error` to a result of `judge`. It counts as returning False.
-
-        Raises `PropertyError` for other errors of `function`, and passes interrupts on.
+        A failed assertion counts as returning False. Raises `PropertyError` for other errors, and
+        passes interrupts on.
         """
         is_assertion = is_failed_assertion(error)
         if not is_assertion and not isinstance(error, Exception | SystemExit):
@@ -314,7 +313,10 @@ class Property:
 
 
 def noted(error: PropertyError, world: World) -> str:
-    """Return `error` as a failure reason if the scenario collects errors, or else raise it."""
+    """Return the text of `error` as a violation's reason, or else raise it.
+
+    It is a violation if the scenario of `world` collects errors (`Scenario.errors`).
+    """
     errors = getattr(getattr(world, "tables", None), "errors", None)
     if errors is None:
         raise error

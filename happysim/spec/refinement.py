@@ -206,7 +206,10 @@ class _AbstractModel:
         return state
 
     def steps(self, at: int, fields: Fields) -> dict[Fields, str]:
-        """Return the successors of the node numbered `at`, each with a step that leads there."""
+        """Map each next state of an abstract node with these `fields` to the text of a step to it.
+
+        `at` is the index of the node in the abstract model.
+        """
         known = self._steps.get((at, fields))
         if known is None:
             if len(self._steps) >= _CACHED_MAX:

@@ -13,7 +13,10 @@ _BISECT_FROM = 64
 
 
 def find(pairs: Pairs, key: Any, is_sorted: bool) -> int | None:
-    """Return the index of the pair whose key has the value and the type of `key`, or None."""
+    """Return the index of the pair whose key has the value and the type of `key`, or None.
+
+    If `is_sorted`, the pairs are known to be sorted by the text of their keys, and may be bisected.
+    """
     low, high = 0, len(pairs)
     if is_sorted and high >= _BISECT_FROM:
         text = element_text(key)
@@ -26,7 +29,10 @@ def find(pairs: Pairs, key: Any, is_sorted: bool) -> int | None:
 
 
 def replaced(pairs: Pairs, at: int | None, pair: tuple[Any, Any] | None, is_sorted: bool) -> Pairs:
-    """Return `pairs` without the one at index `at`, and with `pair`. Either may be None."""
+    """Return `pairs` without the one at index `at`, and with `pair`. Either may be None.
+
+    The result is sorted by the text of the keys. `is_sorted` says that `pairs` already is.
+    """
     made = list(pairs)
     is_large = is_sorted and len(pairs) >= _BISECT_FROM
     if at is not None:

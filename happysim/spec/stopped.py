@@ -19,7 +19,7 @@ STOPPED = {
 
 @dataclass(frozen=True)
 class Stop:
-    """Why a search stopped early. `cause` is a key of `STOPPED`.
+    """Why a search stopped early. `cause`, such as "seconds", is a key of `STOPPED`.
 
     The message is `before`, the text for `cause`, `after`, and then `advice` for the user.
     """

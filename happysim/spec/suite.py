@@ -97,7 +97,7 @@ class Suite:
 
 
 def invariant_of(name: str) -> str:
-    """Return the name of a member without its scenario."""
+    """Return the name of a suite's member without its scenario: `safe` for `safe[3_nodes]`."""
     return name.rpartition("[")[0] or name
 
 

@@ -106,9 +106,10 @@ class Fault(Protocol):
 
 
 def aimed(fault: Fault, simulation: FaultTarget, random: Random, name: str) -> Fault | None:
-    """Return `fault` with its omitted names chosen so that it hits node `name`, or None.
+    """Return `fault` with its omitted names chosen so that it hits node `name`.
 
-    A fault that has neither an `aimed` method nor an empty `node` is drawn as usual.
+    A fault that has neither an `aimed` method nor an empty `node` draws its names at random, as
+    usual. None means that the fault cannot be injected now.
     """
     how = getattr(fault, "aimed", None)
     if how is not None:
@@ -197,11 +198,12 @@ class _Hold:
 
 
 def hold_node(live: LiveNode, release: Callable[[], None], *, is_plain: bool = False) -> End:
-    """Keep the node `live` down or paused, and return a function that ends this hold.
+    """Register a fault that keeps the node `live` down or paused; return a function that ends it.
 
-    The last hold to end calls its `release`. A hold that ends earlier hands its `release` to the
-    remaining ones, so that its disk fault or upgrade still happens, unless it `is_plain`. If
-    something else has released the node meanwhile, ending the hold does nothing.
+    Of overlapping faults, the last to end calls its `release`, which restarts or resumes the node.
+    One that ends earlier hands its `release` to the others, so that its disk fault or upgrade still
+    happens, unless it has neither (`is_plain`). If something else has restarted or resumed the node
+    meanwhile, ending the fault does nothing.
     """
     holds, own = live.holds, _Hold(release)
     holds.append(own)

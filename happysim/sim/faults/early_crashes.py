@@ -60,7 +60,7 @@ class EarlyCrashes:
         return when_due
 
     def stop(self) -> None:
-        """Cancel all offers, so that no more crashes are moved into handlers."""
+        """Stop moving crashes into handlers, and drop the planned crashes that wait for one."""
         self._offers = []
         self.watch()
 
@@ -94,7 +94,10 @@ class EarlyCrashes:
         return False
 
     def _crash(self, fault: Fault, live: LiveNode, step: StepDetails) -> Fault | None:
-        """Randomly crash `live` inside the handler it has just run. Return the fault, or None."""
+        """Randomly crash the node `live` inside the handler that it has just run for `step`.
+
+        Return `fault` with that node's name filled in, or None if the node did not crash.
+        """
         target, random, held, disk = self._target, self._random, live.host.held, live.host.disk
         assert held is not None
         assert disk is not None
@@ -110,6 +113,10 @@ class EarlyCrashes:
         return drawn
 
     def _one_omission(self, links: Sequence[Sequence[int]]) -> list[tuple[int, ...]]:
-        """Draw one element of `all_omissions`, which is too large to enumerate."""
+        """Draw one set of a handler's messages that a crash keeps from being sent, in a list.
+
+        `links` has the numbers of the messages to each receiver, and a random suffix of each is
+        lost. There are too many such sets to enumerate (`all_omissions`).
+        """
         suffixes = [link[self._random.below(len(link) + 1) :] for link in links]
         return [tuple(sorted(chain(*suffixes)))]

@@ -180,7 +180,7 @@ class Partition(Cut):
         return Partition(first, second, one_way=self.one_way)
 
     def outlast(self, simulation: FaultTarget, core: Sequence[str]) -> None:
-        """Continue the partition, except among the nodes in `core` and the clients."""
+        """Cut the partition's links again, except among the healed nodes `core` and the clients."""
         nodes = {each.name for each in simulation.nodes}
         healthy = {*core, *(name for name in simulation.processes if name not in nodes)}
         others = [pair for pair in self.pairs() if not healthy.issuperset(pair)]

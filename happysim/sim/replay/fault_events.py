@@ -24,9 +24,10 @@ _BY_TEXT = frozenset({Kind.CUT, Kind.CLOG})
 
 
 def crashes_apart(choices: Iterable[Choice]) -> tuple[Choice, ...]:
-    """Split each step with a crash inside it into the step and a crash that keeps `crashing`.
+    """Split each step in which a node crashes mid-handler into that step and a separate crash.
 
-    The crash is then a fault like any other, which a restart ends and shrinking can remove.
+    The crash is then a fault like any other, which a restart ends and shrinking can remove. It
+    keeps its point in the handler in `Choice.crashing`.
     """
     found: list[Choice] = []
     for choice in choices:

@@ -38,10 +38,10 @@ class Trip:
 class Guide:
     """Supplies the timings and choices of a recorded `schedule` in place of random draws.
 
-    `later` holds the events after its last choice. `trips` holds the messages that are known to
-    have arrived or been lost. `floating` is a crash that is in neither `schedule` nor `later`.
-    `slow_syncs` gives, by node, the range of seconds that a sync takes while its disk is slow,
-    which a schedule does not record.
+    `later` holds the events that would have followed its last choice. `trips` holds the messages
+    that are known to have arrived or been lost. `floating` is a crash located by a count of steps
+    instead of a time, which is in neither `schedule` nor `later`. `slow_syncs` gives, by node, the
+    range of seconds that a sync takes while its disk is slow, which a schedule does not record.
     """
 
     schedule: Sequence[Choice]
@@ -98,17 +98,23 @@ class Guide:
                 before += 1
 
     def crashes_inside(self, node: str, now: int) -> list[tuple[Choice, Choice]]:
-        """Return the steps of this nanosecond in which `node` crashed, each with its crash."""
+        """Return each recorded step at time `now` inside which `node` crashed, with its crash."""
         return self._inside.get((node, now), [])
 
     def next_firing(self, node: str, what: str, now: int) -> int | None:
-        """Return the next recorded time of timer or action `what`, or None if there is none."""
+        """Return when `node` next fired the timer or took the action `what` in the recorded run.
+
+        The time is at or after `now`. It is None if there is no such step.
+        """
         firings = self._firings.get((node, what), [])
         at = bisect_left(firings, now)
         return firings[at] if at < len(firings) else None
 
     def picks(self, node: str, now: int) -> str:
-        """Return the recorded choices of the next handler of `node` at time `now`, or ""."""
+        """Consume the `host.choose` results recorded for the next handler of `node` at time `now`.
+
+        Return them as text, or "" if there are none.
+        """
         waiting = self._picks.get((node, now))
         return waiting.pop(0) if waiting else ""
 
@@ -148,7 +154,7 @@ def _similarity_keys(source: str, target: str, text: str, sort: str) -> tuple[tu
 
 
 def without_waits(trips: Iterable[Trip], schedule: Sequence[Choice]) -> Iterator[Trip]:
-    """Yield `trips` with their network latency only, without the delays that faults added.
+    """Yield the recorded messages `trips` with only their network latency, not that of faults.
 
     A clogged message counts as sent when the clog ended, and one from a slow node when its handler
     finished. A message that waited for its receiver is omitted, because its arrival time is

@@ -60,7 +60,11 @@ class GuidedTimers(Timers):
         self._recorded_firings: dict[str, tuple[int, int, int]] = {}
 
     def set(self, name: str, low: int, span: int, now: int) -> None:
-        """Set timer `name` to fire as recorded, or near its latest time if it was reset first."""
+        """Set timer `name` to fire at its recorded time, if its range of delays allows that.
+
+        The range starts at `low` nanoseconds and is `span` wide. Otherwise the timer fires late in
+        that range, because the recorded run probably reset it first.
+        """
         self._recorded_firings.pop(name, None)
         if span:
             # If a timer's own handler sets it, skip the firing that is happening now.
@@ -182,7 +186,7 @@ class GuidedRoute(Route):
         return 0 if self.ordered else self.guide.copies(*about)
 
     def replay(self) -> None:
-        """End one echo. After the last, send the kept copies with their recorded latency."""
+        """End one `Echo` fault. After the last, resend its messages with their recorded latency."""
         self.echoes -= not self.ordered
         self._choose_path()
         if not self.echoes:
@@ -264,7 +268,10 @@ class GuidedSimulation(LossRecordingSimulation):
             self.watch(self.node(self._guide.floating.step.node, "crash"), self._interrupt)
 
     def _interrupt(self, live: LiveNode, step: StepDetails) -> bool:
-        """Crash `live` inside the handler that it has just run, if the guide has a crash there."""
+        """Crash the node `live` inside the handler it has just run, if the recorded run did.
+
+        `step` is the event that it handled. Return whether the node crashed.
+        """
         kind, source, what, operation = step
         text = message_text(freeze(what), operation) if kind is Kind.DELIVER else what
         taken = Choice(kind, live.name, source, text)
@@ -288,7 +295,11 @@ class GuidedSimulation(LossRecordingSimulation):
             raise TooLong(f"{len(self.recorder):,} steps by {self.seconds} s")
 
     def _inject(self, choice: Choice, before: int, _: None) -> None:
-        """Apply the fault `choice` after `before` other events, unless it is now impossible."""
+        """Inject the recorded fault `choice`, unless it is now impossible.
+
+        It first goes to the back of this nanosecond's events `before` times, to keep its recorded
+        place among them.
+        """
         if before:
             self.event_queue.at(self.now, self._inject, choice, before - 1)
             return

@@ -19,7 +19,7 @@ class ScriptedClient(LiveClient):
     since: int | None = None
 
     def resume_as(self, state: ScriptState) -> None:
-        """Restore `state`, from an initial world that is in mid-run."""
+        """Restore the script to `state`, if the simulation starts from a world in mid-run."""
         super().resume_as(state)
         self.since = None
 

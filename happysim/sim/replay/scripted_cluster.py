@@ -37,7 +37,7 @@ class ScriptedCluster(Cluster):
         return route
 
     def _plan_start(self, live: Process) -> None:
-        """Do nothing: a start that is a choice is in the schedule."""
+        """Do nothing: if starting `live` is a step, the replayed schedule contains that step."""
 
     def are_partitioned(self, source: str, target: str) -> bool:
         """Return whether a partition separates `source` and `target`. Clients reach all sides."""
@@ -97,7 +97,7 @@ class ScriptedCluster(Cluster):
         return is_idle and all(each.is_up for each in self.nodes)
 
     def _is_idle(self, choice: Choice) -> bool:
-        """True if `choice` is not a step: a delivery without effect, or a disabled action."""
+        """Return whether `choice` is a delivery without effect, or an action without an outcome."""
         if choice.kind is Kind.ACT:
             node = self.processes[choice.node]
             return isinstance(node, ScriptedNode) and not node.has_outcome(choice.what)

@@ -27,9 +27,10 @@ class Impossible(HappysimError):
 
 
 def named_option(text: str, options: Sequence[str]) -> tuple[int | None, str]:
-    """Match the start of `text`, a list of recorded choices, against the texts of `options`.
+    """Find which of the texts `options` comes first in `text`, the recorded `choose` results.
 
-    Return the index of the longest match, or None, and the remaining text.
+    These are separated by commas. Return the index of the longest match, or None, and the remaining
+    text.
     """
     fits = [at for at, each in enumerate(options) if f"{text}, ".startswith(f"{each}, ")]
     if not text or not fits:
@@ -126,7 +127,10 @@ class ScriptedHost(LiveHost):
         self.expect("", "")
 
     def expect(self, choosing: str, reading: str) -> None:
-        """Set the choices and clock readings of the next handler, from the texts of a choice."""
+        """Set the `choose` results and clock readings that the next handler gets.
+
+        `choosing` and `reading` are the texts of those fields of the recorded `Choice`.
+        """
         self._picks_left = choosing
         # A full disk needs no recorded reading, because the host detects it.
         self._readings_left = [each for each in reading.split(", ") if each not in ("", FULL)]

@@ -89,7 +89,7 @@ class ChangedFields:
         return found
 
     def restored(self) -> dict[str, Any]:
-        """Return new values for the fields, status and timers as they were last copied."""
+        """Rebuild the node's watched fields, status and timers from their last copies, by name."""
         fields = {name: self._copier(name).restore(copy) for name, copy in self._copies.items()}
         return {**fields, STATUS: self._status, TIMERS: tuple(sorted(self._timers))}
 

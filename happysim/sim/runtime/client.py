@@ -49,7 +49,7 @@ class LiveClient:
         self._schedule_request()
 
     def resume_as(self, state: ScriptState) -> None:
-        """Restore `state`, from an initial world that is in mid-run."""
+        """Restore the script to `state`, if the simulation starts from a world in mid-run."""
         self.script.start()
         for answer in state.answers:
             self.script.answer(thaw(answer))
@@ -151,7 +151,10 @@ class LiveClient:
 
     @staticmethod
     def receive(route: Route, message: Response, operation: Operation | None, epoch: int) -> None:
-        """Deliver a response, unless it was lost in flight. One to an earlier call is ignored."""
+        """Deliver the response `message` to the client. One to an earlier call is ignored.
+
+        It was lost in flight if `epoch`, the route's epoch when it was sent, is outdated.
+        """
         if epoch != route.epoch:
             route.traffic.severed += 1
             return

@@ -9,7 +9,7 @@ from happysim.worlds.client_history.history import History
 
 
 class ClientHistory:
-    """Collects `(what, client, value)` events. `version` counts them."""
+    """Collects the clients' invoke, complete and abandon events. `version` counts them."""
 
     def __init__(self, history: History) -> None:
         self._history = self._before = history

@@ -120,7 +120,7 @@ class Cluster:
         return world.tables.states[live.slot].values[world.state_number(live.slot)]
 
     def _is_new(self, live: Process) -> bool:
-        """Return whether `live` is unstarted in the initial world, so that its start is a step."""
+        """Return whether the process `live` has yet to start in the initial world, as a step."""
         return getattr(self.initial_state(live), "status", "") == NEW
 
     def _plan_start(self, live: Process) -> None:
@@ -145,7 +145,7 @@ class Cluster:
         return tuple(each for each in self.processes.values() if isinstance(each, LiveNode))
 
     def node(self, name: str, what: str) -> LiveNode:
-        """Return the node `name`, or raise `ScenarioError` about `what`."""
+        """Return the node `name`, or raise a `ScenarioError` whose message starts with `what`."""
         _check_is_name(name, what)
         found = self.processes.get(name)
         if not isinstance(found, LiveNode):
@@ -154,7 +154,7 @@ class Cluster:
         return found
 
     def check_names(self, names: Iterable[str], what: str) -> None:
-        """Raise `ScenarioError` about `what` if one of `names` is not a process."""
+        """Raise a `ScenarioError` prefixed by `what` unless all `names` are nodes or clients."""
         for name in names:
             _check_is_name(name, what)
             if name not in self.processes:

@@ -79,7 +79,10 @@ class LiveDisk:
     def __init__(
         self, process: NodeProcess, values: dict[str, Any], policy: Disk, random: Random
     ) -> None:
-        """Create the disk of a node of `process`. `values` is that node's `__dict__`."""
+        """Create a node's disk, which behaves as `policy` says.
+
+        `process` describes the node's class and faults, and `values` is the node's `__dict__`.
+        """
         self.random = random
         self.losing, self.tearing = int(policy.loses_unsynced), int(policy.tears)
         self.lying = self.full = 0
@@ -99,14 +102,20 @@ class LiveDisk:
     # -- attaching to a node ---------------------------------------------------------------------
 
     def serve(self, process: NodeProcess, values: dict[str, Any], state: NodeState) -> None:
-        """Attach the disk to a node of `process`, whose fields are `values`, in `state`."""
+        """Attach the disk to a new or upgraded node, and load its contents from `state`.
+
+        `process` describes the node's class and faults, and `values` is the node's `__dict__`.
+        """
         self._process, self._values, self._names = process, values, process.disk.names
         hints = hints_of(process.kind)
         self._readers = [(name, _reader(hints.get(name, Any))) for name in self._names]
         self.adopt(state)
 
     def adopt(self, state: NodeState) -> None:
-        """Load the disk from a search's `state`. Writes that it does not track count as synced."""
+        """Load the disk from a node's `state` in a search.
+
+        If `state` does not track unsynced writes, all writes count as synced.
+        """
         durable = self._process.kind.happysim_durable
         values = tuple(f for f, keep in zip(state.fields, durable, strict=True) if keep)
         self._now = Image(values, state.bad_records)
@@ -145,12 +154,18 @@ class LiveDisk:
         self._write(self._pending, self._read())
 
     def stop_at(self, sync: int) -> None:
-        """Cut the handler short at sync number `sync`, which does not complete."""
+        """Reset the disk and the durable fields to the last handler's sync number `sync`, from 1.
+
+        The node crashes there, so that sync does not complete.
+        """
         self._write_until(sync)
         self._put(self._now)
 
     def copy_at(self, sync: int) -> LiveDisk:
-        """Return a copy of this disk as it was at a sync of the handler, or at its `RETURN`."""
+        """Return a copy of this disk as it was at the last handler's sync number `sync`, from 1.
+
+        If `sync` is `RETURN`, the copy is of the disk when the handler returned.
+        """
         made = copy(self)
         made._write_until(sync)
         return made
@@ -252,7 +267,10 @@ class LiveDisk:
         return DiskFault("crashes", losing) if losing else None
 
     def restarts(self, budget: str = "", address: str = "") -> list[DiskFault]:
-        """Return the disk faults possible at a restart, filtered by `budget` and `address`."""
+        """Return the disk faults that are possible at a restart.
+
+        `budget`, such as "rots", and the record's `address` restrict them, unless they are empty.
+        """
         made = self._process.disk.made
         budgets = (budget,) if budget else AT_RESTART
         found = restarts(self._names, self._synced, self._now, made, budgets)
@@ -261,7 +279,11 @@ class LiveDisk:
         return [each for each in found if address in ("", each.address)]
 
     def may(self, budget: str, address: str, atlas: Any) -> list[DiskFault]:
-        """Return the faults of `restarts` that both `atlas` and the world's atlas allow."""
+        """Return the disk faults possible at a restart that keep a quorum of each record intact.
+
+        Both `atlas` and the world's `Atlas` must allow them. `budget`, such as "rots", and the
+        record's `address` restrict them, unless they are empty.
+        """
         process = self._process
         return [
             each

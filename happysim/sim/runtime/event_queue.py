@@ -38,14 +38,20 @@ class LivelockDetector:
         self._at = -1
 
     def check(self, name: str, steps: int, now: int) -> None:
-        """Raise `ScenarioError` if `steps` is huge and no time has passed since the last check."""
+        """Raise `ScenarioError` if process `name` takes too many `steps` while time stands still.
+
+        Time stands still if `now` is the same as at the last check.
+        """
         said = self.text(name, steps, now, _LIVELOCK_STEPS)
         if said:
             raise ScenarioError(said)
         self._at = now
 
     def text(self, name: str, steps: int, now: int, most: int = 1000) -> str:
-        """Describe the livelock if `steps` exceeds `most` and no time has passed, or return ""."""
+        """Describe the livelock of process `name`, or return "" if it has none.
+
+        It has one if its count of `steps` exceeds `most` and no time has passed since `check`.
+        """
         if now != self._at or steps <= most:
             return ""
         return (

@@ -31,7 +31,7 @@ class HeldEffects:
         self._syncs: list[int] = []
 
     def add(self, sort: int, call: Callable[..., object], *arguments: Any) -> None:
-        """Hold an effect other than a send."""
+        """Buffer `call(*arguments)`, which is not a send. `sort` is `VISIBLE` or `TIMER`."""
         self._calls.append((sort, call, arguments))
 
     def send(self, to: str, call: Callable[..., object], *arguments: Any) -> None:
@@ -44,9 +44,10 @@ class HeldEffects:
         self._syncs.append(len(self._calls))
 
     def may_crash(self, disk: LiveDisk, partial: bool) -> bool:
-        """Return whether a crash inside this handler might lead to a distinct state.
+        """Return whether a crash inside this handler might differ from one before or after it.
 
-        This is a cheap filter, so True may be wrong. `partial` allows partial broadcasts.
+        This is a cheap filter, so True may be wrong. If `partial`, a crash may also keep some
+        messages from being sent.
         """
         syncs = self._syncs
         if partial and self._receivers:
@@ -57,9 +58,9 @@ class HeldEffects:
         return acts_first or disk.tearing > 0 or disk.wrote_since_sync
 
     def run(self, disk: LiveDisk, any_fault: bool) -> HandlerRun:
-        """Return the `HandlerRun` of the handler that has just returned, to find its crash points.
+        """Return the syncs and sends of the handler that has just returned, to find crash points.
 
-        `any_fault` is passed to `LiveDisk.after_crashes`.
+        With `any_fault`, a crash may also cause disk faults that are not active on `disk`.
         """
         stops = []
         for sync, end in (*enumerate(self._syncs, 1), (0, len(self._calls))):

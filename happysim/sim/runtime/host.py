@@ -68,7 +68,10 @@ class LiveHost(Host):
         random: Random,
         record: AddToHistory,
     ) -> None:
-        """Create a host with the outgoing `routes`. `route_of` finds the route of any two names."""
+        """Create a host with the outgoing `routes`, by receiver.
+
+        `route_of(source, target)` finds any other route, and `record` adds an event to the history.
+        """
         self._event_queue, self._routes, self._route_of = event_queue, routes, route_of
         self._push, self._ticket = event_queue.push, event_queue.ticket
         self._random, self._record = random, record
@@ -108,7 +111,7 @@ class LiveHost(Host):
     # -- for the engine --------------------------------------------------------------------------
 
     def serve(self, process: NodeProcess) -> None:
-        """Attach the host to a node of `process`, at the start or after an upgrade."""
+        """Attach the host to the node that `process` describes, at its start or upgrade."""
         self._site = process.site
         self._where = f"{process.kind.__name__} {process.name}"
         # Another class may have other timers.
@@ -116,7 +119,7 @@ class LiveHost(Host):
         self._last_plans.clear()
 
     def forget(self) -> None:
-        """Clear the last handler's choices, clock readings and waiting time."""
+        """Clear the last handler's `choose` results, clock readings and time spent in syncs."""
         self.picks, self.readings, self.spent, self.was_used = [], [], 0, False
 
     def effects_so_far(self) -> object:
@@ -308,7 +311,7 @@ class LiveHost(Host):
             push((due, ticket(), timers.on_timer_event, timer, due, None))
 
     def _plan(self, name: str, seconds: Any) -> tuple[int, int]:
-        """Convert `seconds` to a minimum delay and the width of its range, in nanoseconds."""
+        """Convert the delay `seconds` of timer `name` to a minimum and a range width, in ns."""
         try:
             low, span = self._plans[name, seconds]
         except (KeyError, TypeError):

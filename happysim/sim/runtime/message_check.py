@@ -30,7 +30,8 @@ NOTHING: tuple[Any, ...] = ()
 class MessageCheck(NamedTuple):
     """Makes a message safe to share between nodes, by validating or copying it with `look`.
 
-    That call is skipped if `get(message)` is None or `()`, because nothing mutable is then left.
+    `get(message)` returns the contents that may be mutable. If that is None or `()`, `look` is
+    skipped.
     """
 
     get: Callable[[Any], Any]

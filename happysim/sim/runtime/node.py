@@ -134,7 +134,7 @@ class LiveNode:
         self._instantiate(process, process.made_with)
 
     def _instantiate(self, process: NodeProcess, fields: tuple[Frozen, ...]) -> None:
-        """Replace the node object by an instance of the class of `process`, with `fields`."""
+        """Create the user's node object from the class of `process` and the frozen `fields`."""
         self.process = process
         self.kind = kind = process.kind
         node = object.__new__(kind)
@@ -168,7 +168,7 @@ class LiveNode:
     def _drop_while_down(
         self, route: Route, message: Any, operation: Operation | None, epoch: int
     ) -> bool:
-        """Drop a message. This is the `gate` while the node is down."""
+        """Drop a message that arrives while the node is down. Return False: no handler runs."""
         route.traffic.missed += 1
         if route.ordered and route.log is not None:
             route.log.missed(route)
@@ -217,9 +217,10 @@ class LiveNode:
             live._finish_step(_DELIVER, source, message, operation)
 
     def _handler_of_unknown(self, message: type) -> Callable[[Any, str, Any], Any]:
-        """Find the handler for a `message` class that is not in `handlers`.
+        """Return the handler for the message class `message`, which `handlers` has not cached.
 
-        A program accepts any class. A class that only an upgraded node handles is unknown.
+        A program accepts any class. One that only another version of the node handles is an error,
+        or is ignored with `Faults(ignores_unknown=True)`.
         """
         if name := self.kind.happysim_handlers.receives.get(message):
             return self.handlers.setdefault(message, getattr(self.node, name))
@@ -229,7 +230,10 @@ class LiveNode:
         raise unknown_message(self.kind, self.name, message)
 
     def run(self, kind: Kind, what: str, call: Callable[[Any], Any]) -> None:
-        """Run the handler `call` of a timer, an action or `on_start`."""
+        """Run the handler `call` of a timer, an action or `on_start`.
+
+        `kind` and `what` are the fields of the `Choice` that describes this step.
+        """
         host = self.host
         host._sender, host._operation, host.is_open = None, None, True
         if host.was_used:
@@ -285,7 +289,11 @@ class LiveNode:
         return call
 
     def _finish_step(self, kind: Kind, source: str, what: Any, operation: Operation | None) -> None:
-        """Finish a step: release its effects, plan actions, charge its time and report it."""
+        """Finish the step whose handler has returned, and report it to the observer.
+
+        This applies its buffered effects or a crash inside it, schedules the enabled actions, and
+        keeps a slow node busy. `kind`, `source` and `what` are as in a `Choice`.
+        """
         held = self.host.held
         if held is not None:
             interrupt, is_whole = self.interrupt, self.raised is None and self.status == UP
@@ -306,7 +314,7 @@ class LiveNode:
             self.observe(kind, self, source, what, operation)
 
     def enabled(self) -> list[str]:
-        """Return the steps of actions whose guards hold, except those found to have no outcome."""
+        """Return the enabled actions as texts, except those found to have no `choose` option."""
         steps = [step for action in self.guards.values() for step in self._steps(action)]
         calls, disabled = self._disabled
         return [step for step in steps if step not in disabled] if calls == self.calls else steps
@@ -332,7 +340,10 @@ class LiveNode:
         return self.event_queue.now + 1 + int(self.timers.draw() * NS)
 
     def act(self, step: str, life: int, _: None) -> None:
-        """Take the scheduled action `step`, if it is still enabled."""
+        """Take the scheduled action `step`, if it is still enabled.
+
+        `life` is the node's count of crashes when it was scheduled. A later crash cancels it.
+        """
         if life != self.life or step not in self.actions:
             return
         self.actions.discard(step)
@@ -422,7 +433,7 @@ class LiveNode:
         self.run(kind, what, self.node.on_start)
 
     def resume_as(self, state: NodeState) -> None:
-        """Restore `state`, from an initial world that is in mid-run."""
+        """Restore the node to `state`, if the simulation starts from a world in mid-run."""
         if state.version:
             self.upgrade(state.version)
         self.set_fields(state.fields)
@@ -457,11 +468,11 @@ class LiveNode:
 
     @property
     def upgrades_left(self) -> tuple[NodeProcess, ...]:
-        """The processes of the classes that the node can still be upgraded to."""
+        """The `NodeProcess` of each class that the node can still be upgraded to, in order."""
         return self.original_process.upgrades[self.version :]
 
     def upgrade(self, number: int) -> None:
-        """Change the class of the crashed node to its upgrade `number`."""
+        """Change the class of the crashed node to the `number`th of its upgrades, from 1."""
         state = NodeState(DOWN, self.fields(), version=self.version)
         after = self.original_process.upgraded(state, number)
         self.version = number
@@ -477,9 +488,10 @@ class LiveNode:
         return self.host.disk
 
     def watch(self, interrupt: Interrupt | None, is_ordered: bool = False) -> None:
-        """Let `interrupt` crash this node inside its handlers, or stop that if it is None.
+        """Call `interrupt` after each handler, to crash the node inside it; None removes the hook.
 
         A node without a disk borrows one that cannot fail, to track what its handlers sync.
+        `is_ordered` says whether the network is FIFO.
         """
         host, self.interrupt = self.host, interrupt
         host.held = None if interrupt is None else HeldEffects(self.name, is_ordered)
@@ -502,7 +514,10 @@ class LiveNode:
         self._drain_waiting()
 
     def _await_crash(self) -> None:
-        """Schedule a crash now. Volatile fields are half updated, and must not be checked."""
+        """Schedule an immediate crash, after a handler has failed on a full disk.
+
+        Until then the volatile fields are half updated, and properties must not be checked.
+        """
         self.status = FAILING
         self.gate = self._queue_while_blocked
         self.event_queue.at(self.event_queue.now, self._fail, self.life)
@@ -529,7 +544,7 @@ class LiveNode:
     def _queue_while_blocked(
         self, route: Route, message: Any, operation: Operation | None, epoch: int
     ) -> bool:
-        """Queue a message. This is the `gate` while the node is paused or busy."""
+        """Queue a message while the node is paused or busy. Return False: no handler runs yet."""
         self.waiting.append((route.arrive, message, operation, epoch))
         return False
 

@@ -22,7 +22,7 @@ from happysim.worlds.world import World
 
 
 class Recorder:
-    """Collects the steps of a run that starts in `first`. `delivery` is its kind of network.
+    """Collects the steps of a run from the world `first`, on a network of the kind `delivery`.
 
     Lost messages are omitted unless `keeps_losses` is set: an untimed replay just never delivers
     them.
@@ -54,7 +54,10 @@ class Recorder:
     def step(
         self, kind: Kind, process: Any, source: str, what: Any, operation: Operation | None
     ) -> None:
-        """Record a step of `process`."""
+        """Record a step of the node or client `process`. `kind` and `source` are as in `Choice`.
+
+        For a delivery, `what` is the message itself, and `operation` its client call, if any.
+        """
         node = process.name
         picks: tuple[str, ...] = ()
         readings: tuple[int | str, ...] = ()
@@ -95,7 +98,7 @@ class Recorder:
     def lost_or_copied(
         self, kind: Kind, route: Route, message: Any, operation: Operation | None
     ) -> None:
-        """Record a drop or a duplicate that a schedule has requested."""
+        """Record a drop or a duplicate of `message` that a replayed schedule prescribes."""
         self._steps.append((self.event_queue.now, *_about(kind, route, message, operation)))
 
     def last(self) -> Choice | None:
@@ -119,12 +122,15 @@ class Recorder:
             )
 
     def queued(self, route: Route, message: Any, operation: Operation | None, lost: bool) -> None:
-        """Track a message on an ordered route. A `lost` one is dropped before later ones."""
+        """Track a message sent on an ordered route.
+
+        If it is `lost`, its drop is recorded before the delivery of any later message.
+        """
         step = _about(Kind.DROP, route, message, operation)
         self._queues.setdefault((route.source, route.target.name), deque()).append((lost, step))
 
     def missed(self, route: Route) -> None:
-        """Mark the first live message of an ordered route as lost, because its receiver is down."""
+        """Mark the next message to arrive on an ordered route as lost: its receiver is down."""
         queue = self._queues.get((route.source, route.target.name), deque())
         for at, (lost, step) in enumerate(queue):
             if not lost:

@@ -43,7 +43,10 @@ class Receiver(Protocol):
     def name(self) -> str: ...
     @staticmethod
     def receive(route: Any, message: Any, operation: Operation | None, epoch: int) -> None:
-        """Handle `message`, unless it was lost in flight, which an outdated `epoch` shows."""
+        """Handle `message`, unless it was lost in flight.
+
+        It was if `epoch`, the route's epoch when it was sent, is outdated.
+        """
 
 
 class Log(Protocol):
@@ -327,7 +330,7 @@ class Route:
         self._choose_path()
 
     def replay(self) -> None:
-        """End one echo. After the last, send the kept copies in order."""
+        """End one `Echo` fault. After the last, resend the messages that it kept, in order."""
         self.echoes -= not self.ordered
         self._choose_path()
         if not self.echoes and self.link is not None:

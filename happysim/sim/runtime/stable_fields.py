@@ -50,7 +50,7 @@ _SAME, _FLAT, _LOG, _DEEP = range(4)
 
 @cache
 def _set_finder(make: Any) -> Any:
-    """Return the native kernel's set finder, which all nodes share."""
+    """Return the scanner for built-in sets that all nodes share. `make` is its native class."""
     return make(looked_at, StableSet, StableFrozenSet)
 
 
@@ -67,7 +67,10 @@ class FieldsWithSets:
         self._native = None if fields is None else partial(fields, _set_finder(finder))
 
     def of(self, kind: type, values: dict[str, Any]) -> StableFields | None:
-        """Return the `StableFields` of a `kind` node with the `vars` `values`, or None if none."""
+        """Return the `StableFields` for a node of class `kind` whose `__dict__` is `values`.
+
+        Return None if none of its fields can hold a set.
+        """
         found = self._fields.get(kind)
         if found is None:
             hints = hints_of(kind)
@@ -82,9 +85,10 @@ class FieldsWithSets:
 class StableFields:
     """The fields of one node that may hold sets, and their values at the last check.
 
-    `stabilise()` replaces every built-in set in them. It is regenerated when a field changes to
-    another of the four cases. With the native kernel it is a method of the native `StableFields`,
-    which calls back into the fields for the cases that it does not handle.
+    `stabilise()` replaces every built-in set in them by one with a fixed order. Its code is
+    regenerated when a field needs another way of detecting changes (see the module's docstring).
+    With the native kernel it is a method of the native `StableFields`, which calls back into the
+    fields for the cases that it does not handle.
     """
 
     __slots__ = ("_fields", "_native", "_values", "stabilise")
@@ -102,19 +106,19 @@ class StableFields:
         self.stabilise = self.sort if self._native is None else self._native.settle
 
     def sort(self) -> None:
-        """Generate `stabilise` for the current values of the fields, and run it."""
+        """Generate and run `stabilise`, the function that replaces built-in sets in the fields."""
         fields = self._fields
         write = _compile_factory(tuple((each.name, each.sort, each.log_name) for each in fields))
         self.stabilise = write(fields, self._values)
         self.stabilise()
 
     def invalidate(self) -> None:
-        """Regenerate `stabilise` at its next call, because a field has changed its case."""
+        """Have `stabilise` regenerated, because a field needs another way of detecting changes."""
         if self._native is None:
             self.stabilise = self.sort
 
     def stabilise_all(self) -> None:
-        """Like `stabilise`, but scan every part of every field, changed or not."""
+        """Replace the built-in sets in every part of every field, whether it has changed or not."""
         if self._native is not None:
             self._native.settle_all()
             return
@@ -127,7 +131,11 @@ Write = Callable[[Sequence[Any], dict[str, Any]], Callable[[], None]]
 
 @cache
 def _compile_factory(fields: tuple[tuple[str, int, str], ...]) -> Write:
-    """Compile the factory of `stabilise` for `fields`, given as `(name, case, log name)`."""
+    """Compile the factory of `stabilise`, which replaces the built-in sets in changed `fields`.
+
+    Each field is given as its name, how its changes are detected (such as `_FLAT`), and the name of
+    the append-only list in it, if any.
+    """
     made: dict[str, Any] = {}
     exec(compile(_source(fields), "<stable fields>", "exec"), made)
     write: Write = made["write"]
@@ -211,7 +219,7 @@ class _Field:
 
     @property
     def end(self) -> tuple[int, Any]:
-        """The length and the last entry of the log at the last check."""
+        """The length and the last entry of the field's append-only list at the last check."""
         seen = [] if self.log is None else self.log.tail.seen
         return len(seen), seen[-1] if seen else None
 
@@ -221,7 +229,10 @@ class _Field:
         self.look(values)
 
     def look(self, values: dict[str, Any]) -> tuple[Any, Any]:
-        """Replace the built-in sets in the field, and return the new `held` and `shown`."""
+        """Replace the built-in sets in this field of `values`, the node's `__dict__`.
+
+        Return the field's value (`held`) and what to compare it with to detect a change (`shown`).
+        """
         before, value = self.sort, values[self.name]
         made = self._look(value)
         if made is not value:
@@ -313,7 +324,7 @@ class _LogRecord:
         return value
 
     def holds(self, value: Any) -> bool:
-        """Return whether `value` is such a dataclass, and its log entries are all immutable."""
+        """Return whether `value` is of the expected dataclass, with only immutable list entries."""
         if type(value) is not self._kind:
             return False
         return type(self.get(value)) is list and self.tail.is_fixed
@@ -349,7 +360,7 @@ class _Dict:
 class _Tail:
     """Replaces the built-in sets in a list of immutable entries, scanning only its new tail.
 
-    An entry that is replaced in the middle is found by the node's next audit.
+    An entry that is replaced in the middle is found at the next full scan of the node's fields.
     """
 
     __slots__ = ("entries", "is_fixed", "seen")

@@ -70,11 +70,17 @@ class Timers:
             self._event_queue.at(due, self.on_timer_event, name, due)
 
     def resume(self, name: str, low: int, span: int) -> None:
-        """Set a timer that is pending in an initial world in mid-run, as if it was just set."""
+        """Set a timer that is pending in an initial world in mid-run, as if it was just set.
+
+        Its delay is `low` nanoseconds, plus a random amount below `span`.
+        """
         self.set(name, low, span, self._event_queue.now)
 
     def take(self, name: str) -> bool:
-        """Consume the queue entry of timer `name`. If it is due, unset it and return True."""
+        """Process the event queue's entry for timer `name`, and return whether the timer fires now.
+
+        If so, it is unset. If it was reset to a later deadline, it is queued again.
+        """
         del self.entries[name]
         deadline = self.deadlines.get(name)
         if deadline is None:
@@ -108,9 +114,10 @@ class Timers:
                 self._event_queue.at(due, self.on_timer_event, name, due)
 
     def turn_clock(self, *, jump_ns: int = 0, drift_more: Fraction = _NONE, stops: int = 0) -> None:
-        """Add `jump_ns` to the clock, `drift_more` to its drift and `stops` to its freezes.
+        """Make the clock jump by `jump_ns`, and add `drift_more` seconds per second to its drift.
 
-        Raises `ScenarioError` if the drift would be -1 or less.
+        `stops` is 1 to freeze it, or -1 to undo one freeze. Raises `ScenarioError` if the drift
+        would be -1 or less.
         """
         clock = Clock() if self.clock is None else self.clock
         drift = clock.drift + drift_more

@@ -37,7 +37,8 @@ SHARED, PLAIN, STABLE, ANYTHING = range(4)
 def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
     """Classify the annotation `hint` by whether its values can be mutable or hold sets.
 
-    The result is SHARED, PLAIN, STABLE or ANYTHING. `within` lists the enclosing dataclasses.
+    The result is SHARED (immutable, without sets), PLAIN (without sets), STABLE (a set of SHARED
+    values) or ANYTHING. `within` lists the enclosing dataclasses, to stop recursion.
     """
     if hint is None or hint in FIELD_ATOMS:
         return SHARED
@@ -59,7 +60,10 @@ def promise_of(hint: Any, within: tuple[type, ...] = ()) -> int:
 
 
 def promise_of_class(kind: Any, within: tuple[type, ...]) -> int:
-    """Classify the class `kind` as `promise_of` does. `within` lists the enclosing dataclasses."""
+    """Classify the class `kind` by whether its instances can be mutable or hold sets.
+
+    The result is as for `promise_of`. `within` lists the enclosing dataclasses, to stop recursion.
+    """
     if not isinstance(kind, type) or kind in within or hasattr(kind, "__freeze__"):
         return ANYTHING
     if issubclass(kind, enum.Enum):
@@ -99,7 +103,10 @@ def _resolved(kind: type) -> dict[str, Any]:
 
 
 def stable(value: Any) -> Any:
-    """Return `value` with every built-in set replaced by a stable one, in place if possible."""
+    """Return `value` with each built-in set replaced by one with a fixed iteration order.
+
+    Containers are changed in place if possible.
+    """
     kind = type(value)
     if kind in FIELD_ATOMS:
         return value
@@ -254,7 +261,10 @@ def _are_set_free(values: Iterable[Any]) -> bool:
 
 
 def looked_at(kind: type) -> list[str] | None:
-    """Return the fields of `kind` to scan for sets, or None if a scan is not conclusive."""
+    """Return the names of the fields of the class `kind` that must be scanned for sets.
+
+    Return None if a scan proves nothing, because instances are mutable or `==` skips a field.
+    """
     if kind in FIELD_ATOMS or issubclass(kind, enum.Enum):
         return []
     if not is_frozen_class(kind) or not _compares_all(kind):

@@ -153,7 +153,10 @@ class LiveWorld(NodesByName):
     """A view of the current state of a simulation."""
 
     def __init__(self, cluster: Cluster, values: dict[int, dict[str, Any]] | None = None):
-        """View `cluster` now or, if `values` has earlier fields by slot, before the latest step."""
+        """Create a view of `cluster` as it is now or, with `values`, as before the latest step.
+
+        `values` maps the index of a node to the fields that it had then.
+        """
         self._cluster = cluster
         self._is_past = values is not None
         self.reads: Reads | None = None
@@ -245,7 +248,7 @@ class LiveWorld(NodesByName):
             self.reads.add((-1, what))
 
     def _note_present(self, what: str) -> None:
-        """Log a read of `what`, which is only available for the current state."""
+        """Log a property's read of `what`. Raise `PropertyError` if this is the previous state."""
         self._note(WIDE)
         if self._is_past:
             raise PropertyError(

@@ -26,7 +26,7 @@ def is_failed_assertion(error: BaseException) -> bool:
 
 
 def _of_pytest(name: str) -> Any:
-    """Return a function of pytest, or None if the user's code has not imported pytest."""
+    """Return the attribute `name` of pytest, or None if the user's code has not imported pytest."""
     return getattr(sys.modules.get("pytest"), name, None)
 
 

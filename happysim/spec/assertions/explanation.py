@@ -187,7 +187,10 @@ class _Assert:
 
 
 def _compiled(node: ast.expr, file: str) -> CodeType:
-    """Compile `node` as the body of a function, in which calls of `type` can be redirected."""
+    """Compile the expression `node` so that `type(view)` in it gives a node's own class.
+
+    It becomes the body of a function, in which the calls of `type` can be redirected.
+    """
     no_arguments = ast.arguments([], [], None, [], [], None, [])
     call = ast.Call(ast.Lambda(no_arguments, node), [], [])
     tree = ast.fix_missing_locations(ast.Expression(call))
@@ -195,7 +198,10 @@ def _compiled(node: ast.expr, file: str) -> CodeType:
 
 
 class _Writer:
-    """Writes an expression with values for its operands, and defines each value in `where`."""
+    """Formats a failed assertion with values for its operands, as pytest does.
+
+    `where` collects a clause for each value, such as `2 = len(leaders)`.
+    """
 
     def __init__(self, syntax: Syntax, values: dict[_Span, Any]) -> None:
         self.syntax, self.values = syntax, values
@@ -223,7 +229,7 @@ class _Writer:
         return f"({text})" if is_operand else text
 
     def _define(self, node: ast.expr) -> None:
-        """Add the value of `node` to `where`, and the values that it was computed from."""
+        """Add a clause `value = source` to `where` for the expression `node` and its operands."""
         if _span(node) not in self.values:
             return
         value, source = self.values[_span(node)], self.syntax.text(node)

@@ -86,10 +86,10 @@ class Entries:
 class Interleaving:
     """A resumable depth-first search for a sequentially consistent order of calls.
 
-    `holds` is True, False, or None while it is undecided. The `held` calls keep the order of their
-    clients. Open calls may be left out, and `free` calls may also come anywhere. With `gives_up`
-    false, it does not prune foreseeable dead ends, so that the partial order in `longest` gets
-    longer.
+    `holds` is True, False, or None while it is undecided. Calls are indexes into the history. The
+    `held` ones must keep their client's order. Calls that never returned may be left out, and
+    `free` calls may also come anywhere. With `gives_up` false, it does not prune foreseeable dead
+    ends, so that the partial order in `longest` gets longer.
     """
 
     def __init__(
@@ -139,7 +139,10 @@ class Interleaving:
         self._enter()
 
     def advance(self, turn: int, limits: Limits) -> bool | None:
-        """Try up to `turn` calls, stopping early at a limit, and return `holds`."""
+        """Try up to `turn` more calls, or until a limit. Return whether a valid order exists.
+
+        The result is None while that is undecided.
+        """
         for tried in range(limits.room(turn)):
             if self.holds is not None or (tried % _SLICE == 0 and limits.over()):
                 break
@@ -190,7 +193,10 @@ class Interleaving:
         return True
 
     def _state_if_safe_now(self, row: int) -> int | None:
-        """Return the state after call `row` if placing it now loses no solution; else None."""
+        """Return the state of its key after call `row`, if placing it next loses no solution.
+
+        Return None if it might, or if the call cannot come next.
+        """
         entry, needs = self._by_row[row], self._needs
         state = self._states[entry.part]
         is_harmless = entry.observes or (

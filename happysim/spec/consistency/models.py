@@ -48,7 +48,7 @@ def contract_of(text: str) -> ConsistencyModel:
 
 
 class Reason(NamedTuple):
-    """A sentence about calls. `{0}` in `text` stands for `rows[0]`, and so on."""
+    """A sentence of an explanation. `{0}` in `text` stands for the call at index `rows[0]`, etc."""
 
     text: str
     rows: tuple[int, ...] = ()
@@ -74,7 +74,10 @@ class Finding(NamedTuple):
 
 
 def sessions_of(events: Events) -> list[str]:
-    """Return the client of each call in `events`, mapping lanes such as `c/2` back to `c`."""
+    """Return the client of each call in `events`.
+
+    A history puts a client's overlapping calls under names such as `c/2`, which map back to `c`.
+    """
     lanes, clients = {*events.clients}, dict[str, str]()
     for lane in lanes:
         client, (is_beside, number) = client_of(lane)
@@ -85,7 +88,10 @@ def sessions_of(events: Events) -> list[str]:
 
 
 def overlapping(events: Events) -> int:
-    """Count the calls invoked while their client had another one open, which later returned."""
+    """Count the calls that were invoked while an earlier call of their client was in progress.
+
+    An earlier call that never returned does not count.
+    """
     busy, count = dict[str, int](), 0
     for client, begin, end in zip(
         sessions_of(events), events.invoked, events.returned, strict=True

@@ -29,7 +29,7 @@ _SEQUENCES = str, bytes, tuple
 
 
 def spend(limits: Limits, work: int) -> None:
-    """Charge `work` to `limits`. Raises `LimitReached` if they are already used up."""
+    """Count `work` configurations against `limits`. Raises `LimitReached` if one was reached."""
     limits.check()
     limits.entered += work
 
@@ -89,7 +89,8 @@ class ReadSources:
     def of(self, read: int, before: int) -> Iterator[Source]:
         """Yield each sequence of writes that explains the result of `read`, the likeliest first.
 
-        A sequence is one write of a whole value and then any appends, all from rows below `before`.
+        A sequence is one write of a whole value and then any appends, given as indexes into the
+        history, all below `before`.
         """
         key, result = self.keys[read], self.events.results[read]
         if key not in self._lengths or type(result) not in _SEQUENCES:
@@ -117,7 +118,10 @@ class ReadSources:
 
 
 def _nearest(rows: list[int], near: int, before: int) -> Iterator[int]:
-    """Yield the `rows` below `before`: from the last one before `near` upwards, then downwards."""
+    """Yield the sorted call indexes `rows` that are below `before`, the likeliest writer first.
+
+    That is from the last one before `near` upwards, and then the earlier ones downwards.
+    """
     last = max(bisect_left(rows, near) - 1, 0)
     yield from (rows[at] for at in range(last, bisect_left(rows, before)))
     yield from (rows[at] for at in reversed(range(last)))

@@ -66,9 +66,10 @@ class SubsetChecker:
                 self._changers[entry.part].append(row)
 
     def around(self, order: list[int]) -> Iterator[set[int]]:
-        """Yield growing sets of calls near the end of the partial `order`, as suspects.
+        """Yield growing sets of calls that may violate sequential consistency on their own.
 
-        Each also has the writer and the last readers of the values that its calls use.
+        They are near the end of `order`, the longest valid order so far. Each set also has the
+        writer and the last readers of the values that its calls use.
         """
         events, by_row = self.entries.events, self.entries.by_row
         placed = {events.clients[row]: events.indexes[row] + 1 for row in order}
@@ -83,7 +84,7 @@ class SubsetChecker:
             yield calls
 
     def _free(self, held: Collection[int]) -> list[int]:
-        """Return the calls outside `held` that could help to explain its results."""
+        """Return the writes outside the calls `held` that could help to explain their results."""
         by_row, is_plain = self.entries.by_row, self.entries.is_plain
         parts = {by_row[row].part for row in held}
         free = [row for part in parts if not is_plain[part] for row in self._changers[part]]
@@ -106,7 +107,10 @@ class SubsetChecker:
         return Interleaving(self.entries, calls, free).advance(turn, self.limits) is False
 
     def refutation(self, wrong: Collection[int]) -> Finding:
-        """Shrink the violating calls `wrong`, and return them with their longest valid order."""
+        """Shrink `wrong`, a set of calls that has no sequentially consistent order.
+
+        Return the violation, with the longest valid order of the remaining calls.
+        """
         calls, last = sorted(wrong), self.limits.entered + _SHRINKING
         size = len(calls)
         while size > 1:

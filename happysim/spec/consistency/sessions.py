@@ -23,7 +23,10 @@ _OTHERS = Reason("Other writes have the same values, but they lead to a conflict
 
 
 def check_sessions(sources: ReadSources, guarantees: Sequence[str]) -> Finding:
-    """Check whether the calls satisfy all `guarantees` at once. Raises `LimitReached`."""
+    """Check whether the history in `sources` satisfies all the session `guarantees` at once.
+
+    Raises `LimitReached` if the budget, the time or the memory runs out.
+    """
     found, seen, unsure = _check_unambiguous_reads(sources, guarantees, sees_future=False)
     if not found.holds or not unsure:
         return found

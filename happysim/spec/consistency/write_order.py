@@ -132,9 +132,10 @@ class WriteOrder:
         log.clock = _joined([log.clock, self._clocks[write], {log: len(log.entries)}])
 
     def _overwritten(self, read: int, log: _Log, length: int) -> Iterator[int]:
-        """Yield graph nodes for the writes in `log[:length]` that `read` must see but lacks.
+        """Yield graph nodes for the writes that `read` must have seen but its result does not show.
 
-        They are writes to its key, so they must have been overwritten.
+        They are the writes to its key in `log[:length]`, the writes that one client made or saw, so
+        they must have been overwritten.
         """
         source, (places, nodes) = self.seen[read], log.by_key[self.sources.keys[read]]
         shown = {log.places[each] for each in source if each in log.places}
@@ -169,7 +170,10 @@ class WriteOrder:
         return Finding(False, (), calls, (read,), [*dict.fromkeys(reasons)])
 
     def _cycle(self, start: int) -> list[tuple[int, int, int]]:
-        """Return a shortest cycle through the write `start`, as (call, earlier, later) edges."""
+        """Return a shortest cycle of order constraints through the write `start`.
+
+        Each edge is (the call that requires it, the earlier write, the later write).
+        """
         following: dict[int, tuple[int, int]] = {}
         pending = deque([start])
         while start not in following:

@@ -36,9 +36,10 @@ def tracing(
     earlier: dict[str, Arcs] | None = None,
     counts: Callable[[FrameType], bool] | None = None,
 ) -> Iterator[dict[str, Arcs]]:
-    """Trace this thread's lines in the files that `is_wanted` accepts, adding to `earlier`.
+    """Trace which line follows which in this thread, in the files that `is_wanted` accepts.
 
-    With `counts`, only the calls for whose frame it returns True are traced.
+    The context yields these transitions by file, added to the dict `earlier` if it is given. With
+    `counts`, only the calls for whose frame it returns True are traced.
     """
     found = {} if earlier is None else earlier
     unwanted: set[str] = set()
@@ -81,7 +82,10 @@ def tracing(
 
 
 def branches(source: str, arcs: Arcs) -> Iterator[Branch]:
-    """Yield the branches of the functions in `source` that ran, according to `arcs`."""
+    """Yield the branches of the functions in `source` that ran, and whether each was taken.
+
+    `arcs` maps each executed line to the lines that came next.
+    """
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _ran(node.body, arcs):
             yield from _within(node, arcs)

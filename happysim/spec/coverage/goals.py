@@ -23,7 +23,7 @@ Lacks = Iterator[tuple[Goal, tuple[str, ...]]]
 
 
 def node_classes(tables: Tables) -> Iterator[tuple[int, NodeProcess]]:
-    """Yield the slot and the process of each class that a node may run, including upgrades."""
+    """Yield each node's index with the `NodeProcess` of each of its classes, including upgrades."""
     for slot, process in enumerate(tables.processes):
         if isinstance(process, NodeProcess):
             yield from ((slot, each) for each in (process, *process.upgrades))

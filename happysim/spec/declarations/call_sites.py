@@ -79,7 +79,7 @@ def _drops(code: CodeType, offset: int) -> bool:
 
 @lru_cache(maxsize=256)
 def _wants_answer(code: CodeType, line: int) -> bool:
-    """Return whether `line` is in an assertion, also as pytest rewrites it, or calls `bool`."""
+    """Return whether `line` of `code` is in an `assert`, even a rewritten one, or calls `bool`."""
     for step in dis.get_instructions(code):
         first, last, *_ = step.positions or (None, None)
         if first is not None and first <= line <= (last or first):

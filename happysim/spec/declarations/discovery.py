@@ -43,7 +43,10 @@ class Unnamed(NamedTuple):
 
 
 def stated_in(module: ModuleType) -> Iterator[tuple[str, Property]]:
-    """Yield each property of `module` by name: variables first, then members, then the others."""
+    """Yield each property of `module` with its name.
+
+    Module variables come first, then members of suites and containers, then all others.
+    """
     variables = list(vars(module).items())
     yield from ((name, each) for name, each in variables if issubclass(type(each), Property))
     for name, value in variables:
@@ -103,7 +106,10 @@ class _Finder:
         return self.found
 
     def _take(self, value: Any) -> Record | None:
-        """Mark the property or suite `value` as located. Return its record the first time only."""
+        """Mark the property or suite `value` as found in the module, and return its record.
+
+        Return None if it was found before, or is neither.
+        """
         if not issubclass(type(value), Property | Suite):
             return None
         return self.open.pop(value.declaration, None)
@@ -185,7 +191,10 @@ def _text(value: object) -> str:
 
 
 def _lost(made: list[Record], waiting: dict[Declaration, Record]) -> Iterator[Record]:
-    """Remove from `waiting`, and yield, the records of overwritten or discarded properties."""
+    """Remove from `waiting`, and yield, the records of overwritten or discarded properties.
+
+    `made` has all records of the module, and `waiting` those whose object was not found in it.
+    """
     by_declaration = {each.declaration: each for each in made}
     # A temporary from which another was derived, and the first `p` of `p = p.assuming(...)`.
     replaced = set()
@@ -216,7 +225,10 @@ def _is_deleted(record: Record) -> bool:
 
 
 def _note_late_bindings(made: list[Record]) -> None:
-    """Mark each declaration whose function reads a loop variable that has changed since."""
+    """Attach a warning to each property in `made` that reads a loop variable by late binding.
+
+    That is a variable that has changed since the property's function was defined.
+    """
     by_code: dict[object, list[tuple[Record, FunctionType]]] = {}
     for record in made:
         for function in record.values:

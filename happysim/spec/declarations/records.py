@@ -105,7 +105,8 @@ def records_of(module: object) -> Records | None:
 def declare_property(prop: Any, parent: Declaration | None) -> Declaration | None:
     """Record a new property if a module is being imported, and return its declaration.
 
-    Otherwise warn if the user's code drops it.
+    Otherwise warn if the user's code discards the property, and return `parent`, the declaration of
+    the property that it was derived from.
     """
     frame = user_frame(sys._getframe(2))
     functions = prop.function, prop.scenario.function, prop.liveness.when
@@ -128,7 +129,10 @@ def declare_suite(suite: object) -> Declaration | None:
 
 
 def user_frame(frame: FrameType | None) -> FrameType | None:
-    """Return the first frame of user code from `frame` outwards, or None if the engine called."""
+    """Return the frame of the user's code that declares a property, from `frame` outwards.
+
+    Return None if happysim itself declares it.
+    """
     while frame is not None:
         file = frame.f_code.co_filename
         is_init = frame.f_code.co_name == "__init__" and owner_of_file(file) is Owner.GENERATED

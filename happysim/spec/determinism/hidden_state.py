@@ -42,10 +42,10 @@ def record_hidden_state(
     properties: Iterable[Property],
     earlier: HiddenState | None = None,
 ) -> None:
-    """Record the hidden state that handlers can reach, before `tables` take their first step.
+    """Snapshot the state outside nodes' fields that handlers can reach, such as globals.
 
-    A restarted search with the same tables reuses the record. The record of an `earlier` run is
-    reused if it covers the same classes.
+    Call this before the first step is cached in `tables`. A restarted search with the same tables
+    reuses the snapshot. That of an `earlier` run is reused if it covers the same classes.
     """
     if tables.hidden_state is None and "state" not in tables.allows:
         nodes = [each for each in tables.processes if isinstance(each, NodeProcess)]

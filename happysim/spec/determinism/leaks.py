@@ -29,12 +29,19 @@ class LeakCheck:
         self._first: dict[tuple[str, ...], str] = {}
 
     def before_replay(self, *step: World) -> None:
-        """Record the values that the property reads in the states of `step`, or the initial one."""
+        """Record the values that the property reads, to compare them after a replay.
+
+        `step` holds the worlds before and after the last step. The default is the initial one.
+        """
         self._step = step or self._step
         self._first = self._read()
 
     def after_replay(self, has_steps: bool) -> None:
-        """Raise `NotReproduced` if the replay has changed a recorded value or the initial state."""
+        """Raise `NotReproduced` if the replay changed what the property reads in earlier states.
+
+        That shows that state leaks between runs. `has_steps` is true if the counterexample has
+        steps, so that the initial state satisfied the property at first.
+        """
         if not self._first:  # It reads nothing that a run could change.
             return
         now = self._read()

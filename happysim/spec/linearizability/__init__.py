@@ -212,10 +212,10 @@ def events_in(history: History) -> Events:
 def witness_within(
     events: Events, object: SequentialObject, limits: Limits, budget: int
 ) -> list[int] | None:
-    """Search briefly for a linearization of `events`; return its calls as rows, or None.
+    """Search briefly for a linearization of `events`. Return its calls' indexes, or None.
 
-    The search uses at most `budget` configurations and half of `limits`, and is charged to
-    `limits`.
+    None does not mean that there is none. The search uses at most `budget` configurations and half
+    of `limits`, and counts against `limits`.
     """
     seconds = limits.seconds and limits.seconds / 2
     own = Limits(limits.room(2 * budget) // 2, seconds, limits.memory_mib)

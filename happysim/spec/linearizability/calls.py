@@ -85,7 +85,7 @@ class DeadEnd(NamedTuple):
 
 
 def answer(calls: Calls, evaluator: Evaluator, state: int, operation: int) -> tuple[int, int]:
-    """Return the next state and the result of `operation` in `state`."""
+    """Return the next state and the result of `operation` in `state`, all as interned numbers."""
     step, a, b = calls.steps[operation]
     if step == READ:
         return state, state

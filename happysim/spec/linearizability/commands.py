@@ -111,7 +111,10 @@ def _commands(events: Events) -> list[_Command]:
 
 
 def _may_matter(call: _Command, model: SequentialObject) -> bool:
-    """Return False if `call` did not succeed and `model.key` raises for its command."""
+    """Return whether `call` may have affected `model`, and so must stay in the history.
+
+    It cannot have if it was rejected or never returned, and `model.key` raises for its command.
+    """
     if call.returned is not None and call.result is not _REJECTED:
         return True
     return not isinstance(attempt(model.key, call.command), Rejected)

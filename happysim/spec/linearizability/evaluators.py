@@ -130,7 +130,8 @@ class ValueEvaluator:
     def texts(self) -> tuple[list[Frozen], list[Frozen]]:
         """Return the interned values and the operations, frozen, for the native search.
 
-        If they are strings, it performs appends itself, and interns the results by calling `learn`.
+        If the values are strings, that search performs appends itself, and interns each result by
+        calling `learn`.
         """
         return [*self.contents.numbers], self._operations
 

@@ -33,7 +33,7 @@ def violation_text(part: Partition, violation: Violation) -> str:
 
 
 def progress(part: Partition) -> str:
-    """Describe how far the search of `part` got."""
+    """Describe how many completed calls of one key, `part`, its longest valid order has."""
     placed = part.count(part.longest())
     return f"the longest order found has {placed} of {len(part.completed)} completed calls" + _of(
         part
@@ -71,7 +71,11 @@ def _explained(part: Partition, found: str, whole: Partition | None = None) -> s
 
 
 def _ready(part: Partition, end: DeadEnd, placed: bytearray) -> tuple[list[int], list[int]]:
-    """Return the completed and the open calls that real-time order allows after `end`."""
+    """Return the completed and the open calls that real-time order allows after the dead `end`.
+
+    They are indexes into the calls of `part`. `placed` flags the completed calls already
+    linearized.
+    """
     calls = part.calls
     first = placed.index(False)
     limit = calls.returned[first]
@@ -96,7 +100,10 @@ def _ready(part: Partition, end: DeadEnd, placed: bytearray) -> tuple[list[int],
 def _candidates(
     part: Partition, end: DeadEnd, ready: list[int], opened: list[int]
 ) -> Iterator[str]:
-    """Yield a line for each call that could come next, with the reason why it fails."""
+    """Yield a line for each call that could follow the dead `end`, with the reason why it fails.
+
+    `ready` are the completed calls of that kind, and `opened` those that never returned.
+    """
     calls, evaluator = part.calls, part.evaluator
     for at in ready:
         call = call_text(part.events, part.completed[at])

@@ -199,7 +199,10 @@ def _without_last(history: History) -> tuple[History, Record] | None:
 
 
 def _seen(lanes: Any, client: str, index: int) -> bool:
-    """Return whether another client invoked a call after call `index` of `client` returned."""
+    """Return whether another client invoked a call after call `index` of `client` returned.
+
+    `lanes` is `History.lanes`: each client with its calls.
+    """
     for other, calls in lanes:
         if other != client:
             for name, last in calls[-1].after:

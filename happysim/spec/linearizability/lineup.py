@@ -45,7 +45,10 @@ class Lineup:
         self.next_read = _next_reads(calls)
 
     def given(self, operation: int) -> int:
-        """Return the value that `operation` writes, or else ~opcode, such as ~APPEND."""
+        """Return the number of the value that `operation` writes, if it is a write or a CAS.
+
+        Otherwise return the complement of its opcode, such as `~APPEND`, which is negative.
+        """
         step, a, b = self.calls.steps[operation]
         if step == WRITE:
             return a

@@ -88,10 +88,11 @@ def _number_calls(
     table: Mapping[Any, Step],
     default: Frozen,
 ) -> tuple[list[list[int]], list[Frozen], list[Step] | None, bytes]:
-    """Encode the calls in `rows` as columns of numbers, interning their values in `numbers`.
+    """Encode the calls at the indexes `rows` as columns of numbers, interning values in `numbers`.
 
-    Returns the columns, the distinct operations, their opcodes, and a read-only flag per call. The
-    opcodes are None unless `table` covers every operation.
+    `table` gives the opcode of each built-in operation class, and `default` is the value that a
+    delete writes. Returns the columns, the distinct operations, their opcodes, and a read-only flag
+    per call. The opcodes are None unless `table` covers every operation.
     """
     returned: Sequence[Any] = events.returned
     completed = sorted([row for row in rows if returned[row] is not None], key=returned.__getitem__)

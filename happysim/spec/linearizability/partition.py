@@ -28,7 +28,10 @@ _EXPLAINED = 50_000
 def parts_of(
     events: Events, object: SequentialObject, ends: Ends | None = None
 ) -> Iterator[Partition]:
-    """Partition `events` by `object.key`, and lazily yield a search for each key."""
+    """Partition `events` by `object.key`, and lazily yield a search for each key.
+
+    With `ends`, a timed-out call has a deadline: it returns the calls that one must precede.
+    """
     return (Partition(object, key, events, rows, ends) for key, rows in rows_by_key(events, object))
 
 
@@ -71,7 +74,7 @@ class Partition:
             self.refuted = True
 
     def advance(self, turn: int, limits: Limits) -> None:
-        """Visit up to `turn` configurations, stopping early at a limit."""
+        """Continue the search for up to `turn` configurations, or until one of `limits` is hit."""
         last = limits.entered + limits.room(turn)
         while not self.done and not self.refuted and limits.entered < last and not limits.over():
             # Between two slices, Python can handle an interrupt.
@@ -79,7 +82,10 @@ class Partition:
             self.done, self.refuted = self.search.done, self.search.refuted
 
     def witness(self) -> Callable[[], list[int]]:
-        """Return a function that lists the linearization as rows. The search must be `done`."""
+        """Return a function that lists the linearization, as indexes of calls in the history.
+
+        The search must be `done`.
+        """
         trail = self._order or self.search.trail
         # The function must not keep the whole search alive.
         return partial(_rows, trail, self.completed, self.opened)
@@ -109,7 +115,7 @@ class Partition:
         return made
 
     def rows(self, trail: Sequence[int]) -> list[int]:
-        """Convert the search's call numbers in `trail` to rows."""
+        """Convert the order `trail` from the search's call numbers to indexes into the history."""
         return _rows(trail, self.completed, self.opened)
 
 

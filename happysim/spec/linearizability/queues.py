@@ -83,7 +83,7 @@ def _is_open_dequeue(call: Interval) -> bool:
 
 
 def _overtaken(values: Iterable[_Value]) -> Violation | None:
-    """Find a value that was enqueued after another, but dequeued before it."""
+    """Return a violation if a value was enqueued after another but dequeued before it, or None."""
     earlier = sorted(values, key=lambda value: value.added)
     last: _Value | None = None
     at = 0
@@ -104,7 +104,10 @@ def _longer(one: _Value, other: _Value) -> _Value:
 def _never_empty(
     calls: Sequence[Interval], empty: Iterable[int], values: Iterable[_Value]
 ) -> Violation | None:
-    """Find a dequeue that reported an empty queue although it held a value throughout."""
+    """Return a violation if a dequeue found the queue empty while it held a value, or None.
+
+    `empty` has the indexes in `calls` of the dequeues that returned nothing.
+    """
     there = sorted((each for each in values if each.added < each.taken), key=lambda v: v.added)
     added = [each.added for each in there]
     # For each prefix of `there`: the value that stayed in the queue until latest.

@@ -62,7 +62,10 @@ class OrderSearch:
         return self._best
 
     def unique_values(self) -> tuple[list[int], list[int]] | None:
-        """Check unique register writes without a search: return violating calls, or an order."""
+        """Decide linearizability without a search, if each register value is written only once.
+
+        Return (violating calls, []) or ([], a linearization), or None if that does not apply.
+        """
         return unique_values(self.calls)
 
     def advance(self, limit: int) -> int:
@@ -92,7 +95,10 @@ class OrderSearch:
             self._stack.pop()
 
     def _enter(self, here: Configuration) -> None:
-        """Place read-only calls eagerly; then, if the configuration is new, push its choices."""
+        """Expand the configuration `here`, after linearizing the read-only calls that match it.
+
+        Unless it was visited before, the calls to try next are pushed on the stack.
+        """
         self._entered += 1
         while True:
             if here.first == self.lineup.count:
@@ -141,9 +147,10 @@ class OrderSearch:
         return fits, observed, wrong
 
     def _visit(self, here: Configuration) -> bool:
-        """Mark `here` as visited, or return False if a visited configuration subsumes it.
+        """Mark the configuration `here` as visited; return False if a visited one subsumes it.
 
-        That is one with the same completed calls and state, and a subset of the open calls.
+        That is one with the same state and completed calls, which has linearized only a subset of
+        the calls that never returned.
         """
         key, used = (here.first, here.slots, here.state), here.used
         seen = self._visited.get(key, ())
@@ -154,7 +161,11 @@ class OrderSearch:
         return True
 
     def _choices(self, here: Configuration, fits: list[Choice], wrong: list[int]) -> list[Choice]:
-        """Return the (call, next state) pairs to try from `here`, one per set of equal calls."""
+        """Return the (call, next state) pairs to try from `here`, one per set of equal calls.
+
+        `fits` are the completed calls whose recorded result matches in this configuration, and
+        `wrong` those whose result does not. The open call i is given as ~i.
+        """
         calls, lineup = self.calls, self.lineup
         tried, choices = set[int](), list[Choice]()
         for call, after in fits:
@@ -182,9 +193,10 @@ class OrderSearch:
         return choices
 
     def _enabling_values(self, here: Configuration, wrong: list[int]) -> set[int]:
-        """Return the register values that would fix a `wrong` result or let an open CAS succeed.
+        """Return the register values that an open call can usefully write in configuration `here`.
 
-        The set contains `TO_ANY` if any value but the current one would do.
+        They make the result of one of the `wrong` calls correct, or let an open CAS succeed. The
+        set contains `TO_ANY` if any value but the current one would do.
         """
         calls, values = self.calls, set[int]()
         for call in wrong:
@@ -208,9 +220,9 @@ class OrderSearch:
             self._best_placed, self._shared = placed, len(trail)
 
     def _ruled_out(self, here: Configuration, wrong: list[int]) -> int:
-        """Return a call that can no longer return its recorded result after `here`, or -1.
+        """Return a call that cannot get its recorded result after configuration `here`, or -1.
 
-        The candidates are the `wrong` calls and the next read.
+        The candidates are the `wrong` calls, whose result does not match now, and the next read.
         """
         calls = self.calls
         for call in wrong:

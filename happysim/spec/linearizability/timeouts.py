@@ -40,7 +40,10 @@ class Deadlines:
     def ends(
         self, spans: Sequence[Span]
     ) -> Callable[[int, Sequence[int], Sequence[int]], tuple[list[int], list[int]]]:
-        """Return a version of `too_late` that takes indexes into `spans`, for the search."""
+        """Return a function that finds the calls which a timed-out call must precede.
+
+        It is `too_late` for the search: it takes calls as indexes into `spans`.
+        """
 
         def ends(call: int, *others: Sequence[int]) -> Any:
             span = spans[call]

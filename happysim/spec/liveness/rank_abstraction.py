@@ -86,7 +86,10 @@ class _ByRank:
         return parts
 
     def shape(self, frozen: Any, counts: bool, counters: list[int]) -> Hashable:
-        """Return `frozen` without its counters, and append those to `counters`."""
+        """Return `frozen` without its counters, and append those to `counters`.
+
+        A counter is an integer in one of the named fields. `counts` is true inside such a field.
+        """
         if type(frozen) is int and counts:
             counters.append(frozen)
             return int

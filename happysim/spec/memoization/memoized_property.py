@@ -23,10 +23,11 @@ OF_STATES = frozenset({"state", "field", "status", "timers", "past"})
 
 
 class Evaluation(NamedTuple):
-    """A property's result (`wrong` is None for a pass), and the parts that it read.
+    """A property's result, and the parts of the worlds that it read, such as a node's field.
 
-    `local` is true if it read only local states and the history. A read is the index of the world
-    among the arguments, followed by the key of the part; see `World.read`.
+    `wrong` is its failure message, or None for a pass. `local` is true if it read only local states
+    and the history. A read is the index of the world among the arguments, followed by the key of
+    the part; see `World.read`.
     """
 
     wrong: str | None
@@ -43,10 +44,11 @@ _Keys = tuple[tuple[Any, ...], ...]
 
 
 class _Read(NamedTuple):
-    """The read at an inner node of the tree. `keys[:depth]` are the reads that lead up to it.
+    """What a property reads at one inner node of the decision tree that caches its results.
 
-    The most common read is a field of the first argument, stored as a slot and a field index. Any
-    other is stored as the index of a world and the key of a part.
+    `keys[:depth]` are the reads that lead up to it. The most common read is a field of the first
+    argument, stored as a node's index and a field index. Any other is stored as the index of a
+    world and the key of a part of it.
     """
 
     place: int
@@ -78,7 +80,10 @@ def _content(read: _Read, worlds: tuple[World, ...]) -> Any:
 def _descend(
     at: Any, worlds: tuple[World, ...]
 ) -> tuple[Evaluation | None, _InnerNode | None, Any]:
-    """Walk down from `at`. Return the result or None, the last inner node, and the value read."""
+    """Look up a property's cached result for `worlds` in the decision tree below the node `at`.
+
+    Return the result, or None on a miss; the last inner node; and the value that was read there.
+    """
     last, content = None, None
     fields, cells = worlds[0].tables.fields_by_cell, worlds[0].cells
     while type(at) is tuple:
@@ -156,7 +161,11 @@ class MemoizedProperty:
     def _insert(
         self, worlds: tuple[World, ...], made: Evaluation, last: _InnerNode | None, content: Any
     ) -> None:
-        """Insert the result `made` below the inner node `last`, or at the root if that is None."""
+        """Add `made`, the property's result for `worlds`, to the decision tree.
+
+        It goes below the inner node `last`, on the edge for the value `content`, or at the root if
+        `last` is None.
+        """
         keys = made.reads
         _, _, before, depth = (0, 0, keys, 0) if last is None else last[0]
         if before is not keys and (before := before[:depth]) != keys[:depth]:
@@ -205,10 +214,10 @@ class _Together(MemoizedProperty):
 
 
 def _covers(keys: tuple[tuple[Any, ...], ...], before: tuple[tuple[Any, ...], ...]) -> bool:
-    """Return whether the reads `keys` include all of `before`, possibly as larger parts.
+    """Return whether a property's reads `keys` include all of its earlier reads `before`.
 
-    This happens if a property keeps its own cache by node or by world. It then reads the whole node
-    or world to look it up, and nothing else.
+    Reading a whole node or world includes its fields. A property that keeps its own cache by node
+    or by world does that to look it up, and reads nothing else.
     """
     whole = {(key[0], key[2]) for key in keys if key[1] == "state"}
     worlds = {key[0] for key in keys if key[1] == "all"}

@@ -31,18 +31,24 @@ class StatelessnessCheck:
         self._recorded: list[tuple[Sequence[World], bool]] = []
 
     def note(self, worlds: Sequence[World], passed: bool) -> None:
-        """Record calls 1, 2, 4, 8 and so on, and each time repeat the ones recorded before."""
+        """Count a call of the property on `worlds`. Record the 1st, 2nd, 4th, 8th and so on.
+
+        Each time, the calls recorded before are repeated, and must give the same result.
+        """
         self._count += 1
         if self._count & (self._count - 1) == 0:
             self.ask()
             self._recorded.append((worlds, passed))
 
     def ask_at_end(self) -> None:
-        """Repeat all recorded calls, the first several times, to catch a call counter."""
+        """Repeat the property's recorded calls, the first several times, to expose a counter."""
         self.ask(*self._recorded[:1] * _TIMES)
 
     def ask(self, *more: tuple[Sequence[World], bool]) -> None:
-        """Repeat the recorded calls and `more`. Raises `PropertyError` if a result differs."""
+        """Repeat the property's recorded calls, and the (worlds, passed) pairs in `more`.
+
+        Raises `PropertyError` if a result differs.
+        """
         for worlds, had_passed in (*self._recorded, *more):
             watched = [world.watched([]) for world in worlds]
             passed = self.judge(*watched) is None
@@ -66,7 +72,10 @@ class EndedLog:
         self.name = name
 
     def append(self, key: tuple[Any, ...]) -> None:
-        """Raise `PropertyError`, unless the read only compares or hashes a kept world or view."""
+        """Raise `PropertyError`, because the property reads `key` of a world from an earlier call.
+
+        Only comparing or hashing such a world, or a view of its nodes, is allowed.
+        """
         if key[0] not in _COMPARED:
             raise PropertyError(
                 f"property {self.name} reads a world that it was given in an earlier call; "

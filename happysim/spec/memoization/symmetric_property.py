@@ -49,7 +49,10 @@ class SymmetricProperty:
         return Evaluation(result.wrong, self.local, tuple(self.parts))
 
     def _check(self, worlds: tuple[World, ...], result: Evaluation) -> None:
-        """Evaluate the orbit of `worlds`. Return early if the property reads a new part."""
+        """Raise `PropertyError` if permuting symmetric nodes in `worlds` changes the `result`.
+
+        Return early, without caching, if the property reads a part of the state that it had not.
+        """
         visited, waiting = {self._content(worlds)}, [worlds]
         while waiting:
             here = waiting.pop()
@@ -68,7 +71,7 @@ class SymmetricProperty:
         self._checked |= visited
 
     def _note(self, result: Evaluation) -> bool:
-        """Add the parts that `result` read, and return whether any of them is new."""
+        """Record the parts of the state that the evaluation `result` read; True if any is new."""
         new = [read for read in result.reads if read not in self.parts]
         for which, what, *of in new:
             slots = of[:1]

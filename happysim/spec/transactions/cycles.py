@@ -34,7 +34,10 @@ class Times:
     """The start and end time of each transaction, by number."""
 
     def __init__(self, transactions: Sequence[Transaction], counts: bool) -> None:
-        """Index the times of `transactions`. If `counts`, real-time order is a dependency."""
+        """Index the start and end times of `transactions`.
+
+        If `counts`, a transaction that ended before another began must precede it.
+        """
         self.counts = counts
         self.began = [-math.inf if each.invoked is None else each.invoked for each in transactions]
         self.ended = [math.inf if each.returned is None else each.returned for each in transactions]
@@ -94,7 +97,7 @@ class CycleFinder:
         return waits
 
     def _began(self) -> list[float]:
-        """Return the start time of each node: -inf if it has none, so that it is placed at once."""
+        """Return each graph node's start time: -inf if it has none, so it is sorted at once."""
         began = [-math.inf] * len(self.edges)
         began[: self.transactions * self.copies : self.copies] = self.times.began
         return began
@@ -125,7 +128,10 @@ class CycleFinder:
         return found
 
     def _some_cycle(self, left: Sequence[int], inside: bytearray) -> list[int]:
-        """Return the nodes of some cycle. Each unplaced node waits for another unplaced one."""
+        """Return the graph nodes of some cycle among `left`, those that the sort could not place.
+
+        Each of them must follow another of them. `inside` flags them by index.
+        """
         waits_for: dict[int, int] = {}
         for node in left:
             for edge in self.edges[node]:
@@ -143,7 +149,11 @@ class CycleFinder:
         return [each for each, place in seen.items() if place >= seen[node]]
 
     def _cycle_through(self, start: int, inside: bytearray, limit: int) -> tuple[list[Step], int]:
-        """Return the shortest cycle through `start` below `limit` steps, and the search cost."""
+        """Return the shortest cycle through the graph node `start`, and the count of edges visited.
+
+        It has fewer than `limit` steps and only nodes that `inside` flags, or is [] if there is
+        none.
+        """
         edges, times, copies = self.edges, self.times, self.copies
         began = times.began[start // copies] if times.counts and start % copies == 0 else -math.inf
         came: dict[int, tuple[int, int]] = {start: (start, 0)}
@@ -169,7 +179,10 @@ class CycleFinder:
         return [], cost
 
     def _steps(self, came: dict[int, tuple[int, int]], node: int, edge: int) -> list[Step]:
-        """Return the cycle that ends with the given edge out of `node`, following `came` back."""
+        """Return the cycle that ends with `edge` out of `node`, as one step per transaction.
+
+        `came` maps each node that the search has reached to its predecessor and the edge from it.
+        """
         path = [(node, edge)]
         while came[node][0] != node:
             path.append(came[node])
@@ -183,7 +196,11 @@ class CycleFinder:
 
 
 def _split_nodes(edges: Edges) -> Edges:
-    """Split each node in two. Anti-dependencies enter the second, and other edges the first."""
+    """Return the graph `edges` with each node split in two, for checking snapshot isolation.
+
+    Anti-dependencies (rw) enter the second copy and leave only the first, so no cycle has two in a
+    row. Other edges enter the first.
+    """
     twice: Edges = []
     for each in edges:
         first, second = [], []

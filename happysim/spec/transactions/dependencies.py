@@ -117,7 +117,10 @@ class Dependencies:
         ]
 
     def _follow(self, edges: Edges, key: int, writer: int, following: int, chosen: int = 0) -> None:
-        """Add the ww and rw edges for `following` overwriting the version of `key` by `writer`."""
+        """Add the ww and rw edges for `following` overwriting the version of `key` by `writer`.
+
+        Both are transactions. `chosen` is a flag for edges that rest on an assumed order of writes.
+        """
         edge = following << _TARGET | key << _KEY | chosen
         if writer not in (INITIAL, following):
             edges[writer].append(edge | WW)
@@ -186,9 +189,10 @@ class Dependencies:
                 recent = [*last, *(each for each in recent if each[1] > span[0]), span]
 
     def with_order(self, choices: Sequence[Choice], places: Sequence[int] | None = None) -> Edges:
-        """Return the edges plus those implied by `choices`, each an order of two runs of writes.
+        """Return the dependency edges, plus those that follow from an assumed order of writes.
 
-        If `places`, a position for each transaction, is given, all other runs are ordered by it.
+        A block is a run of consecutive writers of one key. Each of `choices` orders two blocks. If
+        `places`, a position for each transaction, is given, all other blocks are ordered by it.
         """
         edges = [[*each] for each in self.edges]
         for key, before, after in choices:

@@ -51,7 +51,10 @@ def _name(cycle: Sequence[Step]) -> str:
 
 
 def _transaction(seen: Observed, number: int, keys: dict[Frozen, bool]) -> str:
-    """Describe the operations of transaction `number` on `keys`, which say if each is a list."""
+    """Describe the operations of transaction `number` on `keys`.
+
+    `keys` maps each key to whether it holds a list.
+    """
     given = seen.transactions[number]
     relevant = [each for each in given.operations if content(each[1]) in keys][:_OPERATIONS]
     is_known = given.status == COMMITTED
@@ -98,7 +101,10 @@ def _reason(seen: Observed, step: Step, following: int) -> str:
 
 
 def _known(seen: Observed, versions: Versions, writer: int, following: int) -> str:
-    """Explain how it is known that the write of `following` came after that of `writer`."""
+    """Return a clause that says how we know that `following` overwrote the write of `writer`.
+
+    Both are transactions, and `versions` are those of the key that they wrote.
+    """
     if following in versions.order:
         return f", as {seen.names[versions.witness]} read"
     if following in versions.readers.get(writer, ()):

@@ -195,7 +195,10 @@ class _OrderGuesser:
         self.others.append(others)
 
     def _try_another(self, floor: int) -> bool:
-        """Backtrack to the last step with an alternative and run that, if there is one."""
+        """Undo transactions back to the last one with an untried alternative, and run that.
+
+        The first `floor` transactions of the order stay. Return False if there is no alternative.
+        """
         while len(self.order) > floor:
             others = self._undo_last()
             if others:

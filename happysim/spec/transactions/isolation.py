@@ -189,7 +189,10 @@ class _Found:
 
 
 def _search(seen: Observed, level: Level, budget: int | None, limits: Limits) -> _Found:
-    """Search for an order of the writes in `seen` under which no cycle violates `level`."""
+    """Search for an order of the writes in `seen` under which no cycle violates `level`.
+
+    `budget` is the most orders to try, or None for no limit.
+    """
     if seen.unrepeatable is not None and level.rules >= Rules.SNAPSHOT:
         return _Found(False, anomaly=seen.unrepeatable)
     limits.check()

@@ -231,7 +231,11 @@ class Observed:
     def _note_reader(
         self, versions: Versions, key: _Key, reader: int, value: Frozen, writer: int
     ) -> None:
-        """Record that `reader` read the version of `writer` ending in `value`, or an anomaly."""
+        """Record that transaction `reader` read `value` from `key`, as written by `writer`.
+
+        For a list, `value` is its last element. A read of the reader's own later write, or of an
+        intermediate value, is reported as an anomaly instead.
+        """
         if writer == reader:
             self._report("future read", key, (reader,), value=value)
         elif value in key.passed and writer != INITIAL:
@@ -268,7 +272,11 @@ class Observed:
         return versions
 
     def _writers_of_list(self, key: _Key, longest: list[Frozen], versions: Versions) -> list[int]:
-        """Return the last writer of each prefix of `longest`, by the length of the prefix."""
+        """Return the last writer of each prefix of `longest`, the longest list read from `key`.
+
+        The result is indexed by the length of the prefix. The writers are also appended to
+        `versions.order`.
+        """
         writers, aborted, witness = [INITIAL], INITIAL, versions.witness
         for value in longest:
             if value in key.seen:
