@@ -25,11 +25,11 @@ _BOUND, _INSIDE, _OUTSIDE, _STEPS, _STEPS_OUT = range(5)
 
 
 class FieldModel(Protocol):
-    """The actions (*rules*) and the properties (*checks*) of a model, both numbered from 0.
+    """A one-node model's actions (*rules*) and properties (*checks*), both numbered from 0.
 
-    A state has `width` columns. A step is the state before it followed by the state after it.
-    `world`, `step`, `quiescent` and `raised` return the bits of `contract.Checker`. The first two
-    are called only if a check does not pass.
+    A state is `width` integers (*columns*), one for each field. A step is the state before it
+    followed by the state after it. `world`, `step`, `quiescent` and `raised` return the flags of
+    `contract.Checker`. The first two are called only if a check does not pass.
     """
 
     width: int
@@ -38,23 +38,27 @@ class FieldModel(Protocol):
     judges_quiescence: bool
 
     def outcomes(self, rule: int, state: State) -> tuple[Collection[int], list[Changes]] | None:
-        """Run a rule. Return the columns that it read, in order, and its outcomes.
+        """Run the action numbered `rule`. Return the fields read, in order, and its outcomes.
 
-        Return None if it cannot be cached. The kernel then calls `successors`.
+        Each outcome lists the indexes of the fields written, each followed by its new value's
+        number. Return None if the action cannot be cached. The kernel then calls `successors`.
         """
 
     def successors(self, state: State) -> tuple[Sequence[State], Sequence[Any]]:
         """Return the successors of `state` by all rules, and the steps that raise."""
 
     def checks(self) -> Sequence[list[int]]:
-        """Return five lists of open checks.
+        """Return the numbers of the checks that are still undecided, in five lists.
 
-        They are the bound, the checks of states inside and outside it, and those of steps to a
-        state inside and outside it.
+        The lists are: the state constraint, the checks of states inside it and outside it, and
+        those of steps to a state inside it and outside it.
         """
 
     def check(self, check: int, numbers: State) -> tuple[Collection[int], bool]:
-        """Evaluate a check on a state or a step. Return the columns read, and whether it passed."""
+        """Evaluate the property numbered `check` on `numbers`, a state or a step's two states.
+
+        Return the indexes in `numbers` that it read, and whether it passed.
+        """
 
     def world(self, index: int, state: State) -> int: ...
     def step(self, index: int, step: State) -> int: ...
@@ -63,7 +67,10 @@ class FieldModel(Protocol):
 
 
 class _Trees:
-    """Decision trees. A branch is a tuple of a column and the subtrees by its value."""
+    """Caches the results of each action and property in a decision tree over the fields read.
+
+    A branch is a tuple of a field's index and a dict of subtrees by that field's value.
+    """
 
     def __init__(self, count: int) -> None:
         self.roots: list[Any] = [None] * count
@@ -77,7 +84,11 @@ class _Trees:
         return node
 
     def add(self, tree: int, state: State, reads: Collection[int], leaf: Any, size: int) -> None:
-        """Add the `leaf` that `find` has missed. It has `size` outcomes."""
+        """Cache the result `leaf` for states that agree with `state` at the indexes `reads`.
+
+        Call it after `find` has missed. `size`, the number of outcomes, counts towards the cache's
+        size.
+        """
         # Each state is expanded once, so such a leaf would not be found again.
         if len(reads) == len(state):
             return
@@ -128,7 +139,7 @@ class FieldKernel:
             self._expand(*take())
 
     def count(self, found: Exploration) -> None:
-        """Copy the counts so far into `found`, with the reason why the search stopped, if any."""
+        """Copy the search's counts of states, steps and depth, and why it stopped, to `found`."""
         own = self._found
         found.worlds, found.waiting = len(self._states), len(self._queue)
         found.steps, found.depth = own.steps, own.depth
@@ -184,7 +195,10 @@ class FieldKernel:
         return successors, ()
 
     def _visit(self, state: State, parent: int, depth: int) -> bool:
-        """Visit `state` if it is new. Return False if it is outside the bound or the limit."""
+        """Check and queue `state` if it is new.
+
+        Return False if the state constraint or the limit on the number of states excludes it.
+        """
         if state in self._seen:
             return True
         found, index = self._found, len(self._states)
@@ -217,7 +231,7 @@ class FieldKernel:
         return True
 
     def _reload_checks(self, bits: int) -> int:
-        """Reload the undecided checks after the model has returned `bits`, and return `bits`."""
+        """Ask the model again which properties are undecided, and pass its flags `bits` through."""
         self._checks = self._model.checks()
         return bits
 

@@ -26,7 +26,10 @@ VERSION = 20
 
 
 class Move(Protocol):
-    """One step of one process from one cell; see `happysim.worlds.tables.rows.Move`."""
+    """One step of one process from a given local state and inbox, as integers.
+
+    `happysim.worlds.tables.rows.Move` explains the attributes.
+    """
 
     @property
     def cell(self) -> int: ...
@@ -46,33 +49,39 @@ class Model(Protocol):
     """The transition tables of one scenario. Every method is a pure function of its arguments."""
 
     def moves(self, slot: int, cell: int) -> tuple[Sequence[Move], Sequence[Move]]:
-        """Return the steps of process `slot` from `cell`, as two lists.
+        """Return the steps of process `slot` from `cell` (a local state and inbox), in two lists.
 
         The first has the ordinary steps, which use no fault budget. The second has the faults, and
         the deliveries that only consume a message that its receiver ignores.
         """
 
     def state(self, slot: int, cell: int) -> int:
-        """Return the number of the local state in `cell`."""
+        """Return the number of the local state in `cell`, which numbers a state and an inbox."""
 
     def put(self, slot: int, cell: int, batch: int) -> int:
-        """Return the cell that results if the messages of `batch` are added to its inbox."""
+        """Return the number of `cell` (a local state and inbox) once messages `batch` arrive."""
 
     def pay(self, fault_state: int, cost: int) -> int:
-        """Return the fault state after a fault of this `cost`, or -1 if its budget is used up."""
+        """Return the number of the fault budgets that remain in `fault_state` after one fault.
+
+        `cost` says which budgets the fault uses. Return -1 if one of them is used up.
+        """
 
     def record(self, history: int, batch: int) -> int:
-        """Return the history after the records of `batch` are appended to `history`."""
+        """Return the number of the client `history` with the records numbered `batch` appended."""
 
     def ledger_moves(self, fault_state: int) -> Sequence[int]:
-        """Return the fault states that a partition or a heal leads to from `fault_state`."""
+        """Return the result of each partition or heal that is allowed in `fault_state`.
+
+        A fault state is the number of the remaining fault budgets and the current partition.
+        """
 
     def blocked(self, fault_state: int, source: int, target: int) -> bool:
         """Return whether a partition blocks messages from `source` to `target`."""
 
     @property
     def kernel_view(self) -> KernelView:
-        """The same tables, for a kernel that manages inboxes and cells itself."""
+        """This model's transitions by local state, for a kernel that manages inboxes itself."""
 
     @property
     def symmetry(self) -> Symmetry | None:
@@ -80,7 +89,10 @@ class Model(Protocol):
 
 
 class Effect(Protocol):
-    """One local step, independent of the inbox; see `happysim.worlds.tables.rows.Effect`."""
+    """The result of one handler call as integers, independent of the process's inbox.
+
+    `happysim.worlds.tables.rows.Effect` explains the attributes.
+    """
 
     @property
     def state(self) -> int: ...
@@ -110,41 +122,47 @@ class KernelView(Protocol):
         """The slots whose messages, sent or received, are never dropped."""
 
     def cell_content(self, slot: int, cell: int) -> tuple[int, tuple[Any, ...]]:
-        """Return the local state and the inbox of `cell`."""
+        """Return the local state and the inbox that the number `cell` stands for."""
 
     def cell_number(self, slot: int, state: int, inbox: tuple[Any, ...]) -> int:
-        """Return the number of the cell with `state` and `inbox`, for a `Checker` or a path."""
+        """Return the number of the pair of local `state` and `inbox`, as it appears in a world."""
 
     @property
     def forgetful(self) -> bool:
-        """True if some messages are omitted from inboxes. The kernel then calls `forgets`."""
+        """True if inboxes omit messages that can have no effect. `forgets` then says which."""
 
     def forgets(self, slot: int, state: int, envelope: int) -> bool:
-        """Return whether `envelope` is omitted from the inbox of process `slot` in `state`."""
+        """Return whether process `slot` in `state` omits message `envelope` from its inbox."""
 
     def rank(self, envelope: int) -> tuple[int, str]:
-        """Return the sort key of `envelope` in an inbox: its sender's slot and its text."""
+        """Return the inbox sort key of message number `envelope`: its sender's index and text."""
 
     def batch(self, number: int) -> tuple[tuple[int, ...], int]:
-        """Return (its messages, -1) for batch `number`, or ((), slot) if it empties a link.
+        """Return (message numbers, -1) for the list of messages that has this `number`.
 
-        That is the link from the process `slot`, which has crashed.
+        Return ((), slot) if `number` instead stands for emptying the link from the crashed process
+        `slot`.
         """
 
     def receives(self, slot: int, state: int) -> bool:
         """Return whether process `slot` can receive messages in `state`."""
 
     def delivery(self, slot: int, state: int, envelope: int) -> Sequence[Effect]:
-        """Return the effects of delivering `envelope`. There are none if that is not a step.
+        """Return the outcomes of delivering message number `envelope` to process `slot`.
 
-        An `idle` effect with a cost only consumes the message, and does not prevent quiescence. Any
-        other effect with a cost is a crash inside the handler, which breaks the node's links.
+        There are none if that is not a step. An `idle` outcome with a nonzero `cost` only consumes
+        the message, and does not prevent quiescence. Any other with a `cost` is a crash inside the
+        handler, which breaks the node's links.
         """
 
     def own(
         self, slot: int, state: int
     ) -> tuple[Sequence[Effect], Sequence[Effect], Sequence[bool]]:
-        """Return a process's spontaneous steps, its faults, and which faults break its links."""
+        """Return the steps of process `slot` in the local `state` that deliver no message.
+
+        The three lists are its ordinary steps, such as timers; its faults; and for each fault,
+        whether it breaks the process's links.
+        """
 
 
 class Symmetry(Protocol):
@@ -159,34 +177,41 @@ class Symmetry(Protocol):
     sets: tuple[tuple[int, ...], ...]
 
     def world(self, swap: int, numbers: Numbers) -> Numbers:
-        """Return the image of the world `numbers`. A history of -1 stays -1."""
+        """Return the world `numbers` with the two symmetric processes of `swap` exchanged.
+
+        If its history is -1, which means that none is kept, it stays -1.
+        """
 
     def ledger(self, swap: int, fault_state: int) -> int:
-        """Return the number of the fault state that `swap` maps `fault_state` to."""
+        """Return the number of `fault_state` with the two processes of `swap` exchanged."""
 
     def history(self, swap: int, history: int) -> int:
-        """Return the number of the client history that `swap` maps `history` to."""
+        """Return the number of the client `history` with the processes of `swap` exchanged."""
 
     def signature(self, slot: int, cell: int, sought: int) -> int:
-        """Return an opaque number for how `cell` refers to the symmetric process `sought`.
+        """Return an opaque number for how process `slot` refers to the symmetric process `sought`.
 
-        `sought` may be `slot` itself. If a permutation maps one pair of a cell and a process to
-        another, both pairs have the same signature.
+        `cell` numbers the local state and inbox of `slot`, and `sought` may be `slot` itself. If a
+        permutation maps one pair of a cell and a process to another, both pairs have the same
+        signature.
         """
 
     # For a kernel that manages inboxes and cells itself.
 
     def state(self, swap: int, slot: int, state: int) -> int:
-        """Return the number of the local state that `swap` maps `state` of `slot` to."""
+        """Return the number of the local `state` of `slot`, with `swap`'s processes exchanged."""
 
     def envelope(self, swap: int, number: int) -> int:
-        """Return the number of the message that `swap` maps the message `number` to."""
+        """Return the number of the message `number` with the processes of `swap` exchanged."""
 
     def state_signature(self, slot: int, state: int, sought: int) -> int:
-        """Like `signature`, for a local state."""
+        """Return a number for how a local `state` refers to process `sought`; see `signature`."""
 
     def envelope_signature(self, number: int, sought: int) -> int:
-        """Like `signature`, for a message and its receiver."""
+        """Return a number for how message `number` and its receiver refer to process `sought`.
+
+        Like `signature`, it is the same under any permutation of the symmetric processes.
+        """
 
 
 # The bits that a `Checker` returns.
@@ -210,16 +235,23 @@ class Checker(Protocol):
     judges_bounds: bool
 
     def world(self, index: int, numbers: Numbers) -> int:
-        """Check a new world. `index` is the index that it gets if it is not OUTSIDE."""
+        """Check the properties in the new world `numbers`, and return flags such as `FOUND`.
+
+        `index` is the world's position in the order of visits, unless it is `OUTSIDE` the bounds.
+        """
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
-        """Check a step from the world at `index`. Called only if `judges_steps` is set.
+        """Check the step properties from `before`, visited as number `index`, to `after`.
 
-        A step to a world that is OUTSIDE is checked too, although it is not counted.
+        Return flags such as `FOUND`. It is called only if `judges_steps` is set. A step to a world
+        outside the bounds is checked too, although the search does not count it.
         """
 
     def quiescent(self, index: int, numbers: Numbers) -> int:
-        """Check a world in which only faults are enabled. Called only if `judges_quiescence`."""
+        """Check a world in which only faults are enabled, and return flags such as `FOUND`.
+
+        It is called only if `judges_quiescence` is set.
+        """
 
     def raised(self, index: int, slot: int, move: Any) -> int:
         """Report that a handler raised in `move`, a step from the world at `index`."""
@@ -228,23 +260,25 @@ class Checker(Protocol):
     # finer than LOCAL.
 
     def reads(self) -> tuple[int, ...] | None:
-        """Return the parts that the last call of `world` or `step` read, in order.
+        """Return numbers for what the last `world` or `step` check read, in order of reading.
 
-        None means the whole world. The next part read depends only on the values read before it.
+        Each stands for a part of the world, such as one field of a node. None means the whole
+        world. The next part read depends only on the values read before it.
         """
 
     def place(self, part: int) -> int:
-        """Return the position of `part` in a world.
+        """Return the position in a world of `part`, a number from `reads`, such as for a field.
 
-        With `slots` processes, position `slot` is a cell, `slots` the fault state, `slots + 1` the
-        history, and `slots + 2 + slot` the local state in a cell. For a part of the world after a
-        step, add the number of these positions, which is 2 * slots + 2.
+        With `slots` processes, position `slot` is a process's local state and inbox, `slots` the
+        fault state, `slots + 1` the history, and `slots + 2 + slot` a local state alone. For a part
+        of the world after a step, add the number of these positions, which is 2 * slots + 2.
         """
 
     def mark(self, part: int, number: int) -> int:
-        """Return a cache key for the value of `part`, given the `number` at its `place` in a world.
+        """Return a cache key for the value of `part`, a number from `reads`, such as for a field.
 
-        For a fault state or a history, a kernel may use `number` itself.
+        `number` is what the world has at `place(part)`. For a fault state or a history, a kernel
+        may use `number` itself.
         """
 
 

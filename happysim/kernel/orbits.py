@@ -21,7 +21,7 @@ Colours = list[int]
 
 
 class Orbits:
-    """The orbits of the worlds of one model."""
+    """Symmetry reduction for one model: maps worlds that differ only by a permutation to one."""
 
     def __init__(self, symmetry: Symmetry, slots: int) -> None:
         self.symmetry, self.slots = symmetry, slots
@@ -34,9 +34,9 @@ class Orbits:
         self.fixed = [slot for slot in range(slots) if slot not in self.moving]
 
     def canonical(self, numbers: Numbers) -> tuple[Numbers, int]:
-        """Return the canonical member of the orbit of `numbers`, and the size of the orbit.
+        """Return the representative of the worlds symmetric to `numbers`, and how many they are.
 
-        A world without a history has -1 in its place, both in `numbers` and in the result.
+        A world without a history has -1 for it, both in `numbers` and in the result.
         """
         colours = [0] * self.slots
         for slots in self.sets:
@@ -54,8 +54,8 @@ class Orbits:
     def arrangements(self, numbers: Numbers, colours: Colours) -> Iterator[tuple[Numbers, int]]:
         """Yield the permutations of the world `numbers` that could be its canonical form.
 
-        `colours` has a class for each process. Each result comes with the number of permutations
-        that give it.
+        `colours` has a sort key for each process that does not depend on its name. Each result
+        comes with the number of permutations that give it.
         """
         numbers = self.sorted(numbers, colours)
         tie, colour_count = self.first_tie(colours), 0
@@ -83,7 +83,10 @@ class Orbits:
             yield from ((each, more * times) for each, more in self.arrangements(numbers, apart))
 
     def sorted(self, numbers: Numbers, colours: Colours) -> Numbers:
-        """Return `numbers` with each set's processes sorted by colour. Sort `colours` in place."""
+        """Return the world `numbers` with its symmetric processes permuted into sorted order.
+
+        `colours` has the sort key of each process, and is permuted in place to match.
+        """
         for slots, first in zip(self.sets, self.first_swap, strict=True):
             for end in range(1, len(slots)):
                 at = end
@@ -95,7 +98,11 @@ class Orbits:
         return numbers
 
     def first_tie(self, colours: Colours) -> tuple[int, int, int] | None:
-        """Return (set, start, end) of the first run of equal colours in a sorted world, or None."""
+        """Find the first adjacent symmetric processes whose sort keys in `colours` are equal.
+
+        Return the index of their symmetric set and their start and end in it, or None if there is
+        no tie. The world must already be sorted by `colours`.
+        """
         for at, slots in enumerate(self.sets):
             for first in range(len(slots) - 1):
                 colour, end = colours[slots[first]], first + 1
@@ -106,7 +113,10 @@ class Orbits:
         return None
 
     def refined(self, numbers: Numbers, colours: Colours) -> Colours:
-        """Refine `colours` by how each process refers to the others, and they to it."""
+        """Return finer sort keys than `colours`, by how the processes refer to each other.
+
+        This is one round of colour refinement, on the world `numbers`.
+        """
         signature = self.symmetry.signature
         seen = {}
         for at, slots in enumerate(self.sets):
@@ -132,10 +142,11 @@ class Orbits:
         return made
 
     def twins(self, numbers: Numbers, at: int, first: int, end: int) -> list[tuple[int, int]]:
-        """Split a run of equal colours into chains of processes that can be swapped freely.
+        """Split tied processes into chains whose members can be swapped without changing `numbers`.
 
-        Return the start and the length of each chain. Only neighbours are compared, so some chains
-        that could be merged are tried separately. The result is the same.
+        The tied ones are `first` to `end` of the symmetric set `at`. Return the start and the
+        length of each chain. Only neighbours are compared, so some chains that could be merged are
+        tried separately. The canonical form is the same.
         """
         chains = [(first, 1)]
         for place in range(first + 1, end):

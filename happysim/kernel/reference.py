@@ -44,7 +44,11 @@ SimpleMove = tuple[int, int, tuple[tuple[int, int], ...]]
 
 
 class _MoveCache(dict[int, tuple[list[SimpleMove], list[Any], list[Any]]]):
-    """The moves of one process by cell, computed on demand: simple ones, others, and faults."""
+    """Caches the steps of one process by the number of its local state and inbox.
+
+    A value has three lists: the steps that need only additions to the packed world; those that
+    raise or need the partition or the history; and the faults.
+    """
 
     def __init__(self, model: Model, slot: int, partitions: bool) -> None:
         super().__init__()
@@ -73,7 +77,10 @@ class _MoveCache(dict[int, tuple[list[SimpleMove], list[Any], list[Any]]]):
 
 
 class _ArrivalCache(dict[int, dict[int, int]]):
-    """Maps a cell and a batch of arriving messages to the amount to add to the packed world."""
+    """Caches what to add to a world, packed in one integer, when messages reach one process.
+
+    The keys are the number of its local state and inbox, and then that of the list of messages.
+    """
 
     def __init__(self, model: Model, slot: int) -> None:
         super().__init__()
@@ -171,7 +178,10 @@ class ReferenceSearch:
     # -- visiting a state ------------------------------------------------------------------------
 
     def visit(self, key: int, local: int, parent: int, depth: int) -> bool:
-        """Visit the new state `key`. Return False if it is outside the bounds or the limit."""
+        """Check and queue the new state `key`, of which `local` has only local states and history.
+
+        Return False if the state constraint or the limit on the number of states excludes it.
+        """
         bits = LOCAL
         if local not in self.passed:
             if local in self.outside_locals or key in self.outside:
@@ -214,7 +224,10 @@ class ReferenceSearch:
             self.queue.append((key, local, index, depth))
 
     def check_step(self, index: int, key: int, after: int, local: int, local_after: int) -> None:
-        """Check the step from `key` to `after`, unless it is cached as passing."""
+        """Check the step properties from the state `key` to `after`, unless cached as passing.
+
+        The cache key is `local` and `local_after`: the local states and the history of each.
+        """
         pair = (local, local_after)
         if pair not in self.passed_steps:
             bits = self.checker.step(index, self.numbers(key), self.numbers(after))
@@ -235,12 +248,12 @@ class ReferenceSearch:
             self.found.stopped = "done"
 
     def numbers(self, key: int) -> Numbers:
-        """Unpack `key` into the numbers of a world."""
+        """Unpack the state `key` into numbers: each process, the fault state, the history."""
         fault_state, history = key >> self.fault_state_shift & _MASK, key >> self.history_shift
         return (*[key >> shift & _MASK for shift in self.shifts], fault_state, history)
 
     def key(self, numbers: Numbers) -> int:
-        """Pack the `numbers` of a world into one integer."""
+        """Pack a world's `numbers` (each process, fault state, history) into one integer."""
         shifts = (*self.shifts, self.fault_state_shift, self.history_shift)
         return sum(number << shift for number, shift in zip(numbers, shifts, strict=True))
 
@@ -343,7 +356,11 @@ class ReferenceSearch:
     def special_steps(
         self, key: int, local: int, index: int, depth: int, cells: list[int], special: list[Any]
     ) -> None:
-        """Take the steps that raise, or that need the fault state or the history."""
+        """Take the `special` steps from the state `key`, which need more than additions to it.
+
+        They are those that raise, or that depend on the fault budgets, the partition or the
+        history.
+        """
         model = self.model
         fault_state, history = key >> self.fault_state_shift & _MASK, key >> self.history_shift
         for slot, change, local_change, sends, move in special:
@@ -381,7 +398,10 @@ class ReferenceSearch:
         local_after: int,
         is_checked_step: bool = True,
     ) -> None:
-        """Count and check a step to `after`, and visit `after` if it is new."""
+        """Count the step from the state `key` to `after`, and visit `after` if it is new.
+
+        With `is_checked_step`, also check the step properties on it.
+        """
         is_inside = True
         if after not in self.seen:
             is_inside = self.visit(after, local_after, index, depth)
@@ -443,8 +463,8 @@ def start(
 ) -> Search:
     """Start a search that visits every state reachable from `starts`, once each.
 
-    Counts are exact, because whole states are compared even if `plan` allows fingerprints. The path
-    to each state is kept.
+    `judge` checks the properties. Counts are exact, because whole states are compared even if
+    `plan` allows fingerprints. The path to each state is kept.
     """
     return ReferenceSearch(model, starts, judge, plan or Plan(), progress)
 
@@ -456,7 +476,10 @@ def explore(
     plan: Plan | None = None,
     progress: Callable[[Exploration], None] | None = None,
 ) -> Exploration:
-    """Run the search of `start` to its end. Ctrl-C ends it early."""
+    """Visit every state reachable from `starts`, check it with `judge`, and return the counts.
+
+    Ctrl-C ends the search early.
+    """
     search = start(model, starts, judge, plan, progress)
     search.advance()
     return search.finish()

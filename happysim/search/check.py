@@ -53,7 +53,8 @@ def check(prop: Property | type | Suite, **options: Any) -> Verdict:
     """Check one property, and return its verdict: `Holds`, `Broken` or `Unknown`.
 
     If a handler raises an exception, the verdict is `Broken` and says so. The verdict on a suite
-    is its first violation; or else `Unknown` if a member is, as each sampled one is; or `Holds`.
+    is its first violation. Without one, it is `Unknown` if that of any member is, as it always is
+    for a member that is checked by random runs, and otherwise `Holds`.
 
     Args:
         prop: The property, a class that is decorated with `@monitor`, or a `Suite`.
@@ -116,8 +117,8 @@ def group_by_scenario(
 ) -> list[tuple[Scenario, list[Property]]]:
     """Group `properties` by scenario, in order of first mention. Each group needs one search.
 
-    Properties that the policy (`by`, or else the scenario's own) rejects form a separate group. So
-    does each monitor or liveness property in a state search.
+    Properties that the search strategy (`by`, or else the scenario's own) cannot check form a
+    separate group. So does each monitor or liveness property, if the strategy searches states.
     """
     groups: dict[Frozen, tuple[Scenario, list[Property]]] = {}
     for prop in properties:
@@ -307,10 +308,10 @@ def _confirm_all(scenario: Scenario, report: Report) -> None:
 
 
 def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
-    """Check that merged states of programs behave alike, and return `report`.
+    """Check that the program states that the search treated as equal behave alike.
 
-    If something kept their states from merging, add that to each verdict that a limit left
-    `Unknown`.
+    Return `report`. If something kept similar states from being merged, each verdict that a limit
+    left `Unknown` also says what.
     """
     programs = _tables(scenario).programs if "worlds" in vars(scenario) else None
     if programs is None or report.is_simulated:
@@ -336,7 +337,10 @@ def _empty_report(scenario: Scenario, properties: Sequence[Property], seconds: f
 
 
 def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
-    """Replace "interrupted" by the budget that the watchdog enforced, if it ended the search."""
+    """Return `report` with the time or memory limit as its cause, if `watchdog` stopped it.
+
+    The search itself sees such a stop as an interrupt.
+    """
     if report.stopped != "interrupt" or watchdog.ended is None:
         return report
     cause = watchdog.ended
@@ -357,9 +361,9 @@ def _with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
 
 
 def _is_rejected(prop: Property, by: Policy | None) -> bool:
-    """Return whether `prop` is a monitor or liveness property that the policy cannot check.
+    """Return whether `prop` is a monitor or liveness property that the strategy cannot check.
 
-    The policy is `by`, or else the scenario's own.
+    The search strategy is `by`, or else the scenario's own.
     """
     if not prop.sort.is_of_runs:
         return False

@@ -65,7 +65,7 @@ class CheckedSearch:
         return PropertyChecker(self.tables, properties, self.bounds.within, self.history)
 
     def setting_uses_up(self) -> AbstractContextManager[None]:
-        """Return a context that sets whether consuming an ignored message counts as a step."""
+        """Return a context that sets whether delivering an ignored message is a step."""
         return self.tables.using_up(self.uses_up)
 
     def report(
@@ -77,7 +77,7 @@ class CheckedSearch:
         """Return the report of a finished search, including the strategy's own `warnings`.
 
         Raises `DeterminismError` if handlers keep state outside their fields, and `PropertyError`
-        if a property depends on more than its worlds.
+        if a property's result depends on anything but the worlds that it is given.
         """
         check_hidden_state(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
@@ -122,7 +122,10 @@ class CheckedSearch:
         start: str,
         shortest: bool = False,
     ) -> Verdict:
-        """Return the verdict on `prop`, which `schedule` violates or reaches from `start`."""
+        """Return the verdict on `prop`, which `schedule` violates or, if it is `reachable`, meets.
+
+        `start` names the initial state, and `shortest` says that no shorter schedule does so.
+        """
         if finding.reason not in (self.scenario.errors or ()):
             confirm_violation(prop, self.starts[start], schedule)
         if self.scenario.errors is not None:
@@ -141,7 +144,7 @@ class CheckedSearch:
         )
 
     def _was_a_node_down(self) -> bool:
-        """Return whether a node was down in any state. A full disk need not cause a crash."""
+        """Return whether a node was down in any visited state. A full disk alone does not count."""
         return any(fault_state.down for fault_state in self.tables.fault_budgets.values)
 
     def vacuity_warnings(self, exploration: Exploration) -> tuple[str, ...]:

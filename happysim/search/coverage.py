@@ -1,8 +1,8 @@
-"""Computes the coverage of a finished search from its tables.
+"""Computes which handlers, faults and branches a finished search has covered.
 
-The tables hold every local step that was enabled in some state, so "never" is exact, and steps that
-would leave a bound count as covered. Branch coverage traces lines, but only while a node runs, so
-code that properties call does not count.
+The search's `Tables` cache every local step that was enabled in some state, so "never" is exact,
+and steps that would leave a bound count as covered. Branch coverage traces lines, but only while a
+node runs, so code that properties call does not count.
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ def handlers_run(tables: Tables) -> dict[str, bool]:
 
 
 def coverage_of(tables: Tables, traced: dict[str, Arcs]) -> Coverage:
-    """Return the coverage of the search that filled `tables` inside `tracing_handlers`."""
+    """Return which faults, handlers and branches occurred in a finished search.
+
+    `tables` has its cached steps, and `traced` the lines that `tracing_handlers` recorded.
+    """
     made = Coverage(dict(_faults(tables)))
     for slot, process in node_classes(tables):
         made |= Coverage(dict(_declared(tables, slot, process)))
@@ -63,7 +66,10 @@ def _faults(tables: Tables) -> Lacks:
 
 
 def _declared(tables: Tables, slot: int, process: NodeProcess) -> Lacks:
-    """Yield the coverage goals for the messages, timers and actions of one class of a node."""
+    """Yield how far each message, timer and action of the class of `process` was exercised.
+
+    For example, a message may never be sent to the node `slot`, never arrive, or have no effect.
+    """
     node: Any = tables.processes[slot]
     states, envelopes = tables.states[slot].values, tables.envelopes.values
     # A frozen message begins with its class.
@@ -99,7 +105,10 @@ def _declared(tables: Tables, slot: int, process: NodeProcess) -> Lacks:
 def tracing_handlers(
     tables: Tables, ownership: Ownership, traced: dict[str, Arcs]
 ) -> Iterator[None]:
-    """Record in `traced` which lines of the user's code and of shipped protocols handlers run."""
+    """Trace the handlers that run in this context, in the user's code and in shipped protocols.
+
+    `traced` receives, by file, the lines that ran directly after each line.
+    """
 
     is_wanted = traced_files(ownership)
 

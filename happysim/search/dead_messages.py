@@ -58,7 +58,7 @@ _Pair = tuple[int, int]
 
 
 class ReducedModel:
-    """A kernel's `Model` over `tables`, with the dead messages removed from every state."""
+    """A kernel's `Model` whose states omit *dead* messages, which can never have an effect."""
 
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
@@ -69,18 +69,21 @@ class ReducedModel:
         self.ledger_moves, self.blocked = tables.ledger_moves, tables.blocked
 
     def begin(self) -> None:
-        """Start a search. The set of messages assumed dead does not change until it ends."""
+        """Start a pass of the search. Until it ends, the set of omitted messages is fixed."""
         self.searches += 1
         for dead in self._dead:
             dead.begin()
 
     def learn(self) -> bool:
-        """End a pass. Return whether all omitted messages were dead, and record the others."""
+        """End a pass of the search. Return whether no omitted message could have had an effect.
+
+        Any that could is kept in the next pass.
+        """
         settled = [dead.learn() for dead in self._dead]
         return all(settled)
 
     def numbers(self, numbers: Numbers) -> Numbers:
-        """Return the world `numbers` without its dead messages."""
+        """Return the world `numbers` without the messages assumed never to have an effect."""
         cells, rest = numbers[:-2], numbers[-2:]
         return (*(self._reduced(slot, cell) for slot, cell in enumerate(cells)), *rest)
 
@@ -121,7 +124,7 @@ class ReducedModel:
 
     @property
     def kernel_view(self) -> ReducedView:
-        """The same model, as local transitions."""
+        """This model's transitions by local state, for a kernel that manages inboxes itself."""
         return ReducedView(self.tables, self._dead)
 
 
@@ -174,11 +177,14 @@ class _DeadMessages:
         self.known.clear()
 
     def note(self, state: int, after: Iterable[int]) -> None:
-        """Record the states `after` as successors of `state`. -1 means that a handler raised."""
+        """Record steps from the local `state` to those in `after`. -1 means a handler raised."""
         self.steps[state].update(each for each in after if each not in (-1, state))
 
     def forgets(self, state: int, envelope: int) -> bool:
-        """Return whether `envelope` is assumed dead in `state`. This is fixed during a search."""
+        """Return whether message number `envelope` is assumed to have no effect from `state` on.
+
+        The answer is fixed during one pass of the search.
+        """
         pair = state, envelope
         known = self.known.get(pair)
         if known is None:
@@ -186,7 +192,7 @@ class _DeadMessages:
         return known
 
     def has_effect(self, pair: _Pair) -> bool:
-        """Return whether delivering the message of `pair` in its local state is a step."""
+        """Return whether a delivery does anything, for a `pair` of a local state and a message."""
         tables, (state, envelope) = self.tables, pair
         if pair in self.effective:
             return True
@@ -202,10 +208,11 @@ class _DeadMessages:
         return has_effect
 
     def learn(self) -> bool:
-        """Return whether every omitted message is dead, according to the steps seen so far.
+        """Return whether, by the steps seen so far, no omitted message could have had an effect.
 
-        A local state that was never expanded belongs to no state that the search continued from, so
-        a message's effect there is irrelevant.
+        Any that could is recorded, so that the next pass keeps it. A local state that was never
+        expanded belongs to no state that the search continued from, so a message's effect there is
+        irrelevant.
         """
         left_out = [pair for pair, out in self.known.items() if out]
         for envelope, states in _by_envelope(left_out).items():

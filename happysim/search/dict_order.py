@@ -31,7 +31,7 @@ def dict_order_hint(tables: Tables) -> Note | None:
 
 
 def _is_compared(state: NodeState) -> bool:
-    """Return False before the node's start, and after an upgrade to a class with other fields."""
+    """Return whether the node has started in `state`, and has not been upgraded."""
     return state.status != NEW and not state.version
 
 
@@ -58,7 +58,10 @@ def _hint(process: NodeProcess, states: Sequence[NodeState]) -> Note | None:
 
 
 def _reordered_fields(states: Sequence[NodeState]) -> Iterator[tuple[int, dict[Frozen, Any]]]:
-    """Yield each field in which two values differ only in order, with their unordered forms."""
+    """Yield the index of each field that has two values which differ only in a dict's order.
+
+    With it comes a map from each of its values in `states` to a form that ignores the order.
+    """
     for at in range(len(states[0].fields)):
         if any(_holds_dict(each.fields[at]) for each in states[:: -len(states) // 16]):
             forms = {value: _unordered(value) for value in {each.fields[at] for each in states}}

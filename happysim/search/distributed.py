@@ -42,6 +42,6 @@ class Distributed(Exhaustive):
         return self._kernel
 
     def visit_again(self, plan: Plan, last: int) -> Exploration:
-        """Return the finished search, because the path to each state is already in its files."""
+        """Return the finished search instead of repeating it, because its files have every path."""
         assert self._kernel.found is not None
         return self._kernel.found

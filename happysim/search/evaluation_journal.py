@@ -20,7 +20,10 @@ from happysim.worlds.world import World
 
 
 class JournaledProperty(MemoizedProperty):
-    """A cached property that logs each evaluation: the number of its result, and its worlds."""
+    """A cached property that logs each evaluation, so that a resumed search can repeat it.
+
+    An entry of `log` is the result's index in `results`, and the worlds that the property got.
+    """
 
     def __init__(self, *of: Any) -> None:
         super().__init__(*of)

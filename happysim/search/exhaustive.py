@@ -51,7 +51,7 @@ EXTERNAL_STOPS = ("seconds", "memory", "disk full", "disk", "interrupt")
 
 
 def check_memory(policy: str, memory: Memory) -> Memory:
-    """Return `memory`, or raise `ScenarioError` if it is not a valid mode."""
+    """Return the `memory=` argument of the strategy named `policy`, or raise `ScenarioError`."""
     if memory not in get_args(Memory):
         known = ", ".join(map(repr, get_args(Memory)))
         raise ScenarioError(f"{policy}(memory={memory!r}): write one of {known}")
@@ -68,8 +68,8 @@ def check_reduce(policy: str, reduce: bool) -> bool:
 class Exhaustive(CheckedSearch):
     """A search that visits every reachable state, in the order that a `Plan` gives.
 
-    With `reduce`, dead messages are removed from states. Raises `ScenarioError` or `PropertyError`
-    if that would be unsound.
+    With `reduce`, messages that can never have an effect are removed from states. Raises
+    `ScenarioError` or `PropertyError` if that would be unsound.
     """
 
     def __init__(
@@ -115,7 +115,7 @@ class Exhaustive(CheckedSearch):
         )
 
     def reduced_model(self) -> ReducedModel:
-        """Return the model for a search with `reduce`. Raises if that would be unsound."""
+        """Return the model without messages that can never have an effect. Raises if unsound."""
         if self.tables.network.kind == "ordered":
             raise ScenarioError(
                 f"{self.scenario}: reduce=True removes messages that have no effect, but on an "
@@ -183,10 +183,11 @@ class Exhaustive(CheckedSearch):
         return verdicts
 
     def visit(self, plan: Plan) -> Exploration:
-        """Run `plan`. With `reduce`, repeat it until all omitted messages are known to be dead.
+        """Run the search `plan` to its end, and return its counts.
 
-        If a limit stops that, the violations found are real but may not be shortest. Findings in
-        quiescent states are discarded, because an omitted message may enable a step there.
+        With `reduce`, repeat it until no message that it omitted could have had an effect. If a
+        limit stops that, the violations found are real but may not be shortest. Findings in
+        quiescent states are then discarded, because an omitted message may enable a step there.
         """
         if self.reduced is None:
             return self._visit_all(plan)
@@ -212,8 +213,9 @@ class Exhaustive(CheckedSearch):
     def start(self, plan: Plan) -> Iterator[Search]:
         """Start one pass over the states, to be advanced and finished inside the context.
 
-        Runs that share the tables belong inside it too, so that their steps are checked for
-        symmetry and the watchdog ends them. With `reduce` one pass may not suffice; use `visit`.
+        Random runs that share this search's cached steps belong inside it too, so that their steps
+        are checked for symmetry and the watchdog ends them. With `reduce` one pass may not suffice;
+        use `visit`.
         """
         progress = self._announcing_progress(plan) if self.reduced is None else self.progress
 
@@ -229,7 +231,8 @@ class Exhaustive(CheckedSearch):
         """Return the progress callback, which also passes new verdicts to `progress.found`.
 
         A kernel gives paths only after it has ended. So each early verdict needs a second search up
-        to its state. Together, these never take longer than the main search has so far.
+        to its state. Together, those second searches never take longer than the main one has so
+        far.
         """
         progress, announce = self.progress, getattr(self.progress, "found", None)
         if progress is None or announce is None:
@@ -261,7 +264,10 @@ class Exhaustive(CheckedSearch):
 
     @contextmanager
     def _searching(self, plan: Plan, patience: float) -> Iterator[None]:
-        """Set up the tables, the garbage collector and the watchdog for a kernel."""
+        """Set up the transition tables, the garbage collector and the watchdog for running `plan`.
+
+        Once its time or memory runs out, the search has `patience` seconds to stop by itself.
+        """
         with (
             rare_collection(OBJECTS_PER_COLLECTION),
             self.setting_uses_up(),
@@ -285,16 +291,16 @@ class Exhaustive(CheckedSearch):
         return start(plan, progress)
 
     def is_by_field(self, plan: Plan) -> bool:
-        """Return whether a large search with `plan` stores states as numbers of fields."""
+        """Return whether `plan`, once large, runs on the kernel for one-node models."""
         needs_tables = self.needs_all_steps or self.checkpointed or self.reduced is not None
         return not needs_tables and covers(plan) and is_in_one_node(self.tables)
 
     def _initial(self) -> list[Numbers]:
-        """Return the initial states as a kernel sees them."""
+        """Return the initial states as tuples of numbers, less any messages that `reduce` omits."""
         return [self.reduced_state(world.numbers) for world in self.starts.values()]
 
     def _has_whole_orbits(self) -> bool:
-        """Return False if an initial state has a symmetric image that is not an initial state."""
+        """Return whether the set of initial states is closed under permuting symmetric nodes."""
         return self.symmetry is None or self.symmetry.is_closed(self._initial())
 
     def kernel_for(self, plan: Plan) -> Any:
@@ -302,7 +308,7 @@ class Exhaustive(CheckedSearch):
         return reference if self.tables.joint else kernel_for(plan)
 
     def reduced_state(self, numbers: Numbers) -> Numbers:
-        """Return the world `numbers` as the kernel sees it, that is, after any reduction."""
+        """Return the world `numbers` without the messages that `reduce=True` omits, if any."""
         return numbers if self.reduced is None else self.reduced.numbers(numbers)
 
     def visit_again(self, plan: Plan, last: int) -> Exploration:
@@ -362,7 +368,11 @@ class Exhaustive(CheckedSearch):
     def _path_to_cut_off(
         self, prop: Property, finding: Finding, exploration: Exploration
     ) -> tuple[str, tuple[Choice, ...] | None]:
-        """Search again for the steps to a violation outside the bound, if there is time."""
+        """Search again for the path to `finding`, a violation of `prop` outside `within`.
+
+        Return the name of its initial state and its steps, or ("", None) if it is not found again
+        or a limit such as time has already stopped the search.
+        """
         if exploration.stopped in EXTERNAL_STOPS or not (self._plan and self.bounds.within):
             return "", None
         if finding.after is None:

@@ -33,10 +33,11 @@ def external_nodes_used() -> Iterator[Collection[ExternalControl]]:
 
 
 def audited(report: Report, used: Collection[ExternalControl]) -> Report:
-    """Check that the state keys of the external nodes in `used` merged no distinct states.
+    """Check that external nodes' states behave alike if the search took them to be equal.
 
-    Return `report`. A verdict with a schedule was confirmed by a replay when it was found. One
-    without depends on every state, so it needs this audit.
+    `used` has the nodes, which are compared by their state keys. Return `report`. A verdict with a
+    schedule was confirmed by a replay when it was found. One without depends on every state, so it
+    needs this audit.
     """
     if report.is_simulated:
         if any(each.broken for each in report.verdicts.values()):

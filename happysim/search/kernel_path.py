@@ -21,9 +21,10 @@ def choices_along(
 ) -> list[Choice]:
     """Return the choices that lead from `start` along `path`, a list of numbered states.
 
-    `reduced_state` maps a state to the one that the kernel saw. The steps of a reduced
-    state are also steps of the full one. With symmetry reduction, a step of `path` may hold only up
-    to a permutation, so the choices lead through symmetric images of the states of `path`.
+    `histories` says whether the clients' history is part of a state. `reduced_state` removes the
+    messages that the search omitted; a step without them is also a step with them. With symmetry
+    reduction, a step of `path` may hold only up to a permutation, so the choices lead through
+    permutations of the states of `path`.
     """
     end = None if histories else -1
     symmetry = start.tables.symmetry
@@ -52,7 +53,7 @@ def choices_along(
 
 
 def _reduced_world(world: World, reduced_state: Callable[[Numbers], Numbers]) -> World:
-    """Return `world` as the kernel saw it, so that omitted messages do not affect later steps."""
+    """Return `world` without the messages that `reduced_state` omits, as the search saw it."""
     cells = reduced_state(world.numbers)[:-2]
     return World(world.tables, cells, world.ledger, world.history_number)
 
@@ -60,7 +61,11 @@ def _reduced_world(world: World, reduced_state: Callable[[Numbers], Numbers]) ->
 def _swaps_to(
     symmetry: Symmetry, numbers: Numbers, wanted: Collection[Numbers], end: int | None
 ) -> tuple[list[int], Numbers]:
-    """Return the swaps that map `numbers` into `wanted`, and the image; no swaps if impossible."""
+    """Find swaps of symmetric processes that turn the world `numbers` into one of `wanted`.
+
+    Return them and that world, or ([], `numbers`) if there are none. Only `[:end]` of a world is
+    compared, so -1 leaves out the history.
+    """
     paths: dict[Numbers, list[int]] = {numbers: []}
     waiting = deque([numbers])
     while waiting:

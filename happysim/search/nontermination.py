@@ -25,9 +25,11 @@ LocalComponents = list[list[int]]
 
 
 def cyclic_components(tables: Tables, histories: bool) -> LocalComponents:
-    """Return the components of local states that a cycle can stay in, or [] if there is no cycle.
+    """Return, by process, the strongly connected component of each local state.
 
-    Call it after a search. With `histories`, a step that extends the history cannot be in a cycle.
+    Only steps that could be in a fault-free cycle count, and [] means that there is no such cycle.
+    Call it after a search. With `histories`, a step that extends the clients' history cannot be in
+    a cycle.
     """
     found: LocalComponents = [[] for _ in tables.processes]
     left = [
@@ -68,8 +70,9 @@ def endless_cycle(
 ) -> list[Choice]:
     """Return the steps of a cycle without faults that is reachable from `starts`, or [].
 
-    If `local_components` is given, each process stays within one of these components. The search
-    gives up after `_WORLDS_MAX` states.
+    If `local_components` is given, each process stays within one of these strongly connected
+    components of its local states. `histories` says whether the clients' history is part of a
+    state. The search gives up after `_WORLDS_MAX` states.
     """
     # Search depth first along steps that may be in a cycle. Queue the targets of the others.
     waiting, visited = list(starts), set[Numbers]()
@@ -106,7 +109,10 @@ def endless_cycle(
 def _steps(
     model: Model, numbers: Numbers, local_components: LocalComponents | None, histories: bool
 ) -> Iterator[tuple[Choice | None, Numbers]]:
-    """Yield each step from `numbers` and its target. The choice is None if it is in no cycle."""
+    """Yield (choice, next world) for each step from the world `numbers`.
+
+    The choice is None if the step cannot be in a fault-free cycle.
+    """
     *cells, fault_state, history = numbers
     for slot, cell in enumerate(cells):
         free, other = model.moves(slot, cell)

@@ -16,7 +16,7 @@ from happysim.worlds.world import World
 
 
 def is_checked(prop: Property) -> bool:
-    """Return whether `prop` is evaluated in cut-off states, or on the steps that lead to them."""
+    """Return whether `prop` is also checked on states and steps that just leave `within`."""
     # `recovers` runs a search of its own from each state.
     is_cheap = prop.liveness.can_simulate
     return is_cheap and not prop.must_break and prop.sort is not Sort.REACHABLE
@@ -25,7 +25,7 @@ def is_checked(prop: Property) -> bool:
 def widened_search(
     prop: Property, within: Callable[[World], bool]
 ) -> tuple[Property, Callable[[World], bool]]:
-    """Return an invariant and a wider constraint that find the path to a cut-off violation.
+    """Return an invariant and a wider constraint for finding a violation just outside `within`.
 
     The constraint also admits the states just outside `within` that violate `prop`, and the
     invariant is false in exactly those.

@@ -33,7 +33,10 @@ STATE_SORTS = (Sort.ALWAYS, Sort.REACHABLE, Sort.LINEARIZABLE, Sort.CONSISTENT, 
 
 @dataclass(frozen=True)
 class Finding:
-    """A violation, or a witness of a `reachable` property, in the state `at` or a step from it."""
+    """A violation, or a witness of a `reachable` property, with the property's message `reason`.
+
+    It is in the state that was visited as number `at`, or in a step from that state.
+    """
 
     at: int
     reason: str
@@ -143,7 +146,7 @@ class PropertyChecker:
         return other
 
     def forget(self, sort: Sort) -> None:
-        """Discard the findings for the properties of this `sort`."""
+        """Discard the violations and witnesses of one `sort` of property, such as `QUIESCENT`."""
         self.findings = {each: at for each, at in self.findings.items() if each.sort is not sort}
 
     @property
@@ -153,7 +156,7 @@ class PropertyChecker:
 
     @property
     def last_reads(self) -> Sequence[tuple[tuple[Any, ...], ...]]:
-        """The `Evaluation.reads` of each property that held in the last call."""
+        """For each property that held in the last check, the parts of the world that it read."""
         return self._read
 
     def check_stateless(self) -> None:
@@ -162,9 +165,11 @@ class PropertyChecker:
             each.check_stateless()
 
     def open_checks(self) -> list[list[MemoizedProperty]]:
-        """Return the undecided checks, in the five groups of `FieldModel.checks`.
+        """Return the undecided checks for the search of one-node models, in five lists.
 
-        It must not be called with symmetry reduction.
+        The lists are: the state constraint, the checks of states inside it and outside it, and
+        those of steps to a state inside it and outside it. It must not be called with symmetry
+        reduction.
         """
 
         def parts(undecided: Iterable[tuple[Property, Any]]) -> list[MemoizedProperty]:
@@ -181,7 +186,7 @@ class PropertyChecker:
         return [bound, parts(worlds), cut_off(worlds), parts(steps), cut_off(steps)]
 
     def world_of(self, numbers: Numbers) -> World:
-        """Return the `World` for a kernel's `numbers`."""
+        """Return the `World` for `numbers`: each process, the fault state and the history."""
         history = numbers[-1] if self.keeps_history else -1
         return self.world_class(self.tables, numbers[:-2], numbers[-2], history)
 
@@ -233,7 +238,11 @@ class PropertyChecker:
         *worlds: World,
         after: Numbers | None = None,
     ) -> bool:
-        """Record violations outside `within`. Return whether only local states were read."""
+        """Check `properties` on a state outside `within`, or on a step to such a state `after`.
+
+        Violations go to `cut_off`. Return whether the result depends only on local states and the
+        history, so that a kernel may cache it by those.
+        """
         is_local = True
         for prop, cached in properties:
             is_wanted = self.checks_cut_off and prop not in self.cut_off and is_checked(prop)
@@ -352,7 +361,11 @@ class PropertyChecker:
         return bits | (FOUND | self._done() if found else 0)
 
     def _check_reads(self, name: str, reads: tuple[tuple[Any, ...], ...]) -> None:
-        """Raise if a property reads more than local states, and this search omits those parts."""
+        """Raise if the property `name` read messages or fault budgets that this search simplifies.
+
+        Call it only if `reads` goes beyond local states and the history. `IgnoredNotUsedUp`
+        restarts the search; `PropertyError` is for the user.
+        """
         if self._local_only:
             raise PropertyError(
                 f"{name} reads messages in flight or the remaining fault budget, but reduce=True "
@@ -380,7 +393,7 @@ class PropertyChecker:
 def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:
     """Return whether a search for `properties` can stop once those in `found` have a finding.
 
-    A program that raises fails every property, except one that is expected to break.
+    Once a program has raised, the search goes on only for properties that are expected to break.
     """
     left = [each for each in properties if each not in found]
     has_raised = tables.has_programs and any(each.sort is Sort.NO_RAISE for each in found)
@@ -388,7 +401,10 @@ def is_decided(properties: Sequence[Property], found: Collection[Property], tabl
 
 
 def bound(within: Callable[[World], bool]) -> Callable[[World], str | None]:
-    """Wrap `within` as a check that returns None inside the bound. It may raise `PropertyError`."""
+    """Wrap the state constraint `within` as a check that returns None inside it, else "outside".
+
+    The check raises `PropertyError` if `within` raises or does not return a bool.
+    """
     redirect_type_calls([within])
     is_inside = without_randomness(within)
 

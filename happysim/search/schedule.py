@@ -31,8 +31,8 @@ class Run:
         schedule: The steps that were taken.
         worlds: The initial state and the state after each step. A step that raised has none.
         wrong: The property's message, or None if it was not violated.
-        cycle: As in `Broken`.
-        hot: As in `Broken`.
+        cycle: For a liveness violation, how many of the last steps repeat forever; see `Broken`.
+        hot: If no cycle was found, for how many more fair steps the goal stayed unmet.
         judged: The property that was checked along it, if any.
     """
 
@@ -140,11 +140,11 @@ def follow(  # noqa: C901 - one choice after the other, with all that may become
 def _left_in_flight(
     world: World, schedule: Sequence[Choice | str], prop: Property | None
 ) -> Collection[int]:
-    """Return the numbers of the steps that leave their message in flight if it is ignored.
+    """Return the positions in `schedule`, from 1, where an ignored message stays in flight.
 
-    That is every step if the property reads neither messages in flight nor quiescent states. On a
-    duplicating network, a message is consumed by its last delivery. A monitor sees every delivery
-    of a search.
+    That is every position if `prop` reads neither messages in flight nor quiescent states.
+    Otherwise, on a duplicating network, only a message's last delivery consumes it. For a monitor
+    there are usually none, because it sees every delivery of a search.
     """
     is_watched = prop is not None and prop.sort is Sort.MONITOR and not prop.scenario.loose
     if is_watched and (world.tables.network.kind != "duplicating" or _is_whole(world, schedule)):
@@ -167,7 +167,7 @@ def _is_whole(world: World, schedule: Sequence[Choice | str]) -> bool:
 
 
 def similar_choice(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
-    """Return an enabled choice similar to `wanted`, in the form of `lookup.find`, or None.
+    """Return (choice, process index, move) for an enabled step similar to `wanted`, or None.
 
     For a delivery, that is a message of the same class from the same sender. The one whose text has
     the longest common prefix wins, and the last in value order breaks ties. For a request, it is

@@ -37,7 +37,7 @@ class ActionRunner:
         self._at = 0
 
     def field(self, name: str, column: int) -> object:
-        """Return the descriptor of a field, for `tracked_class`."""
+        """Return a descriptor that loads the field `name`, at index `column`, and logs the read."""
         return TrackedField(self, self._values.value, name, column)
 
     def choose(self, options: Iterable[_T]) -> _T:
@@ -59,10 +59,11 @@ class ActionRunner:
         rows: Iterable[Sequence[Any]],
         check_end: Callable[[dict[str, Any], Any], None],
     ) -> list[list[int]]:
-        """Run the method `name` with each distinct row of arguments. Return each run's changes.
+        """Call the action `name` for each distinct argument list in `rows` and `choose` result.
 
-        `check_end` gets the fields and the result of a run that returned something, or that
-        accessed its node as a whole.
+        Each call gets a new node of the class `tracked`. Return, for each, the indexes of the
+        changed fields, each followed by its new value's number. `check_end` gets the fields and the
+        result of a call that returned something, or that accessed its node as a whole.
         """
         values, pending, outcomes = self._values, self._pending, []
         pending.clear()
@@ -88,7 +89,10 @@ class ActionRunner:
 
 
 def action_runner(values: ValueTable, columns: dict[str, int]) -> ActionRunner:
-    """Return an `ActionRunner`, native if `values` is. `columns` maps field names to indexes."""
+    """Return an `ActionRunner`: the Rust one if the table `values` is implemented in Rust.
+
+    `columns` maps field names to indexes.
+    """
     if isinstance(values, ValueTable):
         return ActionRunner(values, columns)
     runner: ActionRunner = native_part("ActionRunner")(values, columns, listed, NothingToChoose)

@@ -15,10 +15,10 @@ from happysim.step.node_disk import NodeDisk
 def interrupted(
     disk: NodeDisk, outcome: Outcome, is_ordered: bool, wanted: str = ""
 ) -> Iterator[tuple[CrashPoint, Outcome]]:
-    """Yield each distinct crash point inside the handler behind `outcome`, with its own outcome.
+    """Yield each distinct way to crash inside the handler that gave `outcome`, and its result.
 
-    If `wanted` is the text of a crash point, yield only that one, distinct or not, if it is
-    possible.
+    `is_ordered` says whether the network's links are FIFO. If `wanted` is the text of a crash
+    point, yield only that one, distinct or not, if it is possible.
     """
     assert outcome.progress is not None
     before, syncs = outcome.progress
@@ -54,7 +54,10 @@ def interrupted(
 
 
 def _syncs_first(disk: NodeDisk, outcome: Outcome) -> bool:
-    """Return whether the handler wrote, synced once and only then sent: no crash in it is new."""
+    """Return whether the handler behind `outcome` wrote, synced once, and only then sent.
+
+    A crash inside such a handler gives no state that a crash before or after it cannot give.
+    """
     assert outcome.progress is not None
     faults, syncs = disk.faults, outcome.progress.syncs
     if len(syncs) != 1 or faults.partial_sends or faults.spoil_disks:

@@ -47,7 +47,10 @@ def can_cache(process: Process) -> bool:
 
 
 class _Trees:
-    """The decision trees of one handler or guard. A branch is an index and subtrees by value."""
+    """Caches the results of one handler or guard in decision trees over the fields that it read.
+
+    A branch is a tuple of a field's index and a dict of subtrees by that field's value.
+    """
 
     __slots__ = ("credit", "hits", "misses", "roots")
 
@@ -56,7 +59,10 @@ class _Trees:
         self.credit, self.hits, self.misses = _CREDIT, 0, 0
 
     def find(self, key: Hashable, fields: tuple[Frozen, ...]) -> Any:
-        """Return the cached result for `key` and `fields`, or None. Count the hit or the miss."""
+        """Return the cached result of the call `key` on a node with `fields`, or None on a miss.
+
+        If misses far outnumber hits, the cache is emptied.
+        """
         node = self.roots.get(key)
         while type(node) is tuple:
             node = node[1].get(fields[node[0]])
@@ -86,7 +92,8 @@ class _Trees:
 class FieldCache:
     """Memoizes `run` and `events` of a `NodeProcess` by the fields that each handler reads.
 
-    `can_cache` must hold for the process. `state`, `reads` and `is_void` implement `FieldSource`.
+    `can_cache` must hold for the process. Nodes load their fields from this object and log their
+    reads in it; see `FieldSource`.
     """
 
     def __init__(self, process: NodeProcess) -> None:
@@ -147,7 +154,10 @@ class FieldCache:
         return steps
 
     def _tracked(self, call: Callable[..., list[_T]], state: NodeState, of: Any) -> list[_T] | None:
-        """Return `call(state, of)` while logging field reads, or None if it cannot be cached."""
+        """Return `call(state, of)`, and log the fields read. `of` is an event or an action.
+
+        Return None if the result cannot be cached.
+        """
         self.state, self.reads, self.is_void = state.fields, {}, False
         try:
             result = call(state, of)
@@ -157,7 +167,7 @@ class FieldCache:
         return None if self.is_void else result
 
     def _freeze(self, node: Any, *_: object) -> tuple[Frozen, ...]:
-        """Freeze the fields of the tracked `node`, with `_UNTOUCHED` for each untouched one."""
+        """Freeze the fields of `node`, with `_UNTOUCHED` for each that was neither read nor set."""
         values, indexes, fields = fields_of(node), self._indexes, [_UNTOUCHED] * len(self._indexes)
         names = tuple(filter(indexes.__contains__, values))
         if len(names) < len(values):
@@ -190,7 +200,8 @@ class FieldCache:
     ) -> list[_T]:
         """Compare the `cached` result with the uncached result `direct`, and return `direct`.
 
-        If they differ, disable the cache for a new entry, and raise `DeterminismError` for a hit.
+        If they differ, disable `trees` if the entry was just added (`is_new`), and otherwise raise
+        `DeterminismError`.
         """
         if cached != direct:
             if not is_new:

@@ -71,7 +71,8 @@ class FieldSteps:
     def run(self, action: Action, state: tuple[int, ...]) -> Result | None:
         """Run `action` and its guard in `state`. Return the fields read and each outcome's writes.
 
-        Return None if only the ordinary path can take this step.
+        Return None if this fast path cannot take the step, such as one that sends a message or
+        raises. The caller must then use `NodeProcess.run`.
         """
         runner = self._runner
         if state is not runner.state:
@@ -99,7 +100,11 @@ class FieldSteps:
         return self._runner.outcomes(self._class, action.name, self._host, rows, self._check_end)
 
     def _check_end(self, fields: dict[str, Any], result: Any) -> None:
-        """Check a handler's `result`, and the `fields` of a node that it accessed as a whole."""
+        """Abort the fast path if an action returned a `result`, or changed which `fields` exist.
+
+        It is called only if there is a result, or if the node was accessed as a whole, as by
+        `vars`.
+        """
         if isinstance(result, Coroutine):
             result.close()
         if result is not None or fields.pop("name") != self._process.name:
@@ -149,7 +154,10 @@ class FieldSteps:
         return result
 
     def _is_unchanged(self, fields: dict[str, Any], reads: Reads, beside: Any = None) -> bool:
-        """Return whether `fields` were only read, and do not hold the container `beside`."""
+        """Return whether `fields` still have the values that `reads` logged.
+
+        Also return False if one of them contains the object `beside`, such as a method's result.
+        """
         try:
             return not self._values.changes(fields, self._columns, reads, beside)
         except _NO_VALUE:

@@ -7,13 +7,16 @@ from happysim.model.actions import Action
 
 
 class GuardError(ProtocolError):
-    """The guard of `action`, or its function for `over`, has raised."""
+    """The `when=` guard of the action named `action`, or its `over=` function, has raised."""
 
     action: str
 
     @classmethod
     def of(cls, where: str, declared: Action, error: BaseException) -> GuardError:
-        """Return the `GuardError` for the `error` that the guard of `declared` raised."""
+        """Return the error to report because the guard of the action `declared` raised `error`.
+
+        `where` describes the action, and begins the message.
+        """
         said = f"{type(error).__name__}: {error}"
         if declared.over is None:
             made = cls(f"{where}: its guard raised {said}; a guard should only read fields")

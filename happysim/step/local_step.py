@@ -31,9 +31,10 @@ AT_RESTART = tuple(name for name, base in DISK_BUDGETS.items() if base == "resta
 class Event(NamedTuple):
     """An input to one process: deliver, fire, act, start, crash, restart, fill, free or invoke.
 
-    `what` is a frozen message, a timer, an action or `BoundAction`, a disk fault, or the class to
-    restart as. `readings` has the result of each clock read by the handler, in nanoseconds, and
-    "full" for each sync of a full disk. `stamp` is set by a causal network.
+    "fill" and "free" are of its disk, and "invoke" is a script's request. `what` is a frozen
+    message, a timer, an action or `BoundAction`, a disk fault, or the class to restart as.
+    `readings` has the result of each clock read by the handler, in nanoseconds, and "full" for each
+    sync of a full disk. `stamp` is set by a causal network.
     """
 
     kind: str
@@ -101,7 +102,7 @@ class Sync(NamedTuple):
 
 
 class Progress(NamedTuple):
-    """The state in which a handler began, and its syncs."""
+    """A handler's starting state and its `host.sync()` calls, to derive crashes inside it."""
 
     before: NodeState
     syncs: tuple[Sync, ...]
@@ -140,7 +141,10 @@ _SHIM_MODULE = "happysim.programs.shims.install"
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
-    """Describe `error` and its location. If the call itself failed, point at `handler`."""
+    """Describe the `error` that user code raised in the handler or script `where`, with its line.
+
+    If the call itself failed, because of wrong arguments, the line is the definition of `handler`.
+    """
     # Skip generated code, such as a dataclass's methods, because it has no source file.
     frame, line = next(
         (frame, line)

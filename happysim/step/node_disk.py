@@ -46,11 +46,14 @@ class NodeDisk:
         self.is_plain = not (faults.tracks_writes or faults.images_kept or faults.damages)
 
     def image(self, state: NodeState) -> Image:
-        """Return the disk's image in `state`, assuming that no write is lost."""
+        """Return the disk's contents in `state`: the durable fields, if no write is lost."""
         return Image(self.values(state.fields), state.bad_records)
 
     def tracked(self, state: NodeState) -> NodeState:
-        """Return `state` with its current image recorded as synced, if the faults need one."""
+        """Return `state` with its disk contents recorded as synced, if a fault may revert to them.
+
+        It is unchanged if it already has such a record.
+        """
         if self.faults.images_kept and not state.synced:
             return state._replace(synced=(self.image(state),))
         return state
@@ -58,7 +61,10 @@ class NodeDisk:
     def written(
         self, state: NodeState, fields: tuple[Frozen, ...], synced: Sequence[tuple[Frozen, ...]]
     ) -> NodeState:
-        """Return `state` after a handler that synced each of `synced` and ended with `fields`."""
+        """Return `state` after a handler that ended with `fields`.
+
+        `synced` has the node's fields at each `host.sync()` of that handler.
+        """
         faults, before = self.faults, self.image(state)
         now = self._image_after(before, fields)
         unsynced: tuple[Image, ...] = ()
@@ -119,7 +125,10 @@ class NodeDisk:
         return Image(values, still_bad(self.names, before, values))
 
     def _holding(self, state: NodeState, image: Image) -> NodeState:
-        """Return a node that holds `image` and its ghost fields, and is otherwise new."""
+        """Return `state` with the durable fields of the disk `image`, and the volatile ones reset.
+
+        Ghost fields, which exist only for properties, keep their values.
+        """
         values = iter(image.values)
         columns = zip(self.durable, self._ghosts, state.fields, self.made_with, strict=True)
         fields = tuple(
@@ -134,7 +143,10 @@ class NodeDisk:
 
 
 def in_atlas(atlas: Atlas | None, site: Site, fault: DiskFault) -> bool:
-    """Return whether `atlas` allows `fault` on the disk of the node at `site`."""
+    """Return whether the disk `fault` may happen on the node `site`.
+
+    `atlas` says which disk records may be damaged on which node. None allows all.
+    """
     if atlas is None:
         return True
     nodes = (site.name, *site.peers)

@@ -12,7 +12,11 @@ from happysim.model.node import Node
 def freeze_fields(
     node: Node, name: str, where: str, before: tuple[Frozen, ...] = ()
 ) -> tuple[Frozen, ...]:
-    """Return the frozen fields of `node` in order of declaration, without its name."""
+    """Return the frozen fields of `node` in order of declaration, without its name.
+
+    `name` is the name that the node must still have, and `where` begins any error message. `before`
+    has the earlier frozen fields, which are reused if they are unchanged.
+    """
     kind, values = type(node), node.__dict__
     if len(values) != len(kind.happysim_fields) + 1 or values.get("name") != name:
         _check_names(kind, values, name, where)

@@ -109,12 +109,15 @@ class NodeProcess:
         )
 
     def at(self, state: NodeState) -> NodeProcess:
-        """Return the process for the class that the node runs in `state`."""
+        """Return the process for the node's class in `state`: itself, unless it was upgraded."""
         return self.upgrades[state.version - 1] if self.upgrades and state.version else self
 
     @property
     def assumed(self) -> set[str]:
-        """The assumptions that its adopted objects have needed so far, which no search varies."""
+        """The texts of the assumptions made so far for this node's `adopt`ed objects.
+
+        An example is the randomness that they draw, which no search varies.
+        """
         return {*assumed_of(self.made_with), *self.site.assumed}
 
     def initial(self) -> NodeState:
@@ -135,7 +138,7 @@ class NodeProcess:
         return [*fire, *(Event("act", step) for step in enabled)]
 
     def _enabled(self, action: Action, state: NodeState) -> tuple[str, ...]:
-        """Return the steps of `action` whose guard holds in `state`."""
+        """Return the text of each step of `action` that is enabled in `state`, by `over=` value."""
         if not action.reads_state:
             return action.enabled(None)
         name = action.name
@@ -160,7 +163,7 @@ class NodeProcess:
         return list(self._enabled(action, state))
 
     def _arguments(self, step: str, state: NodeState) -> list[Any]:
-        """Return the arguments of the enabled action `step`, which may be a plain string."""
+        """Return the `over=` arguments of the enabled action `step`, which may be only its text."""
         if type(step) is not BoundAction and step.endswith(")"):
             steps = self._enabled(self.kind.happysim_handlers.actions[action_name(step)], state)
             step = steps[steps.index(step)]
@@ -380,7 +383,10 @@ class NodeProcess:
     def _handler_arguments(
         self, host: Host, kind: str, what: Any, state: NodeState
     ) -> Iterable[Any]:
-        """Return a handler's arguments after `host`, and unset the timer that fires."""
+        """Return the arguments after `host` for the handler of an event of `kind` on `what`.
+
+        They are an action's `over=` values or a timer's data. A timer that fires is also unset.
+        """
         if kind != "fire":
             return self._arguments(what, state) if kind == "act" else ()
         host._timers.discard(str(what))
@@ -403,7 +409,10 @@ class NodeProcess:
 def _disabled(
     host: Host, kind: str, error: HappysimError
 ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
-    """Return a disabled run if `error` is an action's `NothingToChoose`; else raise `error`."""
+    """Return the outcome `DISABLED` if an action called `choose` with no options; else raise.
+
+    The options and the indexes of its `choose` calls so far come with it.
+    """
     if kind != "act" or not isinstance(error, NothingToChoose):
         raise error
     return DISABLED, host._options, tuple(host._picks)
@@ -414,14 +423,18 @@ def _in_order(delays: dict[str, tuple[float, float]]) -> tuple[tuple[str, float,
 
 
 def _with_data(text: Any, timers: Iterable[str]) -> DataTimer:
-    """Return the timer with data among `timers` that has this `text`."""
+    """Return the `DataTimer` among the pending `timers` whose name and data read as `text`."""
     return next(each for each in timers if each == text and isinstance(each, DataTimer))
 
 
 def _other_picks(
     begun: int, options: list[list[Frozen]], used: tuple[int, ...]
 ) -> list[tuple[int, ...]]:
-    """Return the unexplored siblings of the `choose` results `used`, from position `begun` on."""
+    """Return the sequences of `choose` indexes still to try after a handler call that took `used`.
+
+    `options` has the options of each `choose`. Each result repeats a prefix of `used` that is at
+    least `begun` long, and then takes another option.
+    """
     return [
         (*used[:at], other)
         for at in range(begun, len(options))

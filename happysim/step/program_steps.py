@@ -9,7 +9,10 @@ from happysim.step.local_step import UP, NodeState, Outcome, raised_by
 
 
 def outcomes_of_programs(process: Any, state: NodeState, where: str) -> list[Outcome]:
-    """Return every outcome of the next event of the programs of `process` in `state`."""
+    """Return every outcome of the next event of the programs that the node `process` runs.
+
+    `where` names the step in error messages.
+    """
     kind, disk, found = process.kind, process.disk, []
     for choosing, fields, records, wait in kind.happysim_branches(process.name, state.fields):
         if isinstance(fields, Exception):

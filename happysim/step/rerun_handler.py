@@ -13,7 +13,7 @@ from happysim.step.process import NodeProcess, _other_picks
 
 
 def repeat_guard(process: NodeProcess, state: NodeState, action: str) -> None:
-    """Call the guard of `action`, once for each of its values. Raises what the guard raises."""
+    """Call the guard of `action` again in `state`, for each `over=` value. Its errors propagate."""
     process = process.at(state)
     declared = process.kind.happysim_handlers.actions[action_name(action)]
     process._sandbox_of(declared.name).run(declared.enabled, process._thaw(state.fields))
@@ -26,10 +26,10 @@ def repeat_handler(
     choosing: str,
     observed: Callable[[], AbstractContextManager[object]],
 ) -> None:
-    """Call the handler for `event` once inside `observed()`, with the choices in `choosing`.
+    """Call the handler for `event` once inside the context `observed()`, such as a debugger's.
 
-    The handler is first called outside that context, to find the indexes of these choices. Raises
-    `ProtocolError`.
+    `choosing` is the text of the results that `host.choose` must return. The handler is first
+    called outside that context, to find their indexes. Raises `ProtocolError`.
     """
     if isinstance(event.what, Version):
         with observed():

@@ -34,7 +34,11 @@ _TIMED_OUT = freeze(TimedOut())
 
 
 class Step(NamedTuple):
-    """A script's position after some responses: its next request, call number and posts."""
+    """Where a client script has paused after some responses.
+
+    `asked` is what it yielded, or None if it has ended, and `number` numbers that request. `posted`
+    has the one-way messages that it sent on the way there.
+    """
 
     asked: Request | Post | Sleep | None
     number: int
@@ -117,7 +121,10 @@ class ScriptProcess:
         return Step(live.request, live.number, live.posted)
 
     def _content(self, step: Step) -> Frozen:
-        """Freeze `step` for comparison, because its messages need not define `==`."""
+        """Return a frozen form of the script's pending request and one-way messages in `step`.
+
+        It is for comparing two runs of the script, whose messages need not define `==`.
+        """
         asked = step.asked
         if asked is None or isinstance(asked, Sleep):
             return asked, *map(self._sent, step.posted)
@@ -127,7 +134,11 @@ class ScriptProcess:
     def _sent(
         self, asked: Request | Post, number: int | None = None
     ) -> tuple[str, Frozen, Operation | None]:
-        """Return `asked` as an entry of `Outcome.sends`. Without a `number`, it is one-way."""
+        """Return (receiver, frozen message, operation) for the script's message `asked`.
+
+        `number` numbers the request. Without it, or for a `Post`, the operation is None: no
+        response is expected.
+        """
         if number is None or isinstance(asked, Post):
             where, operation = f"script {self.name}, a message to {asked.to}", None
         else:
@@ -159,7 +170,10 @@ class ScriptProcess:
         return [self._resume(state, value, records=(("complete", self.name, value),))]
 
     def answer_in(self, event: Event) -> Frozen:
-        """Return the value that is sent into the generator if `event` resumes it."""
+        """Return the frozen value that the script's `yield` gives if `event` resumes it.
+
+        That is the response, `TimedOut` after a timeout, or else None.
+        """
         if event.kind == "deliver":
             return response_parts(event.what)[1]
         return _TIMED_OUT if event.what == "timeout" else None
@@ -171,7 +185,10 @@ class ScriptProcess:
         sends: tuple[tuple[str, Frozen, Operation | None], ...] = (),
         records: tuple[tuple[str, str, Frozen], ...] = (),
     ) -> Outcome:
-        """Resume the script with `value`. Any messages that it posts are sent in the same step."""
+        """Resume the script, with `value` as the result of its `yield`, and return the outcome.
+
+        That has `sends`, the history `records`, and any one-way messages that the script posts.
+        """
         answers = (*state.answers, value)
         try:
             asked, number, posted = self._step(answers)

@@ -65,11 +65,11 @@ def _members(kind: type) -> dict[str, Any]:
 
 
 class FieldSource(Protocol):
-    """The store that a tracked node loads its fields from, and that logs its reads.
+    """Supplies a node's fields when a handler first reads them, and logs those reads.
 
-    `state` has a key for each field, and `reads` receives the index and the key of each field that
-    is read. `is_void` is set if a run must be discarded, because an ordinary node could behave
-    differently.
+    `state` has each field's value, frozen or numbered, and `reads` receives that by the index of
+    each field that is read. `is_void` is set if the handler's result must be discarded, because an
+    ordinary node could behave differently.
     """
 
     state: tuple[Any, ...]
@@ -80,7 +80,7 @@ class FieldSource(Protocol):
 class TrackedField:
     """A descriptor that loads a field from `source` at its first read, and logs that read.
 
-    `value` converts the field's key in `source.state` to a fresh value.
+    `value` converts the field's frozen or numbered form in `source.state` to a fresh value.
     """
 
     def __init__(

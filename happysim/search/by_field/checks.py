@@ -1,4 +1,7 @@
-"""Evaluates properties on states of field numbers, without adding those states to the tables."""
+"""Evaluates properties on a one-node model's states, given as one number for each field's value.
+
+No ordinary `World` is interned for such a state.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,11 @@ _new, _set = object.__new__, object.__setattr__
 
 
 class _FieldWorld(World):
-    """A world that logs which columns (fields) a property reads. Reading `cells` reads them all.
+    """A world of one node that logs which fields a property reads. `cells` reads them all.
 
-    Its `state` is the columns of `row` from `offset` on. `open` has those two and the log of
-    reads, and is emptied when the evaluation is over.
+    `row` has a number for each field's value, for one state or for the two of a step. This world's
+    begin at `offset`. `open` has those two and the log of reads, and is emptied when the evaluation
+    is over.
     """
 
     __slots__ = ("offset", "open", "row", "view")
@@ -101,10 +105,10 @@ class FieldChecks:
         return world
 
     def evaluate(self, check: MemoizedProperty, numbers: State) -> tuple[dict[int, None], bool]:
-        """Return the columns that `check` reads of a state or a step, and whether it passes.
+        """Evaluate the property `check` on `numbers`, the fields of a state or of a step's two.
 
-        A check that raises does not pass. The search's checker then evaluates it again, and
-        reports the error.
+        Return the indexes in `numbers` that it read, and whether it passed. A check that raises
+        does not pass. The search's checker then evaluates it again, and reports the error.
         """
         reads: dict[int, None] = {}
         worlds = [self._world(numbers, 0, reads)]

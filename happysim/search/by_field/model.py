@@ -23,9 +23,9 @@ from happysim.worlds.tables.rows import Move
 
 
 class OneNodeModel:
-    """The `FieldModel` of a one-node model: its actions and properties over `states`.
+    """Gives `FieldKernel` the actions and properties of a model that has only one node.
 
-    Violations are recorded in `checker`.
+    `states` converts between worlds and the kernel's tuples. Violations are recorded in `checker`.
     """
 
     def __init__(self, states: FieldStates, checker: PropertyChecker) -> None:
@@ -69,7 +69,7 @@ class OneNodeModel:
         return result
 
     def _is_as_ordinary(self, action: Action, state: State, result: Result) -> bool:
-        """Return whether an ordinary call of `action` in `state` agrees with `result`."""
+        """Return whether `action` on a real node in `state` gives the fast path's `result`."""
         states, expected = self._states, []
         for changes in result[1]:
             after = list(state)
@@ -85,7 +85,7 @@ class OneNodeModel:
         return [each.state for each in outcomes] == expected
 
     def _give_up(self) -> NoReturn:
-        """Fall back to the ordinary search, which finds and reports why two runs differed."""
+        """Fall back to the general search, which reports why a rerun of an action differed."""
         self._process.is_suspect = True
         raise UnsupportedModel
 
@@ -120,9 +120,10 @@ class OneNodeModel:
         return self._confirm(self._checker.step, index, step[: self.width], step[self.width :])
 
     def _confirm(self, ask: Callable[..., int], index: int, *states: State) -> int:
-        """Call the checker's method `ask` on `states`, where a check failed. Return its bits.
+        """Confirm a failed check by calling the checker's method `ask`, and return its flags.
 
-        If the checker finds no violation, the two evaluations disagree, and this raises.
+        `states` are the state or the step on which it failed. If the checker finds no violation,
+        the two evaluations disagree, and this raises.
         """
         checker = self._checker
         found = len(checker.findings) + len(checker.cut_off)

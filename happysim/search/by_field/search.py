@@ -1,4 +1,7 @@
-"""Drives the search by fields, and falls back to the ordinary search for unsupported models."""
+"""Drives the faster search of one-node models, whose states are one number for each field.
+
+It falls back to the general search if a model uses a feature that it does not support.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ _STATES_PER_TICK = 512
 
 
 def is_in_one_node(tables: Tables) -> bool:
-    """Return whether `tables` are of one node that has only actions, and no faults."""
+    """Return whether the scenario of `tables` is one node with only actions, and no faults."""
     process, *others = tables.processes
     if others or not isinstance(process, NodeProcess) or any(tables.budgets) or process.upgrades:
         return False
@@ -43,7 +46,7 @@ def is_in_one_node(tables: Tables) -> bool:
 
 
 def covers(plan: Plan) -> bool:
-    """Return whether the search by fields can follow `plan`."""
+    """Return whether the faster search of one-node models supports the options in `plan`."""
     is_cut = plan.depth_first and plan.depth is not None
     return not (is_cut or plan.symmetric or plan.disk or plan.checkpointer or plan.resume)
 
@@ -51,8 +54,9 @@ def covers(plan: Plan) -> bool:
 class OneNodeSearch:
     """The `Search` of a one-node model. It gives the same results as `start_ordinary`, but faster.
 
-    It begins as the ordinary search, and starts over by fields once that has more than `SMALL`
-    states. If it then finds an unsupported feature, it starts over as the ordinary search.
+    It begins as the general search. Once that has more than `SMALL` states, it starts over with
+    `FieldKernel`, which stores one number for each field. If that meets an unsupported feature, it
+    starts over as the general search.
     """
 
     def __init__(
@@ -94,7 +98,7 @@ class OneNodeSearch:
         return self._search.finish()
 
     def _restarted(self) -> Plan:
-        """Discard the findings, and return the plan with the remaining time."""
+        """Discard this search's findings, to start over. Return a plan with the time left."""
         self._checker.reopen(self._findings)
         seconds = self._plan.seconds
         left = seconds and max(1e-9, seconds - (time.perf_counter() - self._began))

@@ -15,18 +15,17 @@ from happysim.worlds.tables.tables import Tables
 
 
 class UnsupportedModel(BaseException):
-    """The search by fields found an unsupported feature, so the ordinary search takes over.
+    """The fast search of one-node models met a feature it lacks, so the general one takes over.
 
     It is not an `Exception`, so that no property swallows it.
     """
 
 
 class FieldStates:
-    """Converts between worlds and tuples of field numbers, for the only node of `tables`.
+    """Converts between worlds of one node and tuples with a number for each field's value.
 
-    That node has no messages, timers or faults.
-
-    If the node has not started in one of `starts`, a last column holds its status.
+    That node has no messages, timers or faults. If it has not started in one of the initial worlds
+    `starts`, the last number of a tuple is its status.
     """
 
     def __init__(self, tables: Tables, starts: Sequence[Numbers]) -> None:
@@ -43,11 +42,11 @@ class FieldStates:
         return not self.has_status or state[-1] == self._up
 
     def state_of(self, numbers: Numbers) -> State:
-        """Return the state for the world `numbers`. Raises `UnsupportedModel` if there is none."""
+        """Convert the world `numbers` to a number for each field, or raise `UnsupportedModel`."""
         return self.of_node(self._node_state(numbers))
 
     def of_node(self, node: NodeState) -> State:
-        """Return the state for a local state. Raises `UnsupportedModel` if there is none."""
+        """Convert the local state `node` to a number per field, or raise `UnsupportedModel`."""
         if node != NodeState(node.status if self.has_status else UP, node.fields):
             raise UnsupportedModel
         columns = (*node.fields, node.status)[: self.width]
@@ -57,7 +56,7 @@ class FieldStates:
             raise UnsupportedModel from None
 
     def node_of(self, state: State) -> NodeState:
-        """Return the local state for `state`, without adding it to the tables."""
+        """Convert `state`, a number for each field, to a `NodeState`, without interning it."""
         try:
             columns = [freeze(self.values.value(number)) for number in state]
         except (FreezeError, RecursionError):
@@ -66,7 +65,7 @@ class FieldStates:
         return NodeState(status, tuple(columns))
 
     def numbers_of(self, state: State) -> Numbers:
-        """Add `state` to the tables, and return the numbers of its world."""
+        """Convert `state`, a number for each field, to the interned numbers of a `World`."""
         local = self.tables.states[0].number(self.node_of(state))
         return self.tables.cells[0].number(Cell(local, ())), self.fault_state, self.history
 

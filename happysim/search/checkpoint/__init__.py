@@ -117,7 +117,7 @@ class Checkpointer:
 
 @dataclass(frozen=True)
 class Checkpoint:
-    """A checkpoint that was read: its header, and the offset of the kernel's part."""
+    """A checkpoint file that was read: its JSON `head`, and the offset `start` of its states."""
 
     path: str
     head: dict[str, Any]
@@ -130,11 +130,11 @@ class Checkpoint:
 
     @property
     def uses_up(self) -> bool:
-        """Whether ignored messages were consumed. Version 1 left them in flight."""
+        """Whether delivering an ignored message was a step. Format version 1 left it in flight."""
         return bool(self.head.get("uses_up"))
 
     def restore(self, to: Checkpointer) -> None:
-        """Restore the tables and the checker of the search `to` from this checkpoint.
+        """Load this checkpoint's cached steps and findings into the search that `to` belongs to.
 
         Raises `CheckpointError` if the checkpoint belongs to another search, or if the code now
         behaves differently.
@@ -181,10 +181,11 @@ class Checkpoint:
 
 
 def _compare_files(theirs: dict[str, str], ours: dict[str, str]) -> None:
-    """For version 1: raise `CheckpointError` if one of the user's modules has changed.
+    """Raise `CheckpointError` if a user's module changed since a version 1 checkpoint was written.
 
-    Version 1 lists a property that happysim generates, such as `linearizable`, under the name of
-    the user's module but with the digest of happysim's module.
+    `theirs` has the checkpoint's digests by module name, and `ours` the current ones. Version 1
+    lists a property that happysim generates, such as `linearizable`, under the name of the user's
+    module but with the digest of happysim's module.
     """
     own = {digest for name, digest in theirs.items() if name.partition(".")[0] == "happysim"}
     for name, digest in theirs.items():

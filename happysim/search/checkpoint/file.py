@@ -52,7 +52,7 @@ def check_writable(path: str) -> None:
 
 
 def _try_to_write(part: Path) -> None:
-    """Write a block to `part` to check that the disk has room, and delete it again."""
+    """Write 1 MiB to the temporary file `part` to check that the disk has room, then delete it."""
     try:
         with part.open("wb") as file:
             file.write(bytes(_BLOCK_BYTES))
@@ -64,7 +64,7 @@ def _try_to_write(part: Path) -> None:
 
 
 def read_head(path: str) -> tuple[dict[str, Any], int]:
-    """Verify the checkpoint at `path`, and return its head and the offset of the kernel's part.
+    """Verify the checkpoint at `path`. Return its JSON header and the offset of its states.
 
     Raises `CheckpointError` if the file is not a checkpoint, has an unknown version, or is damaged.
     """

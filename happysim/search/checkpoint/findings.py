@@ -45,7 +45,10 @@ def restore_findings(checker: PropertyChecker, data: list[Any]) -> None:
 
 
 def _world_as_data(tables: Tables, numbers: Numbers) -> list[Any]:
-    """Return a world with its cells by value, because cell numbers differ between processes."""
+    """Return the world `numbers` as JSON data, with each local state and inbox listed separately.
+
+    The number of such a pair may differ in the Python process that resumes the search.
+    """
     inside = tables.kernel_view.cell_content
     return [[inside(slot, cell) for slot, cell in enumerate(numbers[:-2])], *numbers[-2:]]
 

@@ -4,8 +4,8 @@ A deep protocol bug needs several rounds, each of which reaches only some nodes.
 such schedules without knowing the protocol:
 
 - A *burst* takes one trigger, such as a timer, and delivers the messages that it causes among a
-  random group of nodes for a random number of hops (`bursts.py`). One draw thus decides "n1 is
-  elected, and only n3 learns of it".
+  random group of nodes for a random number of hops (`bursts.py`). One draw thus decides "a leader
+  is elected, and only one follower learns of it".
 - A state that shows something new under some abstraction is archived (`novelty.py`), and runs
   restart from shallow and rarely seen ones (`archive.py`). This is width-based search, or
   Go-Explore.

@@ -40,10 +40,11 @@ _OUTDATED = 2.3
 
 
 class Share(NamedTuple):
-    """The sampling parameters of one abstraction's family of archived states.
+    """How guided runs draw their restart points from the states archived under one abstraction.
 
-    `weight` is how often the family is drawn, and `power` how strongly it prefers states that are
-    cheap to reach. If the `columns` (fields) of its abstraction change, the family is emptied.
+    `weight` is how often this abstraction is drawn, and `power` how strongly it prefers states that
+    are cheap to reach. If its `columns` (the fields that it looks at) change, its states are
+    discarded.
     """
 
     weight: float = 0.0
@@ -54,8 +55,9 @@ class Share(NamedTuple):
 class Snapshot(NamedTuple):
     """A saved point of a guided run, from which another run can restart.
 
-    `pending` has the messages that its burst of deliveries was about to deliver, and `waiting`
-    those left for later. `actor` is the slot of the process at which that burst began.
+    A run takes *bursts*: one event and the deliveries that it causes. `pending` has the messages
+    that the current burst was about to deliver, and `waiting` those left for later. `actor` is the
+    index of the process at which that burst began.
     """
 
     at: Position
@@ -66,10 +68,11 @@ class Snapshot(NamedTuple):
 
 @dataclass(slots=True)
 class Entry:
-    """One abstract state in the archive, with a `snapshot` of a concrete state that shows it.
+    """A restart point for guided runs: a `snapshot` of a state that shows one abstract state.
 
-    `cost` is the least cost of reaching it so far, and `version` counts how often that has fallen.
-    `uses` counts the restarts from it, of which `uses_before` were from earlier snapshots.
+    `cost` is the least cost of reaching it so far (steps, plus penalties such as for faults), and
+    `version` counts how often that has fallen. `uses` counts the restarts from it, of which
+    `uses_before` were from earlier snapshots.
     """
 
     cost: int
@@ -114,7 +117,8 @@ class Archive:
     ) -> None:
         """Archive the position `at` if its abstract state `key` is new, or now cheaper to reach.
 
-        `index` and `share` identify the abstraction's family. `save` returns the snapshot to store.
+        `index` numbers the abstraction that gave `key`, and `share` says how often runs restart
+        from its states. `save` returns the snapshot to store.
         """
         while len(self._families) <= index:
             self._families.append(_Family())
@@ -143,7 +147,10 @@ class Archive:
         self._enqueue(family, number)
 
     def borrow(self) -> tuple[Lease, Snapshot] | None:
-        """Return the entry to restart from, if there is one. Give it back with `release`."""
+        """Draw an archived state to restart a run from, or return None if the draw finds none.
+
+        It is not drawn again until its lease is passed to `release`.
+        """
         total, bounds = 0.0, []
         for each in self._families:
             total += each.share.weight * min(len(each.entries), _FULL_FAMILY)
@@ -165,7 +172,10 @@ class Archive:
         return None
 
     def release(self, lease: Lease, was_fruitful: bool) -> None:
-        """Count a use of a borrowed entry, and put it back in its queue."""
+        """Count a restart from the state that `borrow` returned, and let it be drawn again.
+
+        If the run archived a new state (`was_fruitful`), the restart counts for less.
+        """
         family = self._families[lease.family]
         if family.share.columns != lease.columns or lease.number >= len(family.entries):
             return

@@ -49,7 +49,10 @@ _ANY_MESSAGE, _ANY_DUPLICATE = 0.1, 0.4
 
 
 class GuidedRuns:
-    """Makes the guided runs of one episode. The native library has an equivalent class."""
+    """Makes random runs that restart from rarely seen states, which it keeps in one archive.
+
+    The native library has an equivalent class.
+    """
 
     def __init__(self, model: Model, seed: int, stream: str) -> None:
         self._draw = Random(seed, stream).unit
@@ -71,13 +74,13 @@ class GuidedRuns:
         return stepper.steps, stepper.calls, stepper.checks, self._archive.size
 
     def steps(self) -> list[int]:
-        """Return the steps that lead to the end of the last run."""
+        """Return the numbers of the steps from an initial state to the end of the last run."""
         return self._stepper.at.steps
 
     def run(self, steps_max: int) -> int:
         """Make a run, and return its depth, or -1 if there is no initial state to start from.
 
-        The run ends early once the episode has taken `steps_max` steps.
+        The run ends early once all runs of this object together have taken `steps_max` steps.
         """
         stepper, size = self._stepper, self._archive.size
         if not stepper.starts:
@@ -131,7 +134,10 @@ class GuidedRuns:
         self._regroup(actor)
 
     def _regroup(self, slot: int) -> None:
-        """Draw the processes that a burst reaches. `slot` and the clients are always among them."""
+        """Draw the processes that receive the next messages, always with `slot` and the clients.
+
+        Messages to the others stay in flight for later.
+        """
         if self._group[slot] and self._with_probability(_SAME_GROUP):
             return
         nodes, drawn = self._setup.nodes, self._draw()
@@ -159,7 +165,10 @@ class GuidedRuns:
         self._spread()
 
     def _trigger(self) -> bool:
-        """Begin a burst with a fault, an old message or an event. Return False if none is left."""
+        """Try a random fault, delayed delivery, timer, action or request, to cause new messages.
+
+        Return False if the run is over, because none is possible.
+        """
         stepper, setup = self._stepper, self._setup
         if setup.has_partitions and self._partition():
             return True
@@ -232,7 +241,7 @@ class GuidedRuns:
     # -- the rest of a burst -----------------------------------------------------------------------
 
     def _spread(self) -> None:
-        """Deliver the pending messages, and those that they cause."""
+        """Deliver the pending messages and those that they cause, up to a limit; delay the rest."""
         pending, left = self._pending, _DELIVERIES * self._setup.slots
         is_depth_first = self._with_probability(_DEPTH_FIRST)
         while pending or self._urgent:
@@ -250,7 +259,10 @@ class GuidedRuns:
                 self._waiting.append(message)
 
     def _deliver(self, message: int, hop: int) -> bool:
-        """Deliver `message`, after those before it on its link. Return whether a step was taken."""
+        """Deliver `message`, after those before it on its link. Return whether a step was taken.
+
+        `hop` is its distance, in deliveries, from the event that began this chain of messages.
+        """
         stepper = self._stepper
         while (head := stepper.head(message)) != NOWHERE and not self._is_over():
             if not stepper.can_arrive(head):
@@ -291,7 +303,11 @@ class GuidedRuns:
         return self._take(slot, self._stepper.outcomes(slot, FAULT, 0), NOWHERE, NOWHERE, 0)
 
     def _take(self, slot: int, outcomes: list[Outcome], message: int, event: int, hop: int) -> bool:
-        """Take one of `outcomes`, if the budgets and the state constraint allow it."""
+        """Take one of the `outcomes` of a step of process `slot`. Return whether one was taken.
+
+        The fault budgets and the state constraint must allow it. The step delivers `message` or
+        runs `event`, and comes `hop` deliveries after the event that began this chain of messages.
+        """
         stepper = self._stepper
         options = [
             each for each in outcomes if not each.cost or (each.is_ignored and self._uses_up)
@@ -315,7 +331,11 @@ class GuidedRuns:
         return True
 
     def _route(self, messages: list[int] | tuple[int, ...], hop: int) -> None:
-        """Queue `messages`, sent at `hop`, for delivery in this burst, or leave them for later."""
+        """Queue each of `messages` for delivery now, or delay it.
+
+        It is delayed if its receiver is outside the drawn group, or if the chain of deliveries that
+        led to it (`hop`) has reached the drawn length.
+        """
         for each in messages:
             if hop < self._hops and self._group[self._stepper.messages[each].target]:
                 self._pending.append((each, hop + 1))
@@ -341,7 +361,7 @@ class GuidedRuns:
     # -- quiescence --------------------------------------------------------------------------------
 
     def _drain(self) -> None:
-        """Take steps until only faults are left, and check that state. Then restart and heal."""
+        """Run to a quiescent state and check it. Then restart a node or heal, and repeat."""
         stepper, self._hops = self._stepper, 0
         for _ in range(_DRAIN_STEPS):
             if self._is_over():

@@ -55,10 +55,11 @@ class _LocalWorld(World):
 
 
 class Reads:
-    """The parts of a state that properties have read so far.
+    """The parts of a state that properties have read so far, such as fields or the history.
 
-    `fields` has the indexes of fields by slot, where the `pasts` of a node count as its first
-    fields. `whole` says by slot whether its timers or its whole local state were read.
+    `fields` has the indexes of the fields read, by process. A node's `pasts` history variables
+    count as its first fields. `whole` says by process whether its timers or its whole local state
+    were read.
     """
 
     def __init__(self, slots: int, pasts: int) -> None:
@@ -69,7 +70,7 @@ class Reads:
         self._keys: set[tuple[Any, ...]] = set()
 
     def add(self, keys: Sequence[tuple[Any, ...]]) -> int:
-        """Note the `keys` of an `Evaluation`. Return `LEARNED` if one is new, and otherwise 0."""
+        """Record `keys`, which name what a property read. Return `LEARNED` if any is new, or 0."""
         if self._keys.issuperset(keys):
             return 0
         self._keys.update(keys)
@@ -107,7 +108,10 @@ class GuidedChecker:
         self._novelty = novelty and MemoizedProperty("novelty", _numbered(novelty))
 
     def check_state(self, state: State) -> tuple[int, int]:
-        """Check `state`. Also return a number for the value of `novelty`, or 0 without one."""
+        """Check the properties in `state`, and return the checker's flags and a number.
+
+        That numbers the result of the user's `novelty` function, and is 0 if there is no function.
+        """
         bits = self._retried(self._check_state, state)
         if self._novelty is None:
             return bits, 0
@@ -116,7 +120,7 @@ class GuidedChecker:
         return bits, found[0]
 
     def check_step(self, before: State, after: State) -> int:
-        """Check the step properties."""
+        """Check the step properties from `before` to `after`, and return the checker's flags."""
         return self._retried(self._check_step, before, after)
 
     def check_end(self, state: State) -> int:
@@ -131,13 +135,14 @@ class GuidedChecker:
             property_checker.world_class = before
 
     def check_raise(self, slot: int, effect: Effect) -> int:
-        """Report that the handler of `effect` raises."""
+        """Record that the handler of `slot` raised in `effect`. Return the checker's flags."""
         return self.property_checker.raised(0, slot, effect)
 
     def watch(self, memory: int, state: State, slot: int) -> tuple[int, int]:
-        """Run the monitor in state `memory` on a step of `slot`. Return flags and its next state.
+        """Advance the monitor from its state numbered `memory`, after process `slot` has moved.
 
-        A `slot` of -1 creates the monitor in the initial `state`.
+        `state` is the world after that step. Return the checker's flags and the number of the
+        monitor's next state. A `slot` of -1 creates the monitor in the initial `state`.
         """
         prop, names, found = self.monitor, self.tables.names, list[MonitorState]()
         assert prop is not None
@@ -177,7 +182,10 @@ class GuidedChecker:
         return bits
 
     def _retried(self, check: Callable[..., int], *states: State) -> int:
-        """Call `check` on `states`. Leave out their messages until a property first reads them."""
+        """Call `check` on `states`, with empty inboxes for speed, and return its flags.
+
+        If a property reads messages, call it again with them, and include them from then on.
+        """
         if self.property_checker.world_class is World:
             return check(*map(self._with_messages, states))
         found = len(self.property_checker.findings)
@@ -211,7 +219,7 @@ class GuidedChecker:
 
 
 class _EmptyCells(dict[int, int]):
-    """For each local state of one process, its cell with an empty inbox."""
+    """Maps the number of a process's local state to that of the state with an empty inbox."""
 
     def __init__(self, number: Callable[[Cell], int]) -> None:
         super().__init__()
@@ -223,7 +231,10 @@ class _EmptyCells(dict[int, int]):
 
 
 def _numbered(novelty: Novelty) -> Callable[[World], str]:
-    """Return a function that numbers the results of `novelty`, as text, so it can be memoized."""
+    """Wrap the user's `novelty` function to return a number for each distinct result.
+
+    The number is a `str`, so that the function can be cached like a property.
+    """
     evaluate, numbers = without_randomness(novelty), values.Numbers()
 
     def number(world: World) -> str:

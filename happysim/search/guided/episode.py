@@ -35,7 +35,7 @@ _NO_LIMIT = 1 << 62
 
 
 class Limits(NamedTuple):
-    """The most steps and runs, and the most runs in a row that see nothing new."""
+    """Limits on guided runs: their total steps, their number, and a streak with no new state."""
 
     steps: int = _NO_LIMIT
     runs: int = _NO_LIMIT
@@ -44,7 +44,10 @@ class Limits(NamedTuple):
 
 @dataclass
 class Tally:
-    """The counts of some guided runs. The last `quiet_runs` of them saw nothing new."""
+    """The totals of some guided runs. The last `quiet_runs` of them archived no new state.
+
+    `work` estimates their cost, in the units of `Sampler.advance`.
+    """
 
     runs: int = 0
     steps: int = 0
@@ -73,7 +76,7 @@ class Hit(NamedTuple):
 
 @dataclass
 class Result:
-    """The counts and findings of one episode. `hits` is keyed by the index of the property.
+    """The counts and findings of a series of guided runs. `hits` is keyed by property index.
 
     If `restart` is set, the caller raises that exception to restart the whole search.
     """
@@ -87,7 +90,7 @@ class Result:
 
 
 class Episode:
-    """A series of guided runs that share one archive, on the tables of `search`.
+    """A series of guided runs for `search` that share one archive of states to restart from.
 
     `property_checker` must not be in use elsewhere.
     """
@@ -146,7 +149,10 @@ class Episode:
                 self.result.hits[index] = Hit(run, *self.model.found[prop], reason)
 
     def finish(self, deadline: float, tick: Callable[[Tally], None]) -> Result:
-        """Make runs until the episode is over, or until `time.perf_counter()` is at `deadline`."""
+        """Make runs until this series ends or `time.perf_counter()` reaches `deadline`.
+
+        Call `tick` with the totals after each run, and return the result.
+        """
         while not self.is_over and time.perf_counter() < deadline:
             self.run()
             tick(self.result.tally)
@@ -154,7 +160,7 @@ class Episode:
         return self.audited()
 
     def audited(self) -> Result:
-        """Return the result. Raise if a handler or a property has kept state between its calls."""
+        """Return the runs' result, or raise if a handler or a property kept state between calls."""
         check_hidden_state(self.search.scenario, self.search.tables)
         self.model.checker.property_checker.check_stateless()
         self.result.handlers = handlers_run(self.search.tables)
@@ -163,9 +169,10 @@ class Episode:
 
 @dataclass(frozen=True)
 class Plan:
-    """The inputs that determine a search's episodes. It can be sent to the workers of an executor.
+    """The inputs that determine all runs of a guided search. It can be sent to workers.
 
-    Each episode has tables of its own, which are freed with it, unless `shares_tables`.
+    Each episode (series of runs) has its own cache of states and steps, which is freed with it,
+    unless `shares_tables`.
     """
 
     scenario: Scenario
@@ -176,7 +183,7 @@ class Plan:
     shares_tables: bool
 
     def episode(self, number: int, limits: Limits) -> Episode:
-        """Return the episode with this `number`, before its first run."""
+        """Return the episode (series of guided runs) with this `number`, before its first run."""
         # Tables are cyclic, and collections are rare during a search.
         gc.collect()
         scenario = self.scenario if self.shares_tables else self.scenario.with_new_tables()
@@ -184,14 +191,17 @@ class Plan:
         return Episode(search, search.checker, self, number, limits)
 
     def result(self, first: int, limits: Limits, offset: int) -> Result:
-        """Return the result of the whole episode numbered `first + offset`."""
+        """Make all runs of the episode (series of runs) `first + offset`, and return its result."""
         return guarded(
             lambda: self.episode(first + offset, limits).finish(math.inf, ignore), limits
         )
 
 
 def guarded(make: Callable[[], Result], limits: Limits) -> Result:
-    """Call `make`, and turn a request to restart the search into a result, for a worker to send."""
+    """Return `make()`, or a `Result` with `restart` set if it raised to restart the search.
+
+    A worker can then send that request back like any other result.
+    """
     try:
         return make()
     except (HistoryNotKept, IgnoredNotUsedUp) as error:

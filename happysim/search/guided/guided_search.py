@@ -47,7 +47,10 @@ _QUIET_RUNS = 1000
 
 @dataclass(frozen=True)
 class Options:
-    """The arguments of `guided`, and `tick`, which is called after each run in this process."""
+    """The arguments of the strategy `guided`, and a progress callback.
+
+    `tick` gets the totals after each run that is not made on a worker.
+    """
 
     seed: int
     novelty: Novelty | None = None
@@ -58,10 +61,11 @@ class Options:
 
 
 class GuidedSearch:
-    """A `Sampler` of guided runs. `handlers` says which handlers have run in any episode.
+    """Makes runs that restart from rarely seen states, in series called *episodes*; a `Sampler`.
 
-    If `property_checker` is given, the first episode uses it and the tables of `search`. An
-    exhaustive search with the same tables then need not compute those steps again.
+    `handlers` says which handlers have run in any episode. If `property_checker` is given, the
+    first episode uses it and the step cache of `search`. An exhaustive search with the same cache
+    then need not compute those steps again.
     """
 
     def __init__(
@@ -124,7 +128,7 @@ class GuidedSearch:
         return self.search.report(replace(self.explored, stopped="done"), {})
 
     def advance(self, work: int) -> Iterator[None]:
-        """See `Sampler`. Episodes after the first are run whole, once they are due."""
+        """See `Sampler`. Only the first episode (series of runs) pauses; later ones run whole."""
         yield from self._advance_first(lambda tally: tally.work < work)
         if self._first is not None and self._first.is_over:
             self._take(self._first.audited())
@@ -178,7 +182,7 @@ class GuidedSearch:
         return results_on(options.executor, job, count, eq)
 
     def _result(self, first: int, offset: int) -> Result:
-        """Finish the episode numbered `first + offset`, in this process or in a forked one."""
+        """Finish the episode (series of runs) `first + offset`, here or in a forked process."""
         number, limits = first + offset, self._left()
         is_home = os.getpid() == self._pid
 
@@ -201,7 +205,7 @@ class GuidedSearch:
         return limits._replace(steps=limits.steps - used.steps, runs=limits.runs - used.runs)
 
     def _take(self, result: Result) -> None:
-        """Add the `result` of the next episode."""
+        """Add the counts and findings of the next series of runs, and decide whether to stop."""
         if result.restart is not None:
             raise result.restart
         self._note_hits(result)
@@ -224,7 +228,7 @@ class GuidedSearch:
                 self.found[prop] = self._verdict(prop, hit)
 
     def _verdict(self, prop: Property, hit: Hit) -> Verdict:
-        """Confirm `hit` by replaying it with `World`, and return the verdict on `prop`."""
+        """Replay the guided run `hit` to confirm it, and return the verdict on `prop`."""
         search = self.search
         start, world = list(search.starts.items())[hit.start]
         with search.tables.using_up(True):

@@ -1,6 +1,7 @@
 """The model of a guided search: a scenario's states, steps and messages as small integers.
 
-The loop caches every answer, so nothing is cached here.
+The code that makes the runs (`stepper.py`, or its Rust version) caches every answer, so nothing is
+cached here.
 """
 
 from __future__ import annotations
@@ -29,7 +30,10 @@ _KEYS_MAX = 16
 
 
 class Setup(NamedTuple):
-    """The constants of a scenario that guided runs need. `nodes` has the slots that are nodes."""
+    """The constants of a scenario that guided runs need.
+
+    `slots` is the number of processes, and `nodes` has the indexes of those that are not scripts.
+    """
 
     slots: int
     nodes: list[int]
@@ -49,8 +53,9 @@ class Setup(NamedTuple):
 class Local(NamedTuple):
     """A process's local state as numbers: `kind` for its class, and `fields` for its field values.
 
-    A *column* is a field of a class that counts for novelty: one that is durable or that a property
-    reads, or any field if the class has no durable ones. `columns` has pairs of column and value.
+    `columns` has pairs of numbers, of a field and of its value, for the fields by which a guided
+    search decides that a state is new: those that are durable or that a property reads, or all if
+    the class has no durable ones.
     """
 
     kind: int
@@ -62,7 +67,8 @@ class Local(NamedTuple):
 class Outcome(NamedTuple):
     """One outcome of a local step (an `Effect`) as integers. `state` is -1 if the handler raises.
 
-    `cuts` are the slots to which a crash breaks the link. `step` identifies the step in a schedule.
+    `cuts` are the processes to which a crash breaks the link. `step` is the number from which
+    `Model.schedule` gets the step's `Choice`.
     """
 
     state: int
@@ -85,10 +91,11 @@ class Message(NamedTuple):
 
 
 class Model:
-    """A scenario's states and steps as small integers, for one episode of a guided search.
+    """A scenario's states and steps as small integers, for one series of guided runs.
 
-    `found` has the initial state and the schedule of each finding. With `fills_rows`, every
-    spontaneous step of each local state is computed, because coverage needs them.
+    `found` has the initial state and the schedule of each violated or reached property. With
+    `fills_rows`, every step of a local state other than a delivery is computed even if no run takes
+    it, because coverage needs them.
     """
 
     def __init__(self, starts: Sequence[World], checker: GuidedChecker, fills_rows: bool) -> None:
@@ -152,7 +159,11 @@ class Model:
         return [self._events[each] for each in events]
 
     def outcomes(self, slot: int, state: int, what: int, which: int) -> list[Outcome]:
-        """Return the outcomes of the `DELIVERY` or `EVENT` numbered `which`, or of each `FAULT`."""
+        """Return the outcomes of a step of process `slot` in the local `state`.
+
+        `what` is `DELIVERY` or `EVENT`, and `which` the number of that message or event. With
+        `FAULT`, return the outcomes of all the process's faults.
+        """
         tables = self.tables
         if what == DELIVERY:
             effects = tables.delivery_effects(slot, state, which)
@@ -178,7 +189,10 @@ class Model:
         )
 
     def message_fault(self, message: int, cost: int) -> int:
-        """Return the step that drops or duplicates `message`, or -1 if it cannot be dropped."""
+        """Return a number for the step that drops `message` if `cost` is `DROP`, or duplicates it.
+
+        Return -1 if the scenario does not allow the drop.
+        """
         envelope, names = self.tables.envelopes.values[message], self.tables.names
         source, target = names[envelope.source], names[envelope.target]
         if cost == DROP and not self.tables.faults.may_drop(source, target):
@@ -187,7 +201,7 @@ class Model:
         return self._step(Choice(kind, target, source, envelope.text))
 
     def partitions(self, fault_state: int) -> list[tuple[int, int]]:
-        """Return the fault state after each partition or heal that is allowed, and its step."""
+        """Return (next fault state, step number) for each partition or heal in `fault_state`."""
         faults = self.tables.fault_budgets.network_faults(fault_state)
         return [(after, self._step(choice)) for after, choice in faults]
 
@@ -202,7 +216,7 @@ class Model:
         return self.checker.check_raise(slot, effect)
 
     def schedule(self, steps: Sequence[int]) -> tuple[Choice, ...]:
-        """Return the choices of `steps`."""
+        """Convert the step numbers `steps` of a guided run to a schedule of choices."""
         taken = (self._steps[each] for each in steps)
         return tuple(each if isinstance(each, Choice) else each.choice for each in taken)
 
@@ -215,9 +229,9 @@ class Model:
     # -- what counts for novelty -----------------------------------------------------------------
 
     def reads(self) -> tuple[list[list[int]], list[bool], bool, bool, bool]:
-        """Return the parts of a state that properties have read, as the attributes of `Reads`.
+        """Return what properties have read: (fields, whole, history, fault_state, messages).
 
-        This invalidates earlier results of `local`.
+        These are the attributes of `Reads`. The call invalidates earlier results of `local`.
         """
         self._watched.clear()
         reads = self.checker.reads
@@ -241,7 +255,11 @@ class Model:
         return Local(self._classes[_family(kind)], value.status == UP, fields, columns)
 
     def _watch(self, kind: type[Node]) -> list[tuple[int, int]]:
-        """Return the fields of `kind` that count for novelty, as sorted (column, field index)."""
+        """Return the fields of the node class `kind` whose values can make a state count as new.
+
+        Each is a pair of a number that is unique across classes and the field's index, in sorted
+        order.
+        """
         read = {
             index
             for slot, process in self._nodes.items()
@@ -261,7 +279,11 @@ class Model:
     def _split(
         self, kind: type[Node], watched: list[tuple[int, int]], fields: tuple[Frozen, ...]
     ) -> Iterator[tuple[int, int]]:
-        """Yield the columns of an external node, whose real fields are the keys of two dicts."""
+        """Yield numbers for each of an external node's `watched` fields and for its value.
+
+        Such a node keeps its real fields as the keys of two dicts, so each key of a small dict
+        counts as a field.
+        """
         for column, index in watched:
             value: Any = fields[index]
             if type(value) is tuple and value[0] is dict and len(value) <= 1 + 2 * _KEYS_MAX:
@@ -271,7 +293,7 @@ class Model:
                 yield column, self.values.numbers[value]
 
     def message(self, number: int) -> Message:
-        """Return the route of the message `number`, and numbers for its class and its value."""
+        """Return message `number` as numbers for its sender, receiver, class and value."""
         source, target, content = self.tables.envelopes.values[number][:3]
         if source not in self._nodes:
             self.values.add_commands(content)
@@ -280,7 +302,10 @@ class Model:
         )
 
     def shape(self, column: int, value: int) -> Shape:
-        """Return the `Shape` of the value numbered `value` in `column`, or -1 for a message."""
+        """Split the value numbered `value` into its integers and the rest; see `Shape`.
+
+        `column` is the number of the field that holds it, or -1 if it is a message.
+        """
         return self.values.shape(
             value, "" if column < 0 else str(self._columns.by_number[column][-1])
         )
@@ -291,9 +316,10 @@ class Model:
         return compare(values[one], values[other])
 
     def shares_element(self, count: int, one: int, other: int) -> int:
-        """Return 1 if two sequences agree at the position that the value numbered `count` gives.
+        """Return 1 if the sequences `one` and `other`, such as logs, agree at position `count`.
 
-        Return 0 if they do not, and -1 if `one` has no such element.
+        All three arguments are the numbers of values. Return 0 if they differ there, and -1 if
+        `one` has no such element.
         """
         values = self.values.numbers.by_number
         mine = element(values[one], values[count])
@@ -301,7 +327,10 @@ class Model:
 
 
 def _family(kind: type[Node]) -> type[Node]:
-    """Return the class by which nodes are peers. Each external node has a subclass of its own."""
+    """Return the class whose nodes are compared with a node of class `kind`.
+
+    That is `kind` itself, or its base for an external node, which has a subclass of its own.
+    """
     return kind.__mro__[1] if kind.happysim_external else kind
 
 

@@ -53,9 +53,10 @@ Offer = Callable[[int, Share, Hashable], None]
 
 
 class Step(NamedTuple):
-    """A step of `slot`, or of the network if that is `NOWHERE`. `event` numbers its trigger.
+    """A step of a guided run: by process `slot`, or by the network if that is `NOWHERE`.
 
-    `delayed` are the messages that it has sent, and that its burst will not deliver.
+    `message` is the number of the message that it delivers, and `event` that of its timer, action
+    or request. `delayed` are the messages that it has sent and that the run leaves for later.
     """
 
     before: Position
@@ -67,7 +68,7 @@ class Step(NamedTuple):
 
 @dataclass
 class _Counts:
-    """How often one field (column) has changed. Columns are ranked by `score`, lowest first."""
+    """How often one field has changed. Those with the lowest `score` are taken to show progress."""
 
     changes: int = 0
     score: int = 0
@@ -75,7 +76,10 @@ class _Counts:
 
 
 class Novelty:
-    """Abstracts each state of a guided run in several ways, and offers them to the archive."""
+    """Abstracts each state of a guided run in several ways, to find new states to restart from.
+
+    `offer` passes each abstract state to the archive.
+    """
 
     def __init__(self, stepper: Stepper, offer: Offer) -> None:
         self.stepper, self._offer = stepper, offer
@@ -87,17 +91,24 @@ class Novelty:
         self._suspects: set[int] = set()
 
     def is_stale_suspect(self, message: int) -> bool:
-        """Return whether `message` is stale, and of a class whose stale messages had effects."""
+        """Return whether `message` is stale, and of a class whose stale messages had effects.
+
+        It is stale if its receiver's logical clock, such as a term, is ahead of what its sender's
+        was.
+        """
         _, target, kind, _ = self.stepper.messages[message]
         return kind in self._suspects and self._is_stale(message, self.stepper.current(target))
 
     @property
     def has_suspects(self) -> bool:
-        """Whether a stale message has ever changed a node."""
+        """Whether a stale message, such as one from an older term, has ever changed a node."""
         return bool(self._suspects)
 
     def observe(self, step: Step, waiting: Sequence[int]) -> None:
-        """Archive the abstractions that `step` changed. `waiting` has the delayed messages."""
+        """Offer the state after `step` to the archive, under each abstraction that `step` changed.
+
+        `waiting` has the messages that the run has left for later.
+        """
         stepper, at, slot = self.stepper, self.stepper.at, step.slot
         context = self._context(at)
         is_new_context = context != self._context(step.before)
@@ -131,7 +142,7 @@ class Novelty:
                 self._observe_suspects(held if is_changed else step.delayed, index)
 
     def _context(self, at: Position) -> tuple[int, int, int]:
-        """Return the relevant parts of a state other than its nodes."""
+        """Return the history, monitor state and fault state of `at`; 0 for any that is not read."""
         stepper = self.stepper
         return (
             at.history * stepper.reads_history,
@@ -152,7 +163,10 @@ class Novelty:
     # -- a node that has changed -----------------------------------------------------------------
 
     def _observe_node(self, step: Step, old: Local, new: Local, is_fault: bool) -> list[int]:
-        """Archive abstractions of a node's change, `old` to `new`. Return the changed columns."""
+        """Offer abstractions of a node's change from `old` to `new` to the archive of states.
+
+        Return the numbers of the tracked fields that changed.
+        """
         stepper, values = self.stepper, dict(old.columns)
         changed = [(column, value) for column, value in new.columns if values.get(column) != value]
         if changed and not is_fault:
@@ -179,7 +193,10 @@ class Novelty:
         return [column for column, _ in changed]
 
     def _count(self, changed: list[tuple[int, int]], values: dict[int, int]) -> None:
-        """Count the `changed` columns, whose old `values` are given, and rank them again if due."""
+        """Count a change of each field in `changed`, and now and then rank the fields by rarity.
+
+        `changed` has pairs of a field and its new value, and `values` the old values by field.
+        """
         self._changes += 1
         is_due = self._changes <= _RANKED_UNTIL and self._changes.bit_count() == 1
         for column, value in changed:
@@ -196,7 +213,11 @@ class Novelty:
             self._levels = [frozenset(ranking[:size]) for size in sizes]
 
     def _relations(self, slot: int, level: frozenset[int] | None) -> list[tuple[int, ...]]:
-        """Compare the columns of `slot` with those of each other node of its class."""
+        """Compare the node `slot` field by field with each other node of its class.
+
+        Return a tuple of `compare` results for each. Only the fields in `level` are compared, or
+        all tracked ones if it is None.
+        """
         stepper, mine, found = self.stepper, self.stepper.current(slot), []
         columns = [each for each in mine.columns if level is None or each[0] in level]
         for peer in stepper.setup.nodes:
@@ -211,7 +232,10 @@ class Novelty:
         self._add(_PEERS, (_joint([self._project(slot, level)]), *relations), index)
 
     def _observe_support(self, slot: int, changed: list[int]) -> None:
-        """Archive how many nodes hold the entry that a `changed` counter of `slot` points to."""
+        """Archive the state by how many nodes share the log entry that a counter points to.
+
+        The counter, such as a commit index, is any of the `changed` fields of the node `slot`.
+        """
         stepper = self.stepper
         mine = dict(stepper.current(slot).columns)
         for moved in changed:
@@ -268,9 +292,11 @@ class Novelty:
 
 
 def _joint(projections: Iterable[_Projection]) -> Hashable:
-    """Abstract `projections` jointly: keep the templates, and replace integers by their ranks.
+    """Return a key for the nodes' values in which only the order of their integers matters.
 
-    Integers are ranked within their sort (see `Shape`), together with 0.
+    Each of `projections` has numbers for one node's values without their integers, and then those
+    integers. An integer is replaced by its rank among 0 and the others of its kind, such as terms;
+    see `Shape`.
     """
     templates, integers = list[Hashable](), list[int]()
     for each in projections:

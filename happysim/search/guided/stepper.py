@@ -21,9 +21,9 @@ from happysim.worlds.tables.rows import DROP, NOWHERE
 class Position:
     """A global state of a guided run, with the steps that led to it.
 
-    `memory` is the state of the monitor, and `novelty` the value of the user's function. `steps`
-    lead here from the initial state numbered `start`, and `faults` of them were faults.
-    `idle_calls` delivered a client's request that left the server as it was.
+    `memory` numbers the state of the monitor, and `novelty` the result of the user's `novelty`
+    function. `steps` lead here from the initial state numbered `start`. Of these, `faults` were
+    faults, and `idle_calls` delivered a client's request that left the server as it was.
     """
 
     states: list[int]
@@ -40,7 +40,7 @@ class Position:
 
     @property
     def state(self) -> State:
-        """The state as a `GuidedChecker` takes it."""
+        """The numbers of the local states, the messages in flight, the fault state and history."""
         return self.states, self.flight, self.fault_state, self.history
 
     def copy(self) -> Position:
@@ -51,8 +51,8 @@ class Position:
 class Stepper:
     """Takes the steps of a guided run from its current position `at`, and checks each new state.
 
-    `steps` counts the steps tried. `calls` and `checks` count the handler calls and the
-    evaluations of properties that they would take if nothing were cached outside this episode.
+    `steps` counts the steps tried. `calls` and `checks` count the handler calls and the evaluations
+    of properties that those would need if only this object's caches existed.
     """
 
     def __init__(self, model: Model) -> None:
@@ -97,7 +97,10 @@ class Stepper:
         return self.local(slot, self.at.states[slot])
 
     def outcomes(self, slot: int, what: int, which: int) -> list[Outcome]:
-        """Count a step, and return `Model.outcomes` for the present state of `slot`."""
+        """Return the outcomes of a delivery, an event or the faults of process `slot`, cached.
+
+        `what` and `which` select them, as in `Model.outcomes`. Each call adds one to `steps`.
+        """
         self.steps += 1
         key = slot, self.at.states[slot], what, which
         known = self._outcomes.get(key)
@@ -111,7 +114,7 @@ class Stepper:
         return known
 
     def can_pay(self, cost: int) -> bool:
-        """Return whether the fault budgets allow a step with `cost`."""
+        """Return whether the fault budgets that remain allow the fault `cost`, such as `DROP`."""
         return self.model.pay(self.at.fault_state, cost) >= 0
 
     def head(self, message: int) -> int:
@@ -136,13 +139,16 @@ class Stepper:
         )
 
     def partitions(self) -> list[tuple[int, int]]:
-        """Return `Model.partitions` for the present state."""
+        """Return (next fault state, step number) for each partition or heal that is allowed now."""
         return self._partitions(self.at.fault_state)
 
     # -- steps: each returns the position before it, or None if the step was not taken -------------
 
     def take(self, slot: int, outcome: Outcome, message: int) -> Position | None:
-        """Take a step of `slot`, which delivers `message` unless that is `NOWHERE`."""
+        """Apply `outcome` to process `slot`, delivering `message` unless that is `NOWHERE`.
+
+        Return the position before the step, or None if it raised or left the state constraint.
+        """
         before, setup = self.at, self.setup
         at = self.at = before.copy()
         at.steps.append(outcome.step)
@@ -174,9 +180,10 @@ class Stepper:
         return target == slot or (source == slot and target in crash.cuts)
 
     def drop_or_duplicate(self, message: int, cost: int) -> Position | None:
-        """Drop or duplicate `message`, as `cost` says, if the budget allows that.
+        """Drop `message` if `cost` is `DROP`, or else duplicate it.
 
-        Return the position before the fault, or None. `message` must be the next on its link.
+        Return the position before the fault, or None if the faults or the state constraint do not
+        allow it. `message` must be the next on its link.
         """
         if not self.can_pay(cost) or (step := self._message_fault(message, cost)) < 0:
             return None
@@ -185,7 +192,10 @@ class Stepper:
         return self.take_fault(self.model.pay(self.at.fault_state, cost), step, flight)
 
     def take_fault(self, fault_state: int, step: int, flight: list[int]) -> Position | None:
-        """Take the network fault `step`, which leads to `fault_state` and the messages `flight`."""
+        """Take the network fault `step`, which leads to `fault_state` and the messages `flight`.
+
+        Return the position before the fault, or None if it left the state constraint.
+        """
         before = self.at
         at = self.at = before.copy()
         at.fault_state, at.flight, at.faults = fault_state, flight, at.faults + 1
@@ -205,7 +215,10 @@ class Stepper:
             self._conclude(self.checker.check_end(at.state))
 
     def _admit(self, before: Position, slot: int, is_step: bool) -> bool:
-        """Check the present state. If it violates the state constraint, go back to `before`."""
+        """Check the state after a step of `slot`, and with `is_step` the step properties too.
+
+        If it violates the state constraint, go back to the position `before` and return False.
+        """
         at, key = self.at, self._key(self.at)
         known = self._verdicts.get(key)
         if known is None:

@@ -35,11 +35,11 @@ class Numbers(dict[Any, int]):
 
 
 class Shape(NamedTuple):
-    """A value split into its integers, and a number for the rest, in which node names are masked.
+    """A value split into its `integers`, and a `template` number for the rest without node names.
 
-    Novelty depends only on the order of integers, so a growing term is nothing new. They are
-    compared within a *sort*, which is the last word of the nearest field name: `term` and
-    `current_term` are compared, but `term` and `index` are not. A client's command becomes an
+    Whether a state is new depends only on the order of integers, so a growing Raft term is nothing
+    new. They are compared within a *sort*, which is the last word of the nearest field name: `term`
+    and `current_term` are compared, but `term` and `index` are not. A client's command becomes an
     integer of sort 0, of which only equality counts.
     """
 
@@ -48,7 +48,7 @@ class Shape(NamedTuple):
 
 
 class Values:
-    """Numbers the values that one episode has seen, and computes their shapes."""
+    """Numbers the values that guided runs have seen, and splits each into integers and the rest."""
 
     def __init__(self, names: Collection[str]) -> None:
         self.numbers = Numbers()
@@ -58,20 +58,29 @@ class Values:
         self._labels: dict[type, tuple[str, ...]] = {}
 
     def add_commands(self, request: Frozen) -> None:
-        """Treat a client's `request`, and each record inside it, as an opaque command."""
+        """Make `shape` treat a client's `request`, and each dataclass inside it, as opaque.
+
+        Then only the equality of such values counts, and not the integers in them.
+        """
         if type(request) is tuple and request and self._labels_of(request[0]):
             self._commands.setdefault(request, len(self._commands))
             for part in request[1:]:
                 self.add_commands(part)
 
     def shape(self, number: int, field: str) -> Shape:
-        """Return the shape of the value with this `number`, as the content of `field`."""
+        """Split the value with this `number` into its integers and the rest.
+
+        `field` names the field that holds it, which decides what its integers are compared with.
+        """
         integers: list[int] = []
         template = self._flatten(self.numbers.by_number[number], field, integers)
         return Shape(self._templates[template], integers)
 
     def _flatten(self, value: Any, label: str, integers: list[int]) -> Hashable:
-        """Return the template of the frozen `value`, and append its integers."""
+        """Return the frozen `value` without its integers and node names; append the integers.
+
+        Each goes to `integers`, tagged by the last word of its field's name, at first `label`.
+        """
         if type(value) is int:
             sort = self._sorts[label.rpartition("_")[2]] + 1
             integers.append(sort << SORT_SHIFT | _ZERO + max(-_ZERO, min(value, _ZERO - 1)))
@@ -96,7 +105,10 @@ class Values:
     def _flatten_unordered(
         self, items: Iterable[tuple[Frozen, ...]], label: str, integers: list[int]
     ) -> list[int]:
-        """Return the templates of `items`, in an order that does not depend on node names."""
+        """Flatten the `items` of a set or a dict, in an order that does not depend on node names.
+
+        Return a number for each item without its integers, which are appended to `integers`.
+        """
         shapes = []
         for item in items:
             own: list[int] = []
@@ -136,9 +148,10 @@ def compare(one: Any, other: Any) -> int:
 
 
 def element(value: Any, position: Any) -> tuple[Any, ...]:
-    """Return the element at `position`, from 1, of a frozen sequence or of the first in a record.
+    """Return the element at `position`, counted from 1, of the frozen sequence `value`.
 
-    The result is a tuple of that element, or empty if there is none.
+    If `value` is a record, such as a dataclass, its first sequence is used. The result is a tuple
+    of that element, or empty if there is none.
     """
     if type(position) is not int or position < 1 or type(value) is not tuple or not value:
         return ()

@@ -127,7 +127,7 @@ class _TemporalPolicy:
 
 
 def _at_random(search: TemporalSearch, policy: RandomRuns) -> Unknown:
-    """Make the runs of `policy`. Return the verdict that applies if they found nothing."""
+    """Make the random runs of `policy`. Return the `Unknown` to report if they found nothing."""
     done, most = search.exploration, search.bounds.max_worlds
 
     def make_runs() -> None:

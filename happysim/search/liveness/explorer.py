@@ -25,7 +25,8 @@ _FURTHER = 2000
 class PlainExplorer:
     """Builds the state graph of `space` in Python. It is the reference for `graph/explorer.rs`.
 
-    Of the states that have the same key, only the first is kept.
+    Of the states that have the same `space.key`, such as under the user's view, only the first is
+    kept.
     """
 
     def __init__(self, space: ProductSpace, graph: Graph) -> None:
@@ -67,10 +68,10 @@ class PlainExplorer:
             self.graph.add_steps(steps)
 
     def differences(self) -> Iterator[str]:
-        """Test that the states which the user's view merged behave alike.
+        """Test that the states which the user's `view` abstraction merged behave alike.
 
-        For each such state, yield the text of a step that only one of the two has, or "". Then do
-        the same for some of their successors, which the search never generated.
+        For each such pair, yield the text of a step that only one of the two has, or "" if they
+        agree. Then do the same for some of their successors, which the search never generated.
         """
         space = self.space.unbounded()
         waiting = deque(self._merged.values())
@@ -90,7 +91,10 @@ class PlainExplorer:
     def _steps(
         self, space: ProductSpace, state: State
     ) -> dict[tuple[Hashable, ...], tuple[str, State | None]]:
-        """Map each step from `state`, as the graph identifies it, to its text and its target."""
+        """Map each step from `state` to its text and its next state, or None if it has none.
+
+        A step's key is its fairness label, whether it must wait, and the key of its next state.
+        """
         steps: dict[tuple[Hashable, ...], tuple[str, State | None]] = {}
         for offer in space.offers(state) if self._is_expanded(state) else ():
             is_open = not offer.is_held and offer.raised is None
@@ -121,7 +125,10 @@ class PlainExplorer:
 
 
 class _Predicate(PropertyChecker):
-    """Wraps a predicate as a `Checker`, so that a kernel can cache it. False becomes OUTSIDE."""
+    """Wraps the predicate `question` as a `Checker`, so that the native kernel can cache it.
+
+    The flag `OUTSIDE` in a result means that the predicate is false.
+    """
 
     def __init__(self, space: ProductSpace, question: MemoizedProperty) -> None:
         super().__init__(space.tables, [], None, space.history)
@@ -129,7 +136,7 @@ class _Predicate(PropertyChecker):
 
 
 class NativeExplorer:
-    """Like `PlainExplorer`, but in Rust. It needs a space whose states are only worlds."""
+    """Builds the state graph in Rust, like `PlainExplorer`. It needs `space.is_of_worlds`."""
 
     first_violation = None
 

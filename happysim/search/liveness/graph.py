@@ -85,7 +85,10 @@ class Graph:
         return len(self._flags) - 1
 
     def add_variant(self, base: int, resets: Sequence[int]) -> int:
-        """Add and return a label for those steps of `base` that reset the timers in `resets`."""
+        """Add and return a fairness label for the steps labelled `base` that also reset timers.
+
+        Taking such a step counts as taking `base` and the timers whose labels are in `resets`.
+        """
         variant = self.add_label(self._flags[base])
         self._paid[variant] = base, *resets
         return variant
@@ -103,11 +106,14 @@ class Graph:
         self._first.append(len(self._to))
 
     def count(self, mark: int) -> int:
-        """Return how many states have `mark`."""
+        """Return how many states have the flag `mark`: `HOT` (goal unmet) or `ASKED` (required)."""
         return sum(bool(marks & mark) for marks in self._marks)
 
     def path(self, starts: int, world: int) -> tuple[int, Path] | None:
-        """Return one of the first `starts` states, and a shortest path from it to `world`."""
+        """Return an initial state and a shortest path from it to the state `world`, or None.
+
+        The states numbered below `starts` are the initial ones.
+        """
         found = self._nearest(starts, False, lambda here, _: here == world)
         return None if found is None else found[:2]
 
@@ -136,7 +142,7 @@ class Graph:
         return list(zip(self._to[span], self._labels[span], strict=True))
 
     def _offered(self, world: int) -> list[tuple[int, int]]:
-        """Return the steps of `world` as (target, label), with base labels for variants."""
+        """Return the steps of `world` as (target, fairness label), ignoring any timer resets."""
         return [(to, self._paid[label][0]) for to, label in self._of(world)]
 
     def _due(self, world: int) -> list[int]:
@@ -177,9 +183,10 @@ class Graph:
     def _nearest(
         self, starts: int, asks_at_start: bool, is_goal: Callable[[int, bool], bool]
     ) -> tuple[int, Path, int] | None:
-        """Search breadth first for a pair (state, waits for the goal) that satisfies `is_goal`.
+        """Search breadth first for a state for which `is_goal(state, waits)` is true.
 
-        Return the initial state, the path and that state, or None.
+        `waits` says whether the run there is waiting for the property's goal; see `lasso` for the
+        other arguments. Return the initial state, the path and that state, or None.
         """
 
         def state(world: int, asked: object) -> tuple[int, bool]:
@@ -205,9 +212,9 @@ class Graph:
         return None
 
     def _cycle(self, entry: int, component: set[int]) -> Path:
-        """Build a fair cycle from `entry` within `component`.
+        """Return a fair cycle through the state `entry`, within its strongly connected `component`.
 
-        Go to the nearest step that serves a starved label until none is left, then return to
+        Go to the nearest step that fairness still requires until none is left, then return to
         `entry`.
         """
         path, here, obligations = Path(), entry, FairnessObligations(self._flags)

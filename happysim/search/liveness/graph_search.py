@@ -154,7 +154,8 @@ class GraphSearch:
     def _walk(self, start: int, path: Path) -> tuple[str, Walk] | None:
         """Replay the graph's `path` from `start`. Return that initial state's name and the run.
 
-        Return None if it cannot be replayed, which shows that the user's view is unsound.
+        Return None if it cannot be replayed, which shows that the user's `view` abstraction merges
+        states that behave differently.
         """
         space, (name, first) = self.space, self.search.initial_states[self.starts[start]]
         walk = Walk(space.unbounded(), first)

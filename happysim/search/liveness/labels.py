@@ -57,9 +57,10 @@ class Label(NamedTuple):
 
 
 class Labels:
-    """Numbers the labels of one property. `graph` uses the same numbers.
+    """Numbers the fairness labels of `prop`: steps with one label count as the same action.
 
-    Raises `PropertyError` if a fairness rule names something that the scenario does not have.
+    `graph` uses the same numbers. Raises `PropertyError` if a fairness rule names something that
+    the scenario does not have.
     """
 
     def __init__(self, tables: Tables, prop: Property, graph: Graph | None = None) -> None:
@@ -82,7 +83,10 @@ class Labels:
             _check(rule, tables, prop.name)
 
     def of(self, choice: Choice, move: Move | int | None = None, is_optional: bool = False) -> int:
-        """Return the label of the enabled `choice`."""
+        """Return the number of the fairness label of the enabled `choice`, whose result is `move`.
+
+        With `is_optional`, return a label to which no fairness applies.
+        """
         if choice.crashing:
             # This is a fault. It is not owed, and does not count as taking the handler's event.
             choice, is_optional = Choice(Kind.CRASH, choice.node), False
@@ -100,7 +104,10 @@ class Labels:
         return known
 
     def untakeable(self) -> int:
-        """Return a weakly fair label that no step has, whatever the rules say."""
+        """Add and return a label that no step takes, and that is weakly fair under any rules.
+
+        A fair run cannot stay forever in states that enable it.
+        """
         self.values.append(Label(Kind.ACT, "", "", "", "", is_optional=False))
         self.flags.append(OWED)
         if self.graph is not None:
@@ -108,7 +115,10 @@ class Labels:
         return len(self.values) - 1
 
     def stutters(self, slot: int, cell: int, move: Move | int) -> bool:
-        """Return whether `move` is an outcome of an action that has no effect at all."""
+        """Return whether `move` is a stuttering step: an outcome of an action that has no effect.
+
+        `cell` numbers the local state and inbox of process `slot` before it.
+        """
         if not isinstance(move, Move) or move.cell != cell or move.choice.kind is not Kind.ACT:
             return False
         if move.sends or move.record or move.cost:
@@ -121,7 +131,10 @@ class Labels:
         return not self._timer_resets.of(slot, cell, move)
 
     def reset_timers(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
-        """Return the timers that need not fire yet, because `move` from `cell` resets them."""
+        """Return the timers that the step `move` of process `slot` resets, satisfying fairness.
+
+        Those that a `strongly_fair` rule names are left out, because they must fire all the same.
+        """
         timers = self._timer_resets.of(slot, cell, move)
         return timers and tuple(each for each in timers if self.of(each) not in self._insistent)
 
@@ -141,7 +154,7 @@ class Labels:
         return self._variants[key]
 
     def of_cell(self, slot: int, cell: int) -> list[int]:
-        """For the native library: return the labels of `Tables.moves(slot, cell)`, in order."""
+        """For the native library: return the fairness labels of `Tables.moves(slot, cell)`."""
         free, others = self.tables.moves(slot, cell)
         return [
             self.variant(
@@ -152,12 +165,12 @@ class Labels:
         ]
 
     def of_ledger(self, fault_state: int) -> list[int]:
-        """For the native library: return the label of each partition or heal in `fault_state`."""
+        """For the native library: return the fairness label of each allowed partition or heal."""
         faults = self.tables.fault_budgets.network_faults(fault_state)
         return [self.of(choice, after) for after, choice in faults]
 
     def waits_for(self, timer: int, other: int) -> bool:
-        """Return whether the timer labelled `timer` must wait while the step `other` is enabled.
+        """Return whether `timer` must not fire while the step `other` is enabled. Both are labels.
 
         `timer` must be covered by a `patient` rule, which lets messages arrive before it fires.
         """
@@ -169,7 +182,10 @@ class Labels:
         return awaits is None or step.source == node or (step.node == node and step.name in awaits)
 
     def awaits(self, timer: int, message: str) -> bool:
-        """Return whether the patient `timer` waits for a message with this text to its node."""
+        """Return whether `timer`, a label under a `patient` rule, lets `message` arrive first.
+
+        `message` is the text of a message to the timer's node.
+        """
         return _class_of(message) in (self._patience[timer].awaits or ())
 
     def _name(self, choice: Choice) -> str:

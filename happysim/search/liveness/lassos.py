@@ -38,8 +38,9 @@ def follow_lasso(
 ) -> Run:
     """Replay `schedule`, whose last `cycle` steps repeat, and skip choices that are not enabled.
 
-    If it is no longer a counterexample, the run continues round its cycle and then fairly, because
-    the bug may still exist but need other steps.
+    If it no longer violates `prop`, the run continues round its cycle and then fairly, because the
+    bug may still exist but need other steps. `hot` is nonzero if the counterexample had no cycle,
+    but its goal stayed unmet for that many more fair steps.
     """
 
     def again(space: ProductSpace) -> Run:
@@ -127,7 +128,10 @@ class _Shrinker:
                 return True
 
     def candidates(self) -> Iterator[Sequence[int]]:
-        """Yield indexes to delete: all faults, one process, spans from long to short, pairs."""
+        """Yield groups of step indexes to try deleting from the best schedule so far.
+
+        In order: all faults, each process's steps, spans from long to short, and pairs of steps.
+        """
         schedule, count = self.best.schedule, len(self.best.schedule)
         yield [at for at, choice in enumerate(schedule) if choice.is_fault]
         for name in self.space.tables.names:

@@ -31,7 +31,7 @@ class MonitorState:
 
     @cached_property
     def hot(self) -> str | None:
-        """The monitor's text on what it awaits, which may be empty; None if it awaits nothing."""
+        """The text of what a liveness monitor awaits: "" if it gives none, None if not waiting."""
         if not self.prop.is_of_liveness:
             return None
         try:

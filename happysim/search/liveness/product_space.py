@@ -73,7 +73,7 @@ class Offer(NamedTuple):
 class ProductSpace:
     """The states and fairness-labelled steps for checking one liveness property or monitor.
 
-    Use it only inside `Tables.using_up(True)`.
+    Use it only inside `Tables.using_up(True)`, where delivering an ignored message is a step.
     """
 
     def __init__(
@@ -103,7 +103,11 @@ class ProductSpace:
 
     @property
     def is_of_worlds(self) -> bool:
-        """True if a state is exactly a world, and the labels alone decide which timers wait."""
+        """True if a state is only a world, as the native explorer needs.
+
+        Then there is no monitor, view or record of undelivered messages, and the enabled steps
+        alone decide which timers must wait.
+        """
         return not (self.is_monitor or self.tracks_fresh or self.view or self.looks_into_queues)
 
     def unbounded(self) -> ProductSpace:
@@ -146,11 +150,14 @@ class ProductSpace:
         return offers if self.view is None else self._least_first(offers)
 
     def variant(self, offer: Offer) -> int:
-        """Return the graph's label for `offer`, which also identifies the timers that it resets."""
+        """Return the fairness label of the step `offer`, extended by the timers that it resets."""
         return self.labels.variant(offer.label, offer.reset_timers)
 
     def take(self, state: State, offer: Offer) -> State | None:
-        """Return the state after `offer`, which must not raise, or None if it is out of bounds."""
+        """Return the state after the step `offer`, or None if that violates the state constraint.
+
+        The step's handler must not raise.
+        """
         before, memory, fresh = state
         choice = offer.choice
         world = before.take(choice, offer.slot, offer.move)
@@ -172,7 +179,10 @@ class ProductSpace:
         return self.good(state.world).wrong if state.memory is None else state.memory.hot
 
     def marks(self, state: State) -> int:
-        """Return `HOT` if the goal is unmet in `state`, plus `ASKED` if it is required there."""
+        """Return the flags of `state`: `HOT` if the goal is unmet, `ASKED` if a wait begins there.
+
+        For "eventually always", every state is `HOT`, and `ASKED` means that the function is true.
+        """
         is_hot = self.unmet_reason(state) is not None
         if self.stays:
             return HOT | ASKED * (not is_hot)
@@ -184,9 +194,9 @@ class ProductSpace:
         return state.world.numbers, state.memory and state.memory.content, state.fresh
 
     def key(self, state: State) -> Hashable:
-        """Return the key by which the search merges states: their identity, or the user's view.
+        """Return the key by which the search merges states: all of `state`, or the user's `view`.
 
-        A view never hides the fault state or the marks.
+        A view never hides the fault budgets, the partition, or whether the goal is met or required.
         """
         if self.view is None:
             return self.identity(state)
@@ -206,7 +216,10 @@ class ProductSpace:
         return seen, world.ledger, world.history_number, memory, self.marks(state), *owed
 
     def cycle_key(self, state: State) -> Hashable:
-        """Return the key by which a run detects a cycle. It ignores piled-up copies of messages."""
+        """Return the key by which a run notices that it has returned to `state`.
+
+        It ignores how many copies of a message wait for a crashed or partitioned node.
+        """
         if not self.has_piles:
             return self.key(state)
         return key_without_piles(state.world), state.memory and state.memory.content
@@ -221,7 +234,10 @@ class ProductSpace:
         return said
 
     def _answer_is_queued(self, world: World, timer: Offer, offers: list[Offer]) -> bool:
-        """Return whether a message that `timer` awaits is queued on a link that can deliver."""
+        """Return whether a message that must arrive before `timer` fires is queued for its node.
+
+        Only links with a fair delivery among the enabled steps `offers` count.
+        """
         links = {
             offer.choice.source
             for offer in offers
@@ -233,7 +249,7 @@ class ProductSpace:
         return any(self.labels.awaits(timer.label, text) for text in queued)
 
     def _least_first(self, offers: list[Offer]) -> list[Offer]:
-        """Among messages with the same weakly fair label, keep fairness only for the least one.
+        """Return `offers`, with weak fairness only for the least message of each fairness label.
 
         Messages are ordered by the numbers in them. Otherwise deliveries of newer messages could
         hide that one starves. No fair run is lost: if the least is never delivered, it eventually

@@ -144,7 +144,7 @@ class TemporalSearch(CheckedSearch):
         return [vacuous(f"{prop.name} is vacuous: {lack}{scope}", lack, prop.name)]
 
     def _step(self, start: str, walk: Walk, picker: Picker) -> bool:
-        """Take a step that stays inside the bounds. Return False if the run is over."""
+        """Extend `walk` by a random step within the bounds. Return False if the run is over."""
         if walk.states[-1].wrong is not None or (self.space.ends_when_good and walk.since is None):
             return False
         offers = [offer for offer in walk.offers[-1] if not offer.is_held]

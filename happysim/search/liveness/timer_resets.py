@@ -28,7 +28,10 @@ class TimerResets:
         self._known: dict[tuple[int, int, Kind, str, str], dict[str, tuple[Choice, ...]]] = {}
 
     def of(self, slot: int, cell: int, move: Move) -> tuple[Choice, ...]:
-        """Return the choices that fire the timers which `move` from `cell` resets."""
+        """Return the timers that the step `move` of process `slot` resets, as choices to fire them.
+
+        `cell` numbers the local state and inbox of the process before the step.
+        """
         tables, choice = self.tables, move.choice
         state = tables.state(slot, cell)
         before = tables.states[slot].values[state]

@@ -66,7 +66,10 @@ class Walk:
         return tuple(offer.choice for offer in self.taken)
 
     def take(self, offer: Offer) -> bool:
-        """Take a step, unless it is held, raises, or leads outside the bounds."""
+        """Take the step `offer`, and return whether it was taken.
+
+        It is not if it is a timer that must wait for messages, raises, or leaves the bounds.
+        """
         if offer.is_held or offer.raised is not None:
             return False
         after = self.space.take(self.states[-1], offer)
@@ -86,7 +89,10 @@ class Walk:
         return any(self.take(offer) for offer in self.offers[-1] if str(offer.choice) == text)
 
     def take_like(self, other: Offer, key: Hashable) -> bool:
-        """Take a step with the label of `other` to a state with `key`. Return False if none."""
+        """Take a step with the fairness label of `other` to a state whose `cycle_key` is `key`.
+
+        Return False if there is none.
+        """
         label = self.space.variant(other)
         for offer in self.offers[-1]:
             if self.space.variant(offer) == label and offer.raised is None:
@@ -133,7 +139,10 @@ class Walk:
         return obligations.starved()
 
     def closed(self) -> Lasso | None:
-        """Return a lasso that ends here, or None. Try the shortest cycles and the longest."""
+        """Return the run as a lasso if it now ends in a fair cycle without the goal, else None.
+
+        Only the shortest few cycles through the last state, and the longest, are tried.
+        """
         if self.since is None:
             return None
         places = self._places[self._keys[-1]]
@@ -141,14 +150,18 @@ class Walk:
         return next(filter(None, (self.lasso(len(self.taken) - at) for at in begins)), None)
 
     def along(self, schedule: Iterable[Choice | str]) -> Lasso | None:
-        """Take the enabled choices of `schedule` until a lasso closes, and return it or None."""
+        """Follow `schedule`, skipping disabled choices, until a fair cycle violates the property.
+
+        Return that lasso, or None if the schedule ends first.
+        """
         found = (self.closed() for choice in schedule if self.choose(choice))
         return self.closed() or next(filter(None, found), None)
 
     def continue_fairly(self, steps: int) -> Lasso | None:
         """While the goal is unmet, take up to `steps` fair steps, and return a lasso if one closes.
 
-        If the goal is still unmet after them, return the run without those steps, with `hot` set.
+        If the goal is still unmet after them, return the run without those steps and without a
+        cycle, with their number in `hot`. Otherwise return None.
         """
         flags, random = self.space.labels.flags, Random(0, "draws")
         stem = self.schedule
@@ -206,7 +219,10 @@ class Walk:
         self.offers.append(self.space.offers(state))
 
     def _can_repeat(self, begin: int) -> bool:
-        """Return whether the steps from `begin`, whose ends have equal keys, can repeat forever."""
+        """Return whether the steps from index `begin` on can repeat forever.
+
+        Their first and last state must have the same `cycle_key`, which need not make them equal.
+        """
         space = self.space
         if space.view:
             return self._repeats(begin)
@@ -220,7 +236,10 @@ class Walk:
         return all(read[1] not in ("inbox", "all") for read in reads)
 
     def _repeats(self, begin: int) -> bool:
-        """Return whether the steps from `begin` repeat `ROUNDS` times and starve no message."""
+        """Return whether the steps from index `begin` on can be taken `ROUNDS` more times, fairly.
+
+        It is unfair if a fair step, such as one message's delivery, stays enabled but is not taken.
+        """
         space = self.space.unbounded()
         again = Walk(space, self.states[-1])
         steps = [*zip(self.taken[begin:], self._keys[begin + 1 :], strict=True)] * ROUNDS
@@ -246,7 +265,10 @@ class Walk:
         )
 
     def _owed(self, offer: Offer) -> tuple[int, str] | None:
-        """Return the label of `offer` and its full text, or None if no fairness applies to it."""
+        """Return the fairness label and the exact message, timer or action of the step `offer`.
+
+        Return None if no fairness applies to it.
+        """
         labels, choice = self.space.labels, offer.choice
         is_exact = self.space.tracks_fresh or choice.kind is Kind.ACT
         label = offer.label if is_exact else labels.of(choice, offer.move)
@@ -276,7 +298,10 @@ class Walk:
         return "; ".join(dict.fromkeys(parts))
 
     def _stays(self, label: int, is_held: bool, begin: int) -> bool:
-        """Return whether every state from `begin` on offers `label` with this `is_held`."""
+        """Return whether every state from index `begin` on has a step with the fairness `label`.
+
+        The step must be a timer that waits for messages if `is_held`, and otherwise must not be.
+        """
         return all(
             any((each.label, each.is_held) == (label, is_held) for each in offers)
             for offers in self.offers[begin:]

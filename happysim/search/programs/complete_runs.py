@@ -46,10 +46,10 @@ _WORTHWHILE_SECONDS, _WORTHWHILE_WITH_SERVERS = 1.0, 8.0
 
 
 class _Batch(NamedTuple):
-    """The inputs of a batch of runs, numbered from `first` on, which earlier batches determine.
+    """The inputs of a batch of random runs, numbered from `first` on, which earlier runs determine.
 
-    `longest` is the most scheduling decisions of a finished run. `skip` has the indexes of decided
-    properties.
+    `longest` is the most scheduling decisions of a finished run. No run is cut short before
+    `patience_min` steps. `skip` has the indexes of decided properties.
     """
 
     first: int
@@ -68,7 +68,7 @@ class _Result(NamedTuple):
 
 @dataclass
 class _Plan:
-    """The inputs that determine all runs. It can be sent to the workers of an executor."""
+    """The inputs that determine all random runs of programs. It can be sent to workers."""
 
     scenario: Scenario
     properties: list[Property]
@@ -99,9 +99,10 @@ class _Plan:
         return _Result(walked, mix.seen, None if self._is_home else self.walker.programs.learned())
 
     def result_on_executor(self, batch: _Batch, offset: int) -> _Result | None:
-        """Like `result`, but return None on another thread of the search's own process.
+        """Make the run `batch.first + offset` as an executor's task, and return its result.
 
-        A run swaps the globals of its process, so two cannot be made there at once.
+        Return None on another thread of the search's own process: a run swaps the globals of its
+        process, so two cannot be made there at once.
         """
         is_other_thread = self._is_home and self.home != (os.getpid(), threading.get_ident())
         return None if is_other_thread else self.result(batch, offset)
@@ -213,5 +214,8 @@ def _agree(one: _Result | None, other: _Result | None) -> bool:
 
 
 def _luby(number: int) -> int:
-    """Return an element of 1, 2, 1, 4, 1, 2, 1, 8 ..., in which each size has equal work."""
+    """Return element `number` of 1, 2, 1, 4, 1, 2, 1, 8 ...: a factor for a run's step limit.
+
+    As in Luby's restart strategy, each length gets an equal share of the steps.
+    """
     return number & -number

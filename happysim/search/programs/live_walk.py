@@ -1,9 +1,9 @@
-"""Random runs of a world that has only programs, on live instances and without fingerprints.
+"""Random runs of a world that has only programs, which keep running and are never hashed.
 
-A live run takes the steps of the state search, but in tables of its own, and a violation that it
-finds is only a `Suspect`. That run is repeated in the search's own states, and counts only if it
-fails there too. So a counterexample is an ordinary schedule, and a bug in the live run cannot raise
-a false alarm.
+Such a *live* run takes the same steps as the state search, but with a cache of its own, and a
+violation that it finds is only a `Suspect`. That run is repeated in the search's own states, and
+counts only if it fails there too. So a counterexample is an ordinary schedule, and a bug in the
+live run cannot raise a false alarm.
 """
 
 from __future__ import annotations
@@ -41,9 +41,10 @@ _NOT_REPEATED = Note(
 
 
 class Suspect(NamedTuple):
-    """An unconfirmed run that violated or reached properties. `found` has the reasons by index.
+    """A random run of programs that violated or reached properties, but is not yet replayed.
 
-    `faults` has the crashes and restarts of a program that is a node, by the number of their step.
+    `found` has the messages by the index of the property. `faults` has the crashes and restarts of
+    a program that is a node, by the number of their step.
     """
 
     script: RunScript
@@ -78,7 +79,10 @@ class _Walk:
         self.is_over = bool(checker.world(0, self.world.numbers) & (OUTSIDE | DONE))
 
     def enabled(self) -> list[Enabled]:
-        """Return the programs' next step and their node's faults. Check the state if quiescent."""
+        """Return the enabled steps: the programs' next event, and faults of the node they run in.
+
+        If only faults are enabled, also check the `quiescent` properties.
+        """
         found = [*events_in(self.world)]
         if self.checker.judges_quiescence and not any(_is_own(each[0]) for each in found):
             self.is_over |= bool(self.checker.quiescent(0, self.world.numbers) & DONE)
@@ -102,7 +106,10 @@ class _Walk:
 
 
 class LiveWalker:
-    """Makes random runs on live programs for `search`, and repeats each violation to confirm it."""
+    """Makes random runs of programs without hashing their states, and replays each violation.
+
+    The replay, in the states of `search`, confirms the violation.
+    """
 
     def __init__(self, search: CheckedSearch) -> None:
         assert search.tables.programs is not None
@@ -116,9 +123,10 @@ class LiveWalker:
         self._has_stabilized = False
 
     def beginning(self, random: Random) -> tuple[int, int]:
-        """Draw the index of a run's initial state, and the `sample` for its large random draws.
+        """Draw the index of a run's initial state, and a `sample` number.
 
-        In half of the runs the sample is 0, which means that large draws are not sampled.
+        That selects the values of the programs' random draws that have too many outcomes to
+        enumerate. In half of the runs it is 0, which means that such draws are not sampled.
         """
         samples = self.search.bounds.samples != 0 and random.below(2)
         return random.below(len(self.search.starts)), 1 + random.below(1 << 32) if samples else 0
@@ -131,9 +139,10 @@ class LiveWalker:
         should_continue: Callable[[int], bool],
         skip: Collection[int],
     ) -> RunResult:
-        """Make one run from `start`, scheduled by `guide`, while `should_continue(steps)`.
+        """Make one run from initial state `start`, scheduled by `guide`, while `should_continue`.
 
-        The properties whose indexes are in `skip` are not checked.
+        That gets the number of steps so far. `sample` selects the values of random draws that are
+        too large to enumerate. The properties whose indexes are in `skip` are not checked.
         """
         search, starts = self.search, self._starts()
         guide, properties = (recorder := ScriptRecorder(guide)), search.properties
@@ -168,7 +177,10 @@ class LiveWalker:
         return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect)
 
     def confirm(self, suspect: Suspect, note: Callable[[int, list[Choice]], None]) -> None:
-        """Repeat the run `suspect` in the state search, and call `note` after each new finding."""
+        """Replay the failing random run `suspect` with the search's own states and checker.
+
+        After each new finding, call `note` with the index of the initial state and the schedule.
+        """
         search, checker = self.search, self.search.checker
         wanted = [search.properties[at] for at in suspect.found]
         run, count = self.programs.repeating(suspect.decisions), len(checker.findings)
@@ -193,7 +205,7 @@ class LiveWalker:
             self.warnings = (_NOT_REPEATED,)
 
     def _starts(self) -> list[World]:
-        """Return the initial states in the tables of the live runs."""
+        """Return the initial states, on a separate step cache that is renewed to bound memory."""
         if not self._own or self._steps > _STEPS_PER_TABLE:
             self._own, self._steps = [*self.search.scenario.with_new_tables().worlds.values()], 0
         return self._own

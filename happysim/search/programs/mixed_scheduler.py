@@ -1,5 +1,7 @@
 """The scheduler of the default strategy's random runs: each run draws its own mix of biases.
 
+A *strand* is a thread, task or connection, and a *site* is a place in the code. The biases are:
+
 - An *order* of events: oldest first, which keeps equal workers in lockstep; uniform draws; a rank
   for each event, as in partial-order sampling; or priorities for strands or for programs with a few
   change points, as in PCT.
@@ -32,7 +34,7 @@ _WORD, _GOLDEN = 1 << 64, 0x9E3779B97F4A7C15
 
 @dataclass
 class Profile:
-    """Statistics of earlier runs, by which a new run places its stalls, preemptions and faults.
+    """Statistics of earlier runs, by which a new run places its pauses, preemptions and faults.
 
     Each count is the maximum over single runs. The order of the keys is deterministic.
     """
@@ -146,7 +148,10 @@ class MixedScheduler(BiasedPicks):
             self._ranks[offer.program if self._rank == self._by_program else offer.strand] = -step
 
     def _tier(self, offer: Offer) -> int:
-        """Count an event that is offered for the first time, and decide whether it is held back."""
+        """Return the priority class of the newly enabled event `offer`, and count its code site.
+
+        It is `_STALLED` if this run holds the event back, and may be `_PATIENT` for a timer.
+        """
         site, sites = offer.site, self.seen.sites
         if site is not None:
             if site not in sites:
@@ -182,9 +187,10 @@ class MixedScheduler(BiasedPicks):
         return low and low + self.random.below(low)
 
     def _visit(self, counts: Counter[Hashable], place: int) -> tuple[Hashable, int]:
-        """Choose a code site from `counts` by the 64-bit number `place`, and a random visit to it.
+        """Choose a code site from `counts` by the 64-bit number `place`, and when to pause there.
 
-        The visit is `_EVERY_VISIT`, the first, or any other.
+        `counts` has how often earlier runs came to each site. The second result is n for the n-th
+        arrival, often 1, or `_EVERY_VISIT`.
         """
         site = [*counts][place * len(counts) // _WORD]
         return site, self.random.choice((_EVERY_VISIT, 1, 1 + self.random.below(counts[site])))

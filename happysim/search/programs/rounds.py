@@ -63,7 +63,7 @@ _RUNS_WITHOUT = {
 
 
 def has_programs(scenario: Scenario) -> bool:
-    """Return whether `ProgramRounds` can search `scenario`."""
+    """Return whether `scenario` has a node that runs programs, as `ProgramRounds` needs."""
     return any(is_searched_program(each.kind) for each in _nodes(scenario))
 
 
@@ -75,8 +75,8 @@ def _nodes(scenario: Scenario) -> list[NodeProcess]:
 class ProgramRounds:
     """The default search for programs: ever larger state searches, with random runs in between.
 
-    `found` has the verdicts on the properties violated or reached so far. `places` are the
-    `workers` and the `executor` of `CompleteRuns`.
+    `found` has the verdicts on the properties violated or reached so far. `places` has the keyword
+    arguments `workers` and `executor`, which say where the random runs are made.
     """
 
     def __init__(
@@ -127,9 +127,10 @@ class ProgramRounds:
         return self._joined(report)
 
     def _between(self, report: Report, worlds: int, is_last: bool) -> Report:
-        """Make the narrowed search or the random runs that follow a search of `worlds` states.
+        """Try cheaper ways to find bugs, after an exhaustive search of `worlds` states.
 
-        Return that search's `report`, with the narrowed search's counts if that decided everything.
+        They are random runs, and a search with fewer nondeterministic choices. Return `report`, the
+        exhaustive search's, with the counts of that other search if it decided every property.
         """
         if self.narrows and not is_last:
             if worlds >= _SECOND_WORLDS:
@@ -147,14 +148,17 @@ class ProgramRounds:
         return report
 
     def _may_be_shorter(self, report: Report, worlds: int) -> bool:
-        """Return whether the next search is small, and likely to reach a counterexample's depth."""
+        """Return whether the next, larger search is cheap and may find a shorter counterexample.
+
+        `report` is that of the last search, which was limited to `worlds` states.
+        """
         reach = 3 * report.depth if worlds == _FIRST_WORLDS else report.depth + 2
         lengths = [len(getattr(each, "schedule", ())) for each in self.found.values()]
         is_small = _GROWTH * max(worlds, report.worlds) <= _PROOF_WORLDS
         return is_small and min(lengths) <= reach
 
     def _joined(self, report: Report) -> Report:
-        """Merge the verdicts and counts of earlier rounds into `report`, the last search's."""
+        """Add the findings of earlier searches and random runs to the last search's `report`."""
         verdicts = dict(report.verdicts)
         is_done = self._is_decided and report.stopped == "worlds"
         # Each search has its own property for this.
@@ -201,7 +205,10 @@ class ProgramRounds:
     # -- state searches ----------------------------------------------------------------------------
 
     def _bfs(self, scenario: Scenario, worlds: int) -> tuple[Report, dict[Property, Verdict]]:
-        """Return the report of a search, and its verdicts that have a schedule."""
+        """Search at most `worlds` states breadth first.
+
+        Return the report, and its verdicts on the properties that were violated or reached.
+        """
         bounds = replace(self._left(), max_worlds=min(worlds, self.bounds.max_worlds or worlds))
         report = Bfs().explore(scenario, self.properties, bounds, self.progress)
         verdicts = report.verdicts.items()
@@ -217,9 +224,10 @@ class ProgramRounds:
         return self.scenario.with_new_tables()
 
     def _search_narrowed(self, worlds: int) -> Report:
-        """Search with one value for each draw and no overlapping events, and record any findings.
+        """Search with fewer choices: no overlapping events, and one value for each random draw.
 
-        Its size is a multiple of `worlds`. Raises `KeyboardInterrupt` if it is interrupted.
+        Record any findings, and return the last report. The limit on states is a multiple of
+        `worlds`. Raises `KeyboardInterrupt` if it is interrupted.
         """
         for has_one_value, factor in sorted(_NARROWED_FACTORS.items()):
             if has_one_value != (_ONE_VALUE in self._restrictions):
@@ -283,7 +291,10 @@ class ProgramRounds:
         runs.patience_min = 0
 
     def _advance(self, work: int, report: Report | None = None) -> None:
-        """Make random runs up to a total of `work`, and show the counts of `report` as progress."""
+        """Make random runs until all so far have cost `work`, in the units of `Sampler.advance`.
+
+        Meanwhile, show the counts of `report` as progress.
+        """
         assert self.sampler is not None
         if not self._should_continue:
             return
@@ -301,7 +312,10 @@ class ProgramRounds:
         return made
 
     def _sample(self, steps: int) -> None:
-        """Spend `steps` on other values of large draws now, because the search may never end."""
+        """Try other values for random draws that are too large to enumerate, up to `steps` in all.
+
+        This cannot wait for the end of the exhaustive search, which may never come.
+        """
         if kind_of(self.tables.gap) is not NoteKind.SAMPLED or self.bounds.samples == 0:
             return
         samples = self._samples

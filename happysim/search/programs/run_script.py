@@ -14,16 +14,17 @@ from happysim.model.program_runs import Guide, Offer, OfferKind, PickKind
 
 
 class Turn(NamedTuple):
-    """One scheduling decision: the event that was chosen, and the random picks inside its step."""
+    """One scheduling decision: the event `offer`, and the random `picks` inside its step."""
 
     offer: Offer | None
     picks: tuple[tuple[PickKind, int], ...] = ()
 
 
 class RunScript(NamedTuple):
-    """The scheduling decisions of a run from the initial state numbered `start`.
+    """The scheduling decisions of a run of programs, from the initial state numbered `start`.
 
-    `sample` selects the values of large random draws; see `ProgramControl`.
+    `sample` selects the values of random draws that are too large to enumerate; see
+    `ProgramControl`.
     """
 
     start: int
@@ -51,7 +52,8 @@ class ScriptRecorder:
 class ScriptPlayer:
     """A scheduler (`Guide`) that replays `turns`: it takes the first remaining one that is enabled.
 
-    If none is, it prefers an event to a repair, that to a timer, and that to a fault.
+    If none is, it prefers an ordinary event, then recovery from a fault, then a timer, and then a
+    fault.
     """
 
     def __init__(self, turns: Sequence[Turn]) -> None:
@@ -81,5 +83,8 @@ _USUAL_FIRST = OfferKind.EVENT, OfferKind.REPAIR, OfferKind.TIMER, OfferKind.FAU
 
 
 def _role(offer: Offer) -> Hashable:
-    """Return the key that matches `offer`: exact for a fault, and by strand for other events."""
+    """Return the key by which a replay matches the event `offer` with a recorded one.
+
+    A fault must be the same. Other events need only the same kind and thread, task or connection.
+    """
     return offer.key if offer.kind is OfferKind.FAULT else (offer.kind, offer.strand)

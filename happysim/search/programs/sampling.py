@@ -56,7 +56,10 @@ class Samples:
         return raised or (bool(asked) and all(each in self.found for each in asked))
 
     def take(self, worlds_max: int, seconds: float | None) -> str | None:
-        """Search the next sample within these limits, and return why it stopped, or None."""
+        """Search once more, with new values for the random draws that are too large to enumerate.
+
+        Return the reason why that search stopped early, or None if it did not.
+        """
         assert self.tables.programs is not None
         number = self.first + self.count
         policy: Policy = Bfs() if self.is_searched else uniform(number, 1, worlds_max)
@@ -75,9 +78,10 @@ class Samples:
 
 
 def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> Report:
-    """If `report` is `Unknown` only because of large random draws, sample more of their values.
+    """If `report` is `Unknown` only because random draws were too large to enumerate, try more.
 
-    Return the report with the results. Sampling ends with the budgets in `bounds`.
+    Return the report with the results for those other values. Sampling ends with the limits in
+    `bounds`.
     """
     if any(prop.sort.is_of_runs for prop in report.verdicts):
         return _without_holds(report)
@@ -121,7 +125,10 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
 
 
 def _without_holds(report: Report) -> Report:
-    """Turn `Holds` into `Unknown`, because the cycle search tries only some values of draws."""
+    """Return `report` with `Unknown` for `Holds` if the search left out some behaviours.
+
+    A liveness search tries only some values of a large random draw, and samples no others.
+    """
     verdicts = dict(report.verdicts)
     for prop, verdict in verdicts.items():
         if isinstance(verdict, Holds) and verdict.schedule is None:
@@ -138,7 +145,11 @@ def _gap_of(report: Report) -> str:
 def _sample(
     samples: Samples, first: Report, bounds: Bounds, began: float, progress: Progress | None
 ) -> str | None:
-    """Take samples until a budget is used up. Return the cause if time or an interrupt ends it."""
+    """Search with new values of large random draws until a limit in `bounds` is reached.
+
+    `first` is the report of the original search, which started at the time `began`. Return
+    "seconds", "memory" or "interrupt" if that ended the sampling, and otherwise None.
+    """
     has_time = bounds.seconds and type(bounds.seconds) is not Turn
     has_budget = has_time or bounds.max_worlds or bounds.samples is not None
     most = bounds.samples if bounds.samples is not None else math.inf if has_budget else _SAMPLES

@@ -18,8 +18,9 @@ _FAULT_RARITY = 4
 class BiasedPicks:
     """Makes the random decisions inside the steps of one run, with biases drawn once for the run.
 
-    This is swarm testing. With a fair coin at each decision, the one allowed preemption would be
-    spent on the first lines, and timeouts would seldom all be equal.
+    This is swarm testing (Groce et al., 2012). With a fair coin at each decision, a run's one
+    allowed preemption would be spent on its first lines of code, and random timeouts would seldom
+    all be equal.
     """
 
     def __init__(self, random: Random) -> None:

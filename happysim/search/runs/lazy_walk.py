@@ -74,7 +74,10 @@ class LazyWalks(PlainWalks):
                 return
 
     def _steps(self, world: World, picker: Picker) -> Iterator[tuple[Enabled, Enabled]]:
-        """Yield the events that `picker` picks, each with one of its outcomes."""
+        """Yield (event, outcome) for the enabled events of `world`, in the order `picker` picks.
+
+        A handler runs only once the iteration gets to its event.
+        """
         first: list[Enabled] = []
         last: list[Enabled] = []
         for each in events_in(world):
@@ -87,7 +90,7 @@ class LazyWalks(PlainWalks):
                 yield from ((picked, each) for each in self._taking(world, picked))
 
     def _taking(self, world: World, event: Enabled) -> Iterator[Enabled]:
-        """Yield the enabled outcomes of `event`."""
+        """Run the handler of `event` if necessary, and yield its outcomes that `world` allows."""
         choice, slot, lazy = event
         if type(lazy) is not _LazyMove:
             yield event
@@ -154,7 +157,10 @@ def events_in(world: World) -> Iterator[Enabled]:
 
 
 def _lazy_moves(tables: Tables, slot: int, state: int, inbox: Inbox) -> Iterator[Move]:
-    """Yield the moves of process `slot`, with a placeholder for each that would run a handler."""
+    """Yield the steps of process `slot` in `state`, with a `_LazyMove` for each costly one.
+
+    That placeholder runs its handler only if the step is picked.
+    """
     name, value = tables.names[slot], tables.states[slot].values[state]
 
     def own(choice: Choice, cost: int, effects: Callable[[], list[Effect]]) -> _LazyMove:

@@ -45,7 +45,10 @@ _STEPS, _DOUBLINGS, _SIMULATED_FACTOR = 25, 4, 40
 
 
 class MixedRuns:
-    """The portfolio's `Sampler` of random and simulated runs. It shares the tables of `search`."""
+    """Alternates between several random strategies and simulations; the portfolio's `Sampler`.
+
+    It shares the step cache of `search`.
+    """
 
     def __init__(self, search: CheckedSearch, seed: int) -> None:
         self.search, self.seed = search, seed
@@ -79,12 +82,15 @@ class MixedRuns:
 
     @property
     def explored(self) -> Exploration:
-        """The counts of the untimed runs."""
+        """The counts of states, steps and depth of the runs, other than the simulated ones."""
         return Exploration(self._walks.worlds, self._walks.steps, self._walks.depth, stopped="done")
 
     @property
     def _event_work(self) -> int:
-        """The units of work that one simulated event counts as: few if local states are many."""
+        """The cost charged for one simulated event, where a state of a search costs about 1.
+
+        It is low while runs keep finding new local states, so that simulations get more events.
+        """
         are_many = self._walks.calls >= _MANY_CALLS and 4 * self._stale_runs < self.runs
         return 1 if are_many else _STALE_STEP
 
@@ -99,7 +105,7 @@ class MixedRuns:
         return self.search.report(self.explored, {})
 
     def run(self) -> None:
-        """Make the next run, with the strategy that has had the least work."""
+        """Make the next run, with the random strategy whose runs have cost the least so far."""
         strategy = min(self._spent, key=self._spent.__getitem__)
         number = self._runs[strategy]
         work = (
@@ -133,7 +139,7 @@ class MixedRuns:
         return steps + _CALL * calls if calls else _STALE_STEP * steps
 
     def _simulated_run(self, number: int) -> int | None:
-        """Make a simulated run and return its work, or None if the scenario cannot be simulated.
+        """Make a simulated run and return its estimated cost, or None if it cannot be simulated.
 
         A violation counts only if an untimed replay within the fault budgets reproduces it.
         """

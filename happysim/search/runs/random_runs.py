@@ -56,16 +56,19 @@ class RandomRuns:
         return LivenessSearch(is_exhaustive=False, runs=self)
 
     def picker(self, random: Random, steps: int) -> Picker:
-        """Return the picker for one run of at most `steps` steps. It may use only `random`."""
+        """Return the `Picker` that makes the choices of one run of at most `steps` steps.
+
+        `random` must be its only source of randomness.
+        """
         raise NotImplementedError
 
     def guide(self, random: Random) -> Guide | None:
-        """Return the scheduler for one live run of programs, or None to use `picker` for them."""
+        """Return a scheduler for one run of a world of only programs, or None to use `picker`."""
         return None
 
     @property
     def native_picker(self) -> tuple[str, int] | None:
-        """The name and depth of the equivalent native picker, or None if there is none."""
+        """The name and `depth` argument of the Rust version of `picker`, or None if it has none."""
         return None
 
     @routes_liveness
@@ -103,7 +106,11 @@ class RandomRuns:
         return replace(search.report(exploration, verdicts), runs=exploration.waiting)
 
     def walks(self, search: CheckedSearch, schedules: Schedules) -> Walks:
-        """Return the walker that makes this strategy's runs and adds findings to `schedules`."""
+        """Return the fastest `Walks` that can make this strategy's runs for `search`.
+
+        It adds the initial state and the schedule of each violated or reached property to
+        `schedules`.
+        """
         names, worlds, checker = list(search.starts), list(search.starts.values()), search.checker
 
         def note(start: int, schedule: list[Choice]) -> None:
@@ -147,7 +154,7 @@ def _make_runs(
 ) -> Exploration:
     """Make the runs of `policy` until all properties are decided or a limit is reached.
 
-    The result's `waiting` is the number of runs.
+    Return their counts, with the number of runs in the field `waiting`.
     """
     found = Exploration()
     began = time.perf_counter()
@@ -192,7 +199,7 @@ def check_seed(policy: str, seed: object) -> None:
 
 
 def check_counts(policy: str, **counts: object) -> None:
-    """Raise `ScenarioError` if one of `counts` is not an integer of at least 1."""
+    """Raise `ScenarioError` for the strategy named `policy` unless all `counts` are ints >= 1."""
     for name, count in counts.items():
         if not isinstance(count, int) or count < 1:
             raise ScenarioError(f"{policy}({name}={count}): give a whole number of at least 1")

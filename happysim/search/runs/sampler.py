@@ -43,12 +43,16 @@ class Sampler(Protocol):
 
     @property
     def handlers(self) -> Mapping[str, bool]:
-        """Whether each handler has run, as in `Report.handlers`, in runs with their own tables."""
+        """Whether each handler has run, as in `Report.handlers`.
+
+        It covers only runs that do not share the search's step cache, which shows the others.
+        """
 
     def advance(self, work: int) -> Iterator[None]:
-        """Make runs until their total work is at least `work`, and yield after each.
+        """Make runs until all so far have cost at least `work`, and yield after each.
 
-        The caller may stop iterating at any time. A later call continues the same series.
+        One unit is about what an exhaustive search spends on one state. The caller may stop
+        iterating at any time. A later call continues the same series.
         """
 
     def report(self) -> Report:

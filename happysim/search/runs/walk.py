@@ -47,8 +47,8 @@ class RandomStrategy(Protocol):
 class Walks(Protocol):
     """Makes random runs, and counts their states and steps.
 
-    `calls` estimates the handler calls that they would need with empty tables: one for each local
-    state visited, and one for each message that was deliverable at its first visit.
+    `calls` estimates the handler calls that they would need if nothing were cached: one for each
+    local state visited, and one for each message that was deliverable at its first visit.
     """
 
     @property
@@ -89,13 +89,16 @@ class PlainWalks:
         self.schedule: list[Choice] = []
 
     def conclude(self, bits: int) -> None:
-        """Record the schedule of any new finding, and stop if `bits` has `DONE`."""
+        """Record the schedule of any new finding, and stop if the checker's flags have `DONE`."""
         self.note(self.start, self.schedule)
         if bits & DONE:
             self.stopped = "done"
 
     def arrive(self, world: World) -> bool:
-        """Check `world`. Return False if it is outside the bounds or the limit on states."""
+        """Check the properties in `world`, and count it as visited.
+
+        Return False instead if the state constraint or the limit on states excludes it.
+        """
         if self.worlds == self.max_worlds:
             self.stopped = self.stopped or "worlds"
             return False
@@ -151,9 +154,10 @@ class PlainWalks:
             world = after
 
     def advance(self, world: World, enabled: list[Enabled], picker: Picker) -> World | None:
-        """Take a step that `picker` picks from `enabled`, and return the next world or None.
+        """Take a step that `picker` picks from `enabled`, and return the next world.
 
-        If a step leaves the bounds, another is picked.
+        If a step leaves the bounds, another is picked. Return None if the step raises, none is
+        left, or the search has stopped.
         """
         while enabled and not self.stopped:
             picked = enabled.pop(picker.pick(enabled))
@@ -163,7 +167,10 @@ class PlainWalks:
         return None
 
     def take(self, world: World, step: Enabled, took: Callable[[int], None]) -> World | None:
-        """Return the world after `step`, or None if it raises or leads out of the bounds."""
+        """Return the world after `step`, or None if it raises or leads out of the bounds.
+
+        If it is taken, call `took` with the new length of the run.
+        """
         choice, slot, move = step
         self.schedule.append(choice)
         if isinstance(move, Move) and move.raised is not None:

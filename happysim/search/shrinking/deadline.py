@@ -28,7 +28,10 @@ def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
 
 
 def beat(counts: object = None) -> None:
-    """Call the `heartbeat` callback, if any. `counts` is ignored, so this can be a `progress`."""
+    """Show that shrinking is still at work, by calling the callback that `heartbeat` has set.
+
+    `counts` is ignored, so that this can be a search's `progress` callback.
+    """
     if (listener := getattr(_HERE, "beat", None)) is not None:
         listener()
 
@@ -49,7 +52,7 @@ class Deadline:
         return None if self._seconds is None else max(1e-3, self._end - time.perf_counter())
 
     def has_passed(self) -> bool:
-        """Return whether the time is up, and call the heartbeat.
+        """Return whether the time is up, and call the progress callback that `heartbeat` has set.
 
         Call this only if work is left, because `noted` reports a passed deadline as an early stop.
         """

@@ -36,7 +36,10 @@ class _Tally(NamedTuple):
         return cls(tuple(_InFlight(each, 0) for each in _in_flight(world).elements()), 0)
 
     def taking(self, choice: Choice) -> _Tally:
-        """Return the tally after `choice` overtakes messages, but before it sends any."""
+        """Return this tally with the messages that `choice` overtakes counted as delayed.
+
+        The message that it delivers is removed, but those that it sends are not yet added.
+        """
         if choice.kind not in (Kind.DELIVER, Kind.FIRE):
             return self
         waiting, count, taken = list(self.in_flight), self.delayed, None
@@ -53,7 +56,10 @@ class _Tally(NamedTuple):
         return _Tally(tuple(waiting), count)
 
     def sending(self, number: int, before: World, choice: Choice, after: World) -> _Tally:
-        """Return the tally with the messages that `choice`, step `number`, has sent and lost."""
+        """Return this tally with the messages that `choice` sent added, and lost ones removed.
+
+        `choice` is step `number` of the run, from the world `before` to `after`.
+        """
         old, new = _in_flight(before), _in_flight(after)
         if choice.kind is Kind.DELIVER and before.tables.network.kind != "duplicating":
             old[choice.node, choice.source, choice.what] -= 1
@@ -86,8 +92,8 @@ def less_delayed(
 ) -> Iterator[list[Choice]]:
     """Yield failing schedules with fewer delayed messages than `run`, and no more steps or faults.
 
-    This is a depth-first search that gives up after `steps_max` steps. `step` takes one choice and
-    checks the property.
+    A message is delayed if a timer or a later message overtakes it. This is a depth-first search
+    that gives up after `steps_max` steps. `step` takes one choice and checks the property.
     """
     bound, seen = count_delayed(run), set[object]()
     budgets = Counter(name for choice in run.schedule for name in choice.budgets)

@@ -141,9 +141,10 @@ class DeltaDebugger:
         return run
 
     def monitor_from(self, same: int) -> ResumableMonitor | None:
-        """Return the monitor for a candidate that shares its first `same` steps with the best.
+        """Return a monitor for a candidate that shares `same` leading steps with the best schedule.
 
-        It resumes from the latest snapshot at or before that step. Other properties need none.
+        It resumes from the latest snapshot at or before that step. Return None if the property is
+        not a monitor.
         """
         if self.prop.sort is not Sort.MONITOR:
             return None
@@ -156,7 +157,10 @@ class DeltaDebugger:
         return site_of(run.wrong) == self.site
 
     def shrunk(self) -> Broken:
-        """Return the verdict with the best schedule that the effort and the time allow."""
+        """Shrink, and return the verdict with the best schedule found within the limits.
+
+        Its `minimal` is False if the limit on replayed steps or on time was reached.
+        """
         try:
             self.run()
             is_minimal = self.effort < self.effort_max
@@ -166,7 +170,10 @@ class DeltaDebugger:
         return replace(self.broken, schedule=schedule, reason=reason, minimal=is_minimal)
 
     def searched_locally(self, effort_max: int) -> Broken:
-        """Return the shrunk result of a local search, or the same verdict if it finds nothing."""
+        """Look for a shorter counterexample by random edits, replaying about `effort_max` steps.
+
+        Return it, shrunk, or the original verdict if none is found.
+        """
         start = self.best
         search = LocalSearch(start, self.prop, self.breaks, self.within)
         with suppress(_OutOfEffortError):
@@ -290,7 +297,8 @@ class DeltaDebugger:
     def reorder(self) -> bool:
         """Move choices next to others of the same node, so that the run is easier to read.
 
-        The effort is limited, because a long run is not read line by line anyway.
+        Return whether any was moved. The replayed steps are limited, because a long run is not read
+        line by line anyway.
         """
         improved = False
         while self.reordering < _REORDERING_MAX:
@@ -312,9 +320,10 @@ class DeltaDebugger:
         return False
 
     def places(self, here: int) -> Iterator[int]:
-        """Yield the positions next to other steps of the same node to move the choice `here` to.
+        """Yield the positions next to other steps of its node to try for the choice at `here`.
 
-        A position is skipped unless it would reduce the switches if the run went as planned.
+        A position is skipped unless the schedule would then change from one node to another less
+        often.
         """
         nodes = [choice.node for choice in self.best.schedule]
         if here >= len(nodes) or not nodes[here]:
@@ -325,7 +334,7 @@ class DeltaDebugger:
         behind = [*accumulate(["", *reversed(nodes)], _last)][::-1]
 
         def switches(place: int) -> int:
-            """Return how many switches the choice adds if it is inserted at `place`."""
+            """Return how many changes of node the schedule gains with the choice at `place`."""
             one, other = before[place], behind[place]
             known = sum(each not in ("", node) for each in (one, other))
             return known - ("" not in (one, other) and one != other)
@@ -338,7 +347,10 @@ class DeltaDebugger:
     # -- one candidate ---------------------------------------------------------------------------
 
     def attempt(self, same: int, schedule: list[Choice]) -> bool:
-        """Replay `schedule`, whose first `same` steps are the best's. Keep it if it is better."""
+        """Replay `schedule`, and keep it if it still fails and is simpler than the best so far.
+
+        Return whether it was kept. Its first `same` steps must be those of the best schedule.
+        """
         if tuple(schedule) in self.tried:
             return False
         if self.effort >= self.effort_max or self.deadline.has_passed():

@@ -1,4 +1,6 @@
-"""Random edits of a plan: the neighbourhood of the local search.
+"""Random edits of a counterexample: the neighbourhood of the local search for a shorter one.
+
+They edit a *plan*, which names each message by the step that sent it; see `plans.py`.
 
 A *burst* is a step together with its causal descendants: the deliveries of the messages that it
 sent, of the replies to those, and so on. An election is one burst, and so is a round of heartbeats.
@@ -16,7 +18,7 @@ _SPAN_MAX = 7
 
 
 def _burst(plan: Plan, at: int) -> set[int]:
-    """Return the ids of the step at `at` and of its causal descendants."""
+    """Return the ids of `plan[at]` and of the steps that its messages cause, directly or not."""
     ids = {plan[at].id}
     for step in plan[at + 1 :]:
         if step.cause in ids:
@@ -56,7 +58,7 @@ class Editor:
         )
 
     def edited(self, run: PlanRun) -> Plan:
-        """Return the plan of `run` after one or more edits, two on average."""
+        """Return the steps of the counterexample `run` after random edits, two on average."""
         self._run, plan, random = run, run.steps, self._random
         while plan:
             plan = random.choice(self._edits)(plan, random.below(len(plan)))
@@ -65,10 +67,11 @@ class Editor:
         return plan
 
     def repaired(self, plan: Plan, failed: PlanRun) -> Plan | None:
-        """Return `plan` with a step inserted that may enable the first step that `failed` missed.
+        """Return `plan` with a step inserted that may enable one that its replay `failed` skipped.
 
-        The step goes before the missed step or one of its causal ancestors, on the same node. For
-        example, a candidate that got no vote fires its timer once more to reach a higher term.
+        The new step goes before the first skipped step or one of its causal ancestors, on the same
+        node. For example, a Raft candidate that got no vote fires its timer once more to reach a
+        higher term. Return None if that node has no step there.
         """
         missed = failed.missed[0]
         planned = {step.id: at for at, step in enumerate(plan)}
@@ -94,7 +97,7 @@ class Editor:
         return plan[:at] + plan[at + 2 + self._random.below(_SPAN_MAX - 1) :]
 
     def _move(self, plan: Plan, at: int) -> Plan:
-        """Move a step later with its descendants, or earlier with its ancestors."""
+        """Move `plan[at]` later with the steps it causes, or earlier, perhaps with its causes."""
         to, ids = self._random.below(len(plan) + 1), _burst(plan, at)
         if to > at:
             moved, others = _split(plan[:to], ids)
@@ -110,14 +113,14 @@ class Editor:
         return plan[:to] + moved + others
 
     def _replace(self, plan: Plan, at: int) -> Plan:
-        """Replace a step by another of its node, which inherits its descendants."""
+        """Replace `plan[at]` by a random step of its node. Later steps refer to that instead."""
         other = self._option(plan, at, plan[at].node)
         if other is None:
             return plan
         return [*plan[:at], other._replace(id=plan[at].id), *plan[at + 1 :]]
 
     def _insert(self, plan: Plan, at: int) -> Plan:
-        """Insert a step of a node that still has a step to take."""
+        """Insert a random step before `plan[at]`, by a node that acts in the rest of `plan`."""
         other = self._option(plan, at, self._random.choice(plan[at:]).node)
         return plan if other is None else [*plan[:at], other, *plan[at:]]
 
@@ -129,7 +132,10 @@ class Editor:
         return [*plan[:at], step._replace(id=self._matcher.new_id()), *plan[at:]]
 
     def _redirect(self, plan: Plan, at: int) -> Plan:
-        """Exchange two nodes in the step at `at` and its causal descendants, such as one vote."""
+        """Exchange the node of `plan[at]` with a peer, in that step and those that it causes.
+
+        For example, another node then casts the vote.
+        """
         one, ids = plan[at].node, _burst(plan, at)
         other = self._peer(one)
         if other == plan[at].source:
@@ -145,7 +151,7 @@ class Editor:
         return plan[:begin] + [_swapped(step, one, other) for step in plan[begin:end]] + plan[end:]
 
     def _option(self, plan: Plan, at: int, node: int) -> Step | None:
-        """Draw a step that `node` could take at about position `at` before the plan was edited."""
+        """Draw a step that `node` could take near `plan[at]` in the unedited run, if any."""
         position = next((step.id for step in plan[at:] if step.id >= 0), len(self._run.steps) - 1)
         options = self._matcher.options(self._run, position, node)
         return self._random.choice(options) if options else None

@@ -98,7 +98,11 @@ class LocalSearch:
         self.effort = 0
 
     def improvements(self, effort_max: int, deadline: Deadline) -> Iterator[list[Choice]]:
-        """Yield schedules that violate the property, each with fewer faults or else fewer steps."""
+        """Yield schedules that violate the property, each with fewer faults or else fewer steps.
+
+        Stop after `effort_max` replayed steps, at `deadline`, or after a long time without
+        progress.
+        """
         improved_at = 0
         while self.effort < min(effort_max, improved_at + _PATIENCE * len(self._best.steps) ** 2):
             if deadline.has_passed():
@@ -138,7 +142,10 @@ class LocalSearch:
         return self._matcher.replanned(run)
 
     def _length_max(self, plan: Plan) -> int:
-        """Draw the greatest length at which the run of `plan` is accepted."""
+        """Draw the most steps that a replay of the edited `plan` may take and still be accepted.
+
+        It sometimes exceeds the current run's length, so that the search can leave a local minimum.
+        """
         length, longest = len(self._current.steps), len(self._best.steps) + _DETOUR_MAX
         if _faults(plan) < _faults(self._current.steps):
             return length + _DETOUR_MAX
@@ -147,7 +154,7 @@ class LocalSearch:
         return length
 
     def _replay(self, plan: Plan, base: PlanRun, length_max: int) -> PlanRun:
-        """Replay `plan`, starting after the steps that it shares with `base`."""
+        """Replay `plan` up to `length_max` steps, reusing its common prefix with the run `base`."""
         pairs = enumerate(zip(plan, base.steps, strict=False))
         same = next((at for at, (a, b) in pairs if a is not b), min(len(plan), len(base.steps)))
         run = PlanRun(plan[:same], base.matches[:same], base.worlds[: same + 1])
@@ -172,7 +179,8 @@ class LocalSearch:
         """Yield each step to replay, with the number of the message that it delivers.
 
         These are the steps of `plan`, the deliveries that clear a FIFO link for one of them, and a
-        few deliveries at the end. The caller extends `run` and `sent` between items.
+        few deliveries at the end. `sent` has the messages sent by each step's id. The caller
+        extends `run` and `sent` between items.
         """
         matcher = self._matcher
         for step in plan:

@@ -27,7 +27,7 @@ _EVENTS = frozenset({Kind.FIRE, Kind.ACT, Kind.START, Kind.INVOKE})
 
 
 class Step(NamedTuple):
-    """One step of a plan.
+    """One step of a *plan*: a schedule that names each message by the step that sent it.
 
     Attributes:
         id: The step's position in the counterexample that the plan was made from, or a number
@@ -50,7 +50,10 @@ class Step(NamedTuple):
 
 
 class Match(NamedTuple):
-    """An enabled choice, with the numbers of the message that it takes and of those it sends."""
+    """The enabled choice that a shrinker found for a planned step of the process `node`.
+
+    `message` numbers the message that it takes, or is `NOWHERE`, and `sent` those that it sends.
+    """
 
     choice: Choice
     node: int
@@ -61,7 +64,7 @@ class Match(NamedTuple):
 
 @dataclass
 class PlanRun:
-    """The result of replaying a plan.
+    """The result of replaying a *plan*, a schedule that names each message by its cause.
 
     Attributes:
         steps: The steps that were taken.
@@ -101,7 +104,10 @@ class PlanMatcher:
     # -- from choices to steps -------------------------------------------------------------------
 
     def planned(self, run: Run) -> PlanRun:
-        """Convert `run` to a plan that repeats it. The `id` of each step is its position."""
+        """Return `run` with a plan that repeats it, naming each message by the step that sent it.
+
+        The `id` of each step is its position.
+        """
         matches = []
         for choice, world in zip(run.schedule, run.worlds, strict=False):
             message = NOWHERE
@@ -115,7 +121,7 @@ class PlanMatcher:
         return self.replanned(PlanRun([], matches, list(run.worlds), run.wrong))
 
     def replanned(self, run: PlanRun) -> PlanRun:
-        """Return `run` with a new plan, made from the choices that it took and numbered from 0."""
+        """Return `run` with its `steps` rebuilt from the choices that it took, with ids from 0."""
         made = PlanRun([], run.matches, run.worlds, run.wrong)
         for at in range(len(run.matches)):
             made.steps.append(self._step(made, at))
@@ -198,9 +204,10 @@ class PlanMatcher:
         return link[: link.index(message)] if message in link else []
 
     def match(self, step: Step, message: int, world: World) -> Match | None:
-        """Return the enabled choice for `step`, which takes `message` unless that is `NOWHERE`.
+        """Return the choice in `world` that carries out the planned `step`, or None if none does.
 
-        A delivery that the receiver would ignore matches only on a FIFO link.
+        It takes the message numbered `message`, unless that is `NOWHERE`. A delivery that the
+        receiver would ignore matches only on a FIFO link.
         """
         choice, node = step.choice, step.node
         if step.source != NOWHERE and message == NOWHERE:

@@ -65,7 +65,10 @@ def _without_script(note: Note) -> Note:
 
 
 class _Simplifier:
-    """Searches for a simpler `script` that still violates the first property at the same `site`."""
+    """Simplifies `script`, the scheduling decisions of a failing run of programs.
+
+    A simpler run must still violate the first property of `walker`, and fail at the same `site`.
+    """
 
     def __init__(
         self, walker: LiveWalker, script: RunScript, site: object, deadline: Deadline
@@ -86,7 +89,10 @@ class _Simplifier:
         return self._best
 
     def _candidates(self) -> Iterator[tuple[Turn, ...]]:
-        """Yield edits of the best script so far."""
+        """Yield simpler versions of the best run's scheduling decisions.
+
+        They lack a fault or a kind of unusual choice, switch threads less often, or lack a span.
+        """
         for fault in reversed([each for each in self._script.turns if _is_fault(each)]):
             yield tuple(each for each in self._script.turns if each.offer != fault.offer)
         for kind in _PLAIN_FIRST:
@@ -122,7 +128,10 @@ def _plain(turn: Turn, kind: PickKind) -> Turn:
 
 
 def _grouped(turns: Sequence[Turn]) -> list[Turn]:
-    """Return `turns` with those of each strand together, in the order of their first ones."""
+    """Return the scheduling decisions `turns` grouped by thread, task or connection.
+
+    The groups are in the order of their first decisions.
+    """
     by_strand: dict[Hashable, list[Turn]] = {}
     for each in turns:
         by_strand.setdefault(each.offer and each.offer.strand, []).append(each)
@@ -130,7 +139,11 @@ def _grouped(turns: Sequence[Turn]) -> list[Turn]:
 
 
 def _measure(turns: Sequence[Turn]) -> tuple[int, ...]:
-    """Return the faults, the steps, the unusual picks and the switches between strands."""
+    """Return the complexity of a run's scheduling decisions `turns`, for shrinking to minimize.
+
+    It counts faults, steps, non-default choices such as preemptions, and switches between threads,
+    tasks and connections.
+    """
     strands = [each.offer.strand for each in turns if each.offer is not None]
     picks = sum(kind in _PLAIN_FIRST for each in turns for kind, n in each.picks if n)
     switches = sum(one != other for one, other in pairwise(strands))

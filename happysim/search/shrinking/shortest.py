@@ -92,8 +92,8 @@ def shortest(
 ) -> Broken:
     """Search breadth first, over at most `worlds` states, for a shorter counterexample than `best`.
 
-    Return it, or else `best`, which is marked `shortest` if the search was exhaustive. If it was
-    not, the strategy `by` is tried too.
+    Return the one found, or else `best`, which is marked `shortest` if the search was exhaustive.
+    If it was not, the strategy `by` is tried too.
     """
     schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)

@@ -110,7 +110,10 @@ class Bfs:
     def _run(
         self, search: Exhaustive, saved: Checkpoint | None, visit: Callable[[Plan], Exploration]
     ) -> Report:
-        """Make the plan of `search`, call `visit` to explore its states, and return the report."""
+        """Call `visit` with the options for `search` to explore its states, and return the report.
+
+        The search resumes from the checkpoint `saved`, if there is one.
+        """
         plan, warnings = search.plan(), list[str]()
         if search.tables.joint and (self.disk or self.checkpoint or self.executor):
             raise ScenarioError(

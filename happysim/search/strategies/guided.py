@@ -76,7 +76,10 @@ class Guided:
         return replace(report, warnings=(*report.warnings, warning))
 
     def sampler(self, search: CheckedSearch) -> GuidedSearch:
-        """Return guided runs without limits, to alternate with another search on these tables."""
+        """Return an endless series of guided runs that can take turns with `search`.
+
+        The first runs share its cache of steps.
+        """
         options = Options(self.seed, workers=self.workers)
         return GuidedSearch(search, options, search.checker_of(search.properties))
 

@@ -45,9 +45,10 @@ class Pct(RandomRuns):
 
 
 def strand(slot: int, move: Move | int) -> Strand:
-    """Return the PCT thread (*strand*) that `move` of process `slot` belongs to.
+    """Return a key for the PCT thread that the step `move` of process `slot` belongs to.
 
-    That is a link, a node's own steps, one kind of fault of a node, or the network's faults.
+    A thread is a link, a node's timers and actions, one kind of fault of a node, or the network's
+    faults.
     """
     if not isinstance(move, Move):
         return 3, 0, 0

@@ -56,7 +56,10 @@ _BY_FIELD = 32
 
 @dataclass(frozen=True)
 class Portfolio(Bfs):
-    """BFS interleaved with runs; see `portfolio`. Liveness and monitors use a graph search."""
+    """The default strategy: BFS interleaved with random and guided runs; see `portfolio`.
+
+    Liveness properties and monitors use a graph search instead.
+    """
 
     seconds: float | None = None
     seed: int = 1
@@ -119,7 +122,7 @@ class Portfolio(Bfs):
 
 
 class _Interleaving:
-    """An exhaustive search and the samplers that take turns with it."""
+    """An exhaustive search, and the random and guided runs (`Sampler`s) that take turns with it."""
 
     def __init__(self, policy: Portfolio, search: Exhaustive) -> None:
         self.policy, self.search = policy, search
@@ -153,10 +156,10 @@ class _Interleaving:
             return search.finish()
 
     def early_turns(self, search: Search) -> Iterator[tuple[int, int]]:
-        """Advance `search` to a few early turns, and yield the (random, guided) work due at each.
+        """Advance `search` to a few early pauses, and yield the (random, guided) runs' budgets.
 
-        These turns come at numbers of *visited* states, because with many successors per state it
-        takes long to expand the head start.
+        Those are totals, as in `work_due`. The pauses come at numbers of *visited* states, because
+        with many successors per state it takes long to expand the first `head_start` states.
         """
         head_start = self.policy.head_start
         for visited in () if self.search.tables.has_programs else _EARLY_TURNS:
@@ -172,7 +175,7 @@ class _Interleaving:
             yield 0, self.work_due(self.visited // 2)[1]
 
     def regular_turns(self, search: Search) -> Iterator[tuple[int, int]]:
-        """Advance `search` by half its size at a time, and yield the (random, guided) work due."""
+        """Repeatedly grow `search` by half, and yield the (random, guided) runs' budgets."""
         self.visited, self.mark = 0, self.policy.head_start
         while True:
             self.explored = search.advance(self.mark + 1)
@@ -202,13 +205,13 @@ class _Interleaving:
         return GuidedSearch(side, options, None if has_checkpoints else side.checker)
 
     def tick(self, _: object = None) -> None:
-        """Report progress now and then during a turn of the samplers."""
+        """Report the exhaustive search's counts now and then, while runs are made instead of it."""
         self.ticks += 1
         if self.search.progress is not None and self.ticks % _RUNS_PER_TICK == 0:
             self.search.progress(self.explored)
 
     def side_search(self) -> CheckedSearch:
-        """Return the context for a sampler: the search's tables, and findings of its own."""
+        """Return a context for random runs: it shares the search's caches, but not its findings."""
         search = self.search
         bounds = replace(
             search.bounds, max_worlds=None, history=search.history, uses_up=search.uses_up
@@ -220,10 +223,10 @@ class _Interleaving:
         return side
 
     def work_due(self, mark: int) -> tuple[int, int]:
-        """Return the total work due to the random and the guided runs after `mark` expanded states.
+        """Return the total budgets of the (random, guided) runs once `mark` states are expanded.
 
-        Guided runs then take about three quarters of the time, for as long as they keep reaching
-        new local states.
+        One unit is about the cost of one state. Guided runs then take about three quarters of the
+        time, for as long as they keep reaching new local states.
         """
         bounds = self.search.bounds
         if bounds.max_depth:
@@ -236,7 +239,7 @@ class _Interleaving:
         return random, (5 * mark - 4 * held_back) // 2
 
     def take_turn(self, sampler: Sampler, work: int) -> None:
-        """Advance `sampler` to a total of `work`."""
+        """Make runs of `sampler` until they have cost `work` in all, or are no longer needed."""
         if not self.wants_runs():
             return
         for _ in sampler.advance(work):
@@ -249,14 +252,14 @@ class _Interleaving:
         return bool(self.undecided()) and time.perf_counter() <= self.deadline
 
     def undecided(self) -> set[Property]:
-        """Return the properties that neither the samplers nor `found_before_mark` have decided."""
+        """Return the properties that no run has decided, nor the search in `found_before_mark`."""
         sampled = (each.found for each in self.samplers)
         return set(self.properties).difference(self.found_before_mark(), *sampled)
 
     def found_before_mark(self) -> set[Property]:
-        """Return the properties that the search decided within the states that this turn counts.
+        """Return the properties that the exhaustive search decided before its planned pause.
 
-        Later findings are ignored, because they depend on how far the kernel ran ahead.
+        Later findings are ignored, because they depend on how far the kernel ran past that point.
         """
         findings = self.search.checker.findings
         checked = max(self.mark, self.visited)
@@ -267,7 +270,7 @@ class _Interleaving:
         }
 
     def announce(self, sampler: Sampler) -> None:
-        """Pass new verdicts to `progress.found`, unless the search will announce its own."""
+        """Pass new verdicts of `sampler` to `progress.found`, unless the search has them too."""
         found = announcer_of(self.search.progress)
         for prop in sampler.found:
             if found and prop not in self.announced and prop not in self.search.checker.findings:
@@ -275,7 +278,7 @@ class _Interleaving:
                 found(prop, partial(sampler.found.__getitem__, prop))
 
     def joined(self, report: Report) -> Report:
-        """Merge the samplers' verdicts and counts into `report`, the exhaustive search's."""
+        """Add the random and guided runs' verdicts and counts to the search's `report`."""
         if self.is_interrupted and report.stopped != "interrupt":
             report = report.stopped_by("interrupt")
         verdicts = {prop: self.verdict(report, prop) for prop in report.verdicts}
@@ -288,7 +291,10 @@ class _Interleaving:
         return replace(report, verdicts=verdicts, runs=runs, seconds=seconds, handlers=ran)
 
     def verdict(self, report: Report, prop: Property) -> Verdict:
-        """Return the verdict on `prop`. The search's schedule is preferred: it is shortest."""
+        """Return the verdict on `prop`, from the exhaustive search's `report` or from a run.
+
+        If both have a schedule, the search's is preferred, because it is shortest.
+        """
         verdict = report[prop]
         if self.is_decided and prop not in self.found_before_mark():
             verdict = Unknown(prop, reason="the search ended when every other property was decided")

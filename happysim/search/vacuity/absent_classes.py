@@ -15,7 +15,10 @@ from happysim.worlds.world import World
 
 
 def absent_classes(prop: Property, starts: Iterable[World]) -> list[type[Node]]:
-    """Return the classes that `prop` asks for, and that no node has or can be upgraded to."""
+    """Return the classes that `prop` passes to `world.nodes`, but that no node in `starts` has.
+
+    A class that a node can be upgraded to counts as present.
+    """
     present = classes_in(starts)
     absent = (
         each for each in classes_asked_for(prop) if not any(issubclass(k, each) for k in present)

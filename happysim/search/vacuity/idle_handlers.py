@@ -28,11 +28,11 @@ class Idle(NamedTuple):
 
 
 def idle_handlers(report: Report, classes: Iterable[type[Node]], scope: str) -> Iterator[Note]:
-    """Yield a warning for each handler of `classes` that never ran in `report`, if that is suspect.
+    """Yield a warning for each handler of `classes` that never ran in `report`, if that is odd.
 
     `scope` is text that qualifies "never", such as " within the state constraint". A single message
-    handler that never runs is ordinary, and is left to `--coverage`. So is a timer that some code
-    sets.
+    handler that never runs is ordinary, and is left to `--coverage`. So is the handler of a timer
+    that some code sets.
     """
     for kind in classes:
         declared = kind.happysim_handlers
@@ -57,7 +57,7 @@ def idle_handlers(report: Report, classes: Iterable[type[Node]], scope: str) -> 
 
 
 def _may_set(kind: type[Node], timer: str) -> bool:
-    """Return whether some code of `kind` calls `set_timer`, and has the name of `timer`."""
+    """Return whether the code of the node class `kind` uses `set_timer` and the string `timer`."""
     members = [each for base in kind.__mro__ for each in vars(base).values()]
     functions = ReachableCode(members).functions
     if not any("set_timer" in names_in(each.__code__) for each in functions):

@@ -64,7 +64,8 @@ def unchanging_globals(prop: Property, changed: Collection[str]) -> list[str]:
     """Return the globals that `prop` reads directly, of those that programs have `changed`.
 
     A program changes its own copy, so such a read always gives the initial value. `changed` has
-    paths such as `stock`, `app.state.sold`, or `module.counter` for a name that was bound again.
+    dotted paths such as `stock` or `app.state.sold`, and `module.counter` for a global that was
+    reassigned.
     """
     function = prop.function
     if not (changed and is_users(function)):
@@ -89,14 +90,17 @@ def _is_global(text: str, function: FunctionType) -> bool:
 
 
 def _overlap(read: str, value: object, path: str) -> bool:
-    """Return whether the expression `read`, whose value is `value`, shows a change of `path`."""
+    """Return whether a change to the global at the dotted `path` affects the expression `read`.
+
+    `value` is the value of `read`. A module or a callable is not affected by a change inside it.
+    """
     is_data = not (callable(value) or isinstance(value, ModuleType))
     one, other = _SEPARATOR.split(read), _SEPARATOR.split(path)
     return one[: len(other)] == other or (is_data and other[: len(one)] == one)
 
 
 def _direct_reads(node: ast.AST) -> Iterator[ast.expr]:
-    """Yield the dotted names in `node`, except in inner functions and the arguments of `read`."""
+    """Yield the dotted names under `node`, except in inner functions and `.read(...)` calls."""
     for child in ast.iter_child_nodes(node):
         if isinstance(node, ast.FunctionDef) and child not in node.body:
             continue

@@ -42,14 +42,17 @@ _WORLDS = {Sort.ALWAYS: 1, Sort.QUIESCENT: 1, Sort.STEP_ALWAYS: 2}
 class Absent(NamedTuple):
     """The `Note.detail` of a warning that a property asks for a node class that no node has.
 
-    It is set only if the property also reads other nodes.
+    It is set only if the property also reads nodes that do exist, so it may still check something.
     """
 
     kind: type[Node]
 
 
 def is_certain(note: Note) -> bool:
-    """Return whether `note` marks a pass as vacuous, regardless of the model's other scenarios."""
+    """Return whether `note` warns that a pass is vacuous, whatever other scenarios would show.
+
+    An absent class or a handler that never ran is not certain: another scenario may have it.
+    """
     return note.kind is NoteKind.VACUOUS and not isinstance(note.detail, Absent | Idle)
 
 
@@ -104,7 +107,10 @@ def _scope(
 
 
 def _follows_runs(prop: Property, start: World) -> bool:
-    """Return whether the search for `prop` goes on beyond its goal, and merges no states."""
+    """Return whether the liveness search for `prop` sees whole runs from `start`.
+
+    It does not if it stops where the goal is reached, or if a `view` merges states.
+    """
     liveness = prop.liveness
     ends_at_goal = not (liveness.when or liveness.stays or any(start.tables.budgets))
     return not (liveness.view or (prop.sort is Sort.EVENTUALLY and ends_at_goal))

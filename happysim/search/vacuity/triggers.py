@@ -36,7 +36,7 @@ _COLLECTS = frozenset({"add", "append", "extend", "setdefault", "update"})
 
 
 class _Trigger(NamedTuple):
-    """A condition that guards a check: that `node` is true, false, nonempty or nonzero."""
+    """A guard of an assertion: that the expression `node` is true, false, nonempty or nonzero."""
 
     node: ast.expr
     how: _How
@@ -76,7 +76,10 @@ def trigger_witness(function: object) -> Witness | None:
 
 
 def _fires(copy: FunctionType, world: World) -> bool:
-    """Return whether a trigger fires in `world`, or the function does not pass there."""
+    """Return whether an invariant checks anything in `world`, by calling its instrumented `copy`.
+
+    That is so if a condition that guards a check holds, or if the invariant does not pass.
+    """
     try:
         said = copy(world)
     except (_Fired, Exception):  # The property itself reports its errors.
@@ -173,7 +176,10 @@ def _element_of_any(test: ast.expr) -> ast.expr:
 
 
 def _of_test(test: ast.expr) -> _Guards:
-    """Return the triggers of an expression that has to be true."""
+    """Return the conditions of which one must hold for `assert test` to check anything.
+
+    For `all(... for e in node.log)`, the log must be nonempty. Return None if none are known.
+    """
     match test:
         case ast.UnaryOp(ast.Not(), operand):
             return _of_failure(operand)
@@ -192,7 +198,10 @@ def _of_test(test: ast.expr) -> _Guards:
 
 
 def _of_failure(test: ast.expr) -> _Guards:
-    """Return the triggers of an expression that has to be false."""
+    """Return the conditions of which one must hold for `assert not test` to check anything.
+
+    Return None if none are known.
+    """
     match test:
         case ast.BoolOp(ast.And(), parts) if all(map(_is_simple, parts)):
             return None if _is_negative(parts[0]) else [_Trigger(parts[0], "true")]
@@ -204,7 +213,10 @@ def _of_failure(test: ast.expr) -> _Guards:
 
 
 def _of_count(count: ast.expr, most: int) -> _Guards:
-    """Return the trigger of `count <= most`, that `count` is not 0. None if `most` is 0."""
+    """Return the condition for `count <= most` to check anything: that `count` is not 0.
+
+    Return None unless `count` calls `len`, `sum` or `.count`, and `most` is positive.
+    """
     match count:
         case ast.Call(ast.Name("len" | "sum") | ast.Attribute(attr="count")) if most > 0:
             return [_Trigger(count, "nonzero")]

@@ -78,7 +78,7 @@ def _own_methods(kind: type) -> Iterator[tuple[type, str, FunctionType]]:
 
 
 def _inherited(kind: type, base: type) -> dict[str, FunctionType | None]:
-    """Return the methods that `base` could override in `kind`."""
+    """Return, by name, the methods of the classes that follow `base` in the MRO of `kind`."""
     later = kind.__mro__[kind.__mro__.index(base) + 1 :]
     members = (each for other in later for each in vars(other).items())
     return {name: each for name, each in members if type(each) is FunctionType}
@@ -87,7 +87,10 @@ def _inherited(kind: type, base: type) -> dict[str, FunctionType | None]:
 def _meant(
     name: str, method: FunctionType, base: type, known: Mapping[str, FunctionType | None]
 ) -> str:
-    """Return the `known` method of which `name` seems a misspelling, if any."""
+    """Return the name in `known` of which `name` seems a misspelling, or "" if there is none.
+
+    It must take as many arguments as `method`, and the class `base` must not define it already.
+    """
     count = method.__code__.co_argcount
     fitting = [
         each
@@ -98,7 +101,7 @@ def _meant(
 
 
 def _family(kind: type) -> list[type]:
-    """Return the bases of `kind`, and the classes that are derived from the user's among them."""
+    """Return the MRO of `kind`, and all subclasses of those classes in it that the user wrote."""
     found = [*kind.__mro__]
     waiting = [base for base in found if any(map(is_users, vars(base).values()))]
     for base in waiting:

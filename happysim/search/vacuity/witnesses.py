@@ -20,9 +20,10 @@ from happysim.worlds.world import World
 
 
 class Witnesses:
-    """Adds a hidden `reachable` property for each `Witness` that a check is not vacuous.
+    """Detects vacuous passes, by searching for a state in which each property checks something.
 
-    The caller of a search never sees these *companions*, only a warning if one is not reached.
+    Each such condition (`Witness`) becomes a hidden `reachable` property, a *companion*. The caller
+    of a search never sees these, only a warning if one is not reached.
     """
 
     def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
@@ -38,12 +39,15 @@ class Witnesses:
         }
 
     def hidden_from(self, progress: Any) -> Any:
-        """Return a `progress` callback that is not notified of the companions."""
+        """Wrap `progress` so that it is not told of the hidden properties that test for vacuity."""
         is_notified = self.companions and hasattr(progress, "found")
         return _Filtered(progress, self.companions) if is_notified else progress
 
     def applied(self, report: Report) -> Report:
-        """Return `report` without the hidden properties, and with a warning for each unreached."""
+        """Return `report` without the hidden `reachable` properties that test for vacuity.
+
+        Add a warning for each that the search should have reached, and did not.
+        """
         if not self.companions:
             return report
         verdicts = {p: each for p, each in report.verdicts.items() if p not in self.companions}
