@@ -1,7 +1,7 @@
 """Client scripts for replicated state machines, and the guarantees that those clients get.
 
 Each command takes effect once, between its request and its response, and no request is silently
-dropped. Nothing here depends on which protocol replicates the machine.
+dropped. Nothing here depends on the replication protocol.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def send_requests(*plan: tuple[str, Any]) -> Iterator[Any]:
 
 
 def try_servers(request: Any, *servers: str) -> Generator[Any, Any, None]:
-    """Send `request` to each of `servers` in turn, until one does not reject it."""
+    """Send `request` to each of `servers` in turn, until one is the leader or primary."""
     for server in servers:
         response = yield call(server, request)
         if not isinstance(response, NotLeader | NotPrimary):
@@ -42,8 +42,9 @@ def try_servers(request: Any, *servers: str) -> Generator[Any, Any, None]:
 def command_history(history: History) -> History:
     """Return `history` with each request replaced by the state machine command inside it.
 
-    A command that was rejected with `NotLeader` had no effect, and is left out. An indeterminate
-    one stays open, as a call of an extra client, because its own client continues.
+    A command that was rejected with `NotLeader` had no effect, and is left out. One whose outcome
+    is unknown (Jepsen's `:info`) stays open, under a new client name, because its own client
+    continues.
     """
     events: list[tuple[int, str, Any]] = []
     for span in history.spans():
@@ -65,7 +66,10 @@ def command_history(history: History) -> History:
 
 
 def is_linearizable(world: World, machine: SequentialObject) -> bool | str:
-    """Return True if the clients' commands are linearizable for `machine`, or else the reason."""
+    """Return True if the clients' commands are linearizable, or else the reason why not.
+
+    `machine` is the sequential specification.
+    """
     return _check_history(world.history, freeze(machine))
 
 
@@ -90,10 +94,12 @@ def responses_to(world: World, name: str, number: int) -> list[Any]:
 def no_request_is_dropped(
     world: World, is_pending: Callable[[World, Operation], bool]
 ) -> bool | str:
-    """Check that each open call is in flight, `is_pending`, or has a response in flight.
+    """Check that no client waits for a request that has vanished. Return True or the violation.
 
-    This holds on a lossless network, where clients need no timeout. It is strongest on an ordered
-    one, because on the others an ignored message stays in flight forever.
+    Each unanswered request must be in flight, have a response in flight, or be held by a server,
+    which `is_pending` decides. This holds on a lossless network, where clients need no timeout. It
+    is strongest on an ordered one, because on the others an ignored message stays in flight
+    forever.
     """
     for name in world.history.open:
         calls = world.history.of(name)

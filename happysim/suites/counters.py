@@ -26,15 +26,19 @@ Wrap = Callable[[Any], Any]
 
 
 def faults_and_clocks() -> Menu:
-    """Return the default faults of swarm testing, plus clock skew and drift. Not for leases."""
+    """Return the default faults of swarm testing, plus clock skew and drift.
+
+    These clock faults are too severe for protocols that rely on leases.
+    """
     return (*usual_faults(), ("skews", Skew()), ("drifts", Drift(rate=(-0.3, 0.3))))
 
 
 @message
 class Add:
-    """Increments the counter of `key`, and returns its new value.
+    """A command that increments the counter of `key`, and returns its new value.
 
-    `who` is unique: the client's name and attempt. `left` counts the client's remaining commands.
+    `who` identifies the command, as (client name, attempt number). `left` is the number of commands
+    that the client will send after this one.
     """
 
     key: str
@@ -44,7 +48,7 @@ class Add:
 
 @message
 class Total:
-    """Reads the counter of `key`. The other fields are those of `Add`."""
+    """A command that reads the counter of `key`. `who` and `left` are as for `Add`."""
 
     key: str
     who: tuple[str, int]
@@ -82,8 +86,10 @@ def counter_client(
 ) -> Generator[Any, Any, None]:
     """Sleep for `wait` seconds, then complete `rounds` commands, of which every third is a read.
 
-    `requests` wraps an `Add` and a `Total`. After a rejection or a timeout, the client sends a new
-    command to another server, so the first one stays indeterminate. Timeouts back off.
+    `requests` has two functions that wrap a command in the protocol's request: one for increments,
+    one for reads. `pause` is the mean time between commands. After a rejection or a timeout, the
+    client sends a new command to another server, so the first one stays indeterminate. Timeouts
+    back off.
     """
     digits = "".join(each for each in name if each.isdigit())
     at, number = int(digits or 0), 0
@@ -113,9 +119,10 @@ def counter_clients(
     seconds: float,
     rounds_late: int = 3,
 ) -> list[Script]:
-    """Return `counter_client`s: `c1`, `c2`, ... run for about `seconds`, and then `late` starts.
+    """Return `clients` scripts `c1`, `c2`, ... that use the counters for about `seconds`.
 
-    `requests` is as for `counter_client`.
+    One more client, named `late`, starts after `seconds` and sends `rounds_late` commands.
+    `requests` and `timeout` are as for `counter_client`.
     """
 
     def client(
@@ -132,7 +139,10 @@ def counter_clients(
 
 
 def redirect_target(response: Any) -> str | None:
-    """Return the server that a rejection points to. Each protocol has its own field for it."""
+    """Return the server that the rejection `response` redirects to, or None if it names none.
+
+    Each protocol has its own field for that server.
+    """
     named = (getattr(response, field, None) for field in ("leader", "primary", "server"))
     return next((name for name in named if name), None)
 
@@ -140,7 +150,11 @@ def redirect_target(response: Any) -> str | None:
 def all_clients_finished(
     world: World, is_client: Callable[[str], bool] = lambda name: True
 ) -> bool | str:
-    """Check that every counter client whose name satisfies `is_client` has its last result."""
+    """Check that each counter client has the result of its last command.
+
+    `is_client` selects the clients by name. Returns True, or a message that names those still
+    waiting.
+    """
     lanes = world.history.lanes
     calls = {name: calls for name, calls in lanes if "~" not in name and is_client(name)}
     waiting = [] if "late" in calls else ["late"]

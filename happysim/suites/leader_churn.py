@@ -34,9 +34,10 @@ READ = "read"
 
 
 def churn(runs: int, seconds: float = SECONDS, latency: float = 0.02) -> Simulated:
-    """Return `runs` simulations with `seconds` of faults, followed by a fault-free period.
+    """Return a policy of `runs` simulations: `seconds` of faults, then a fault-free period.
 
-    The rates suit protocols whose timeouts are a few tenths of a second.
+    `latency` is the mean message delay in seconds. The fault rates suit protocols whose timeouts
+    are a few tenths of a second.
     """
     late = exponential(1.0)
     link = Link(exponential(latency), loss=0.05, duplicate=0.1, reorder=0.1, reorder_by=late)
@@ -57,7 +58,7 @@ class Text:
     initial = ""
 
     def apply(self, state: str, command: str) -> tuple[str, str]:
-        """Return the next state twice, because the result is the whole text."""
+        """Return (next state, result), both of which are the text after `command`."""
         after = state if command == READ else f"{state}{command} "
         return after, after
 
@@ -66,7 +67,7 @@ class Text:
 
 
 def writer_script(name: str, servers: tuple[str, ...]) -> Iterator[Any]:
-    """Append `COMMANDS` unique words, retrying each until it succeeds."""
+    """Append `COMMANDS` unique words to the text on `servers`, retrying each until it succeeds."""
     cluster = ClusterClient(servers, timeout=0.3)
     for number in range(1, COMMANDS + 1):
         yield from cluster.ask(f"{name}{number}")
@@ -81,7 +82,10 @@ def reader_script(request: Any, server: str) -> Generator[Any, Any, None]:
 
 
 class Writer(ClientNode):
-    """A client node that appends unique words, and can crash. `life` counts its starts."""
+    """A client node that appends unique words to a replicated text, and can crash.
+
+    `life` is the number of times that it has started.
+    """
 
     life: int = durable(0)
     asked: int = durable(0)
@@ -106,9 +110,10 @@ class Writer(ClientNode):
 
 
 def with_clients(names: tuple[str, ...], *others: Node | Script, read: Any = None) -> World:
-    """Return a world of `others` and three writers to `names`: scripts `a` and `b`, and node `c`.
+    """Return a world of the nodes `others`, and three clients that write to the servers `names`.
 
-    If `read` is a request, each server also gets a reader that sends it.
+    The writers are the scripts `a` and `b`, and the node `c`. If `read` is a request, each server
+    also gets a reader that keeps sending it.
     """
     writers = Script("a", writer_script, "a", names), Script("b", writer_script, "b", names[::-1])
     readers = [Script(f"r_{name}", reader_script, read, name) for name in names if read is not None]
@@ -117,7 +122,7 @@ def with_clients(names: tuple[str, ...], *others: Node | Script, read: Any = Non
 
 
 class TextIsLinearizable:
-    """A monitor of linearizability for `with_clients`.
+    """A monitor of linearizability for clients that append words to a text (see `with_clients`).
 
     All results are prefixes of one text in which no word repeats, and no read is stale.
     """
@@ -148,7 +153,10 @@ class TextIsLinearizable:
 
 
 def all_writes_applied(world: World, kind: type[Node]) -> bool | str:
-    """Check that every writer has all its results, and every server of class `kind` every word."""
+    """Check that the writers have finished, and each server of class `kind` has all their words.
+
+    The writers are those of `with_clients`. Returns True or the violation.
+    """
     told = [sum(isinstance(each.result, str) for each in world.history.of(name)) for name in "ab"]
     if {*told, world["c"].told[0]} != {COMMANDS}:
         return f"a and b have {told} results, and c has {world['c'].told[0]}"
@@ -185,9 +193,12 @@ class ServerMonitor:
         return next((f"{name} {wrong}" for wrong in self.violations(world, before, now)), True)
 
     def violations(self, world: World, before: Any, now: Any) -> Iterator[str]:
-        """Yield what is wrong with a server's step or restart from `before` to `now`."""
+        """Yield a message for each violation in one step or restart of a server.
+
+        `before` and `now` are copies of the server's `FIELDS`.
+        """
         raise NotImplementedError
 
     def is_majority(self, count: int) -> bool:
-        """Return whether `count` servers are more than half of those seen."""
+        """Return whether `count` is more than half of the servers that this monitor has seen."""
         return 2 * count > len(self.servers)

@@ -22,16 +22,18 @@ Check = Callable[[Scenario], Property]
 
 
 def check_effort(effort: object) -> None:
-    """Raise `ScenarioError` unless `effort` is an `Effort`."""
+    """Raise `ScenarioError` unless `effort` is "quick" or "thorough"."""
     if effort not in get_args(Effort):
         raise ScenarioError(f'effort={effort!r}: write effort="quick" or effort="thorough"')
 
 
 @dataclass(frozen=True)
 class Case:
-    """A scenario of a suite. Iterating yields a property `invariant[name]` for each of `checks`.
+    """One scenario of a suite, with its search strategy and the invariants to check in it.
 
-    They share one search. An `Unknown` verdict passes if `by` samples, or with `unknown_passes`.
+    Iterating yields a property named `invariant[name]` for each of `checks`. They share one search.
+    An `Unknown` verdict passes if `by` is a random search or a simulation, or with
+    `unknown_passes`.
 
     Attributes:
         name: The name of the scenario: letters, digits and underscores.

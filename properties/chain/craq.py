@@ -28,7 +28,7 @@ Y1 = Update(Put("y", 1))
 
 
 def two_writes(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """The head has two uncommitted versions of one key, read there and then at the tail."""
+    """The head has two uncommitted writes of one key. A client reads there, then at the tail."""
     clients = [
         client("c1", ("n1", X1)),
         client("c2", ("n1", X2)),
@@ -65,9 +65,10 @@ def reads_down_the_chain(kind: type[ChainServer] = ChainServer, **options: Any) 
 
 
 def a_reader_is_taken_out(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n1 learns of its removal while a query is waiting there for the tail's version.
+    """The head n1 learns of its removal while a query waits there for the tail's version.
 
-    n1 has a write that n2 will never get, and n2 reuses its number for another write.
+    n1 has a write that the tail n2 will never get, and n2 reuses its sequence number for another
+    write.
     """
     clients = [
         client("c1", ("n1", X1)),
@@ -120,14 +121,14 @@ when_a_server_joins = safety.over(chain.a_server_joins, reads="any")
 
 @reachable(two_writes)
 def the_head_answers_a_clean_read(world: World) -> bool:
-    """The head serves c3 without asking the tail."""
+    """The client c3 reads the latest write at the head."""
     c3 = world.history.of("c3")
     return bool(c3) and c3[0].done and c3[0].result == 2
 
 
 @reachable(two_writes)
 def an_older_version_is_answered(world: World) -> bool:
-    """The head has both versions; the tail has committed one, and c3 gets that."""
+    """The head has two versions of a key, and a client reads the older, committed one there."""
     c3 = world.history.of("c3")
     return bool(c3) and c3[0].done and c3[0].result == 1 and world["n1"].last == 2
 

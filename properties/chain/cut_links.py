@@ -37,7 +37,10 @@ def a_link_is_cut_and_healed(kind: type[Node] = ChainServer) -> World:
 
 @always(a_link_is_cut_and_healed)
 def the_command_is_done_meanwhile(world: World) -> bool:
-    """The command completes: five resends detect the cut, and two rounds remove a server."""
+    """The client's command completes while the link between the two servers is still cut.
+
+    Five resends detect the cut, and two rounds of failure detection remove a server.
+    """
     return world.now < 5.5 * 10**9 or bool(world.history.completed)
 
 
@@ -48,7 +51,7 @@ def the_other_stays_out_meanwhile(world: World) -> bool:
 
 @reachable(a_link_is_cut_and_healed)
 def the_other_is_back_with_the_command(world: World) -> bool:
-    """The removed server returns and stays: one change removed it, and one added it back."""
+    """After the link heals, the removed server is back with the command, and stays."""
     other = world["n2"]
     epoch = other.chain.epoch if hasattr(other, "chain") else other.view.epoch
     return world.now > 11.5 * 10**9 and bool(other.sessions) and epoch == 3

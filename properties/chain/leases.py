@@ -26,7 +26,10 @@ from properties.support.timed import NAMES, lasting, paced
 
 
 def pinged(kind: type[ChainServer]) -> World:
-    """Return a chain whose client writes at the head at 1.5 s, and then reads there."""
+    """Return a world of a chain whose master pings, and a client that writes and reads at the head.
+
+    The client starts at 1.5 s.
+    """
 
     def client() -> Iterator[Any]:
         yield sleep(1.5)
@@ -44,7 +47,7 @@ def pinged(kind: type[ChainServer]) -> World:
     at(1.9, Partition(["n1"], ["master"]), lasting=0.2),
 )
 def an_old_tail_is_asked_for_a_version(kind: type[ChainServer] = ChainServer) -> World:
-    """n3 is removed at 2 s, and only n2 learns of it."""
+    """The tail n3 is cut off and removed at 2 s. n2 learns of that, but the head n1 does not."""
     return pinged(kind)
 
 

@@ -42,7 +42,7 @@ from properties.support.worlds import ask
 def a_tail_joins_twice(
     kind: type[ChainServer] = ChainServer, master: type[ChainMaster] = ChainMaster
 ) -> ScriptedRun:
-    """n2 joins n1, is removed without knowing it, and joins again."""
+    """The spare n2 is appended to the chain of n1, is removed unawares, and is appended again."""
     plot = """
         ask a; fire master check; master n1 n2; fire master check; master n1 n2; n1 n2; ask b; n1 n2
         fire master check; master n1; fire master check; master n1; ask c
@@ -79,7 +79,10 @@ def the_tail_has_all_that_it_missed(world: World) -> bool:
 
 @bounded(by=bfs(), max_depth=6)
 def a_tail_restarts_twice(kind: type[ChainServer] = ChainServer) -> World:
-    """The response to the tail's first `Hello` is still in flight, and it was removed since."""
+    """The tail restarts twice, and is removed from the chain in between.
+
+    The master's response to its first restart, which still lists it as the tail, is in flight.
+    """
     clients = chain.client("c1", ("n1", chain.X1)), chain.client("c2", ("n2", chain.READ))
     faults = Faults(crashes=2, crashable=("n2",))
     world = chain.chain_of(2, *clients, chain.Watchdog("dog", "n2"), kind=kind, faults=faults)

@@ -83,7 +83,10 @@ def chain_of(  # noqa: PLR0913
     faults: Faults | None = None,
     network: str = "duplicating",
 ) -> World:
-    """Return a chain n1 (the head), n2, ..., with `spares` outside it, and the master."""
+    """Return a world of a chain n1 (the head), n2, ..., its master, and `others`.
+
+    `spares` names servers outside the chain. With `pings`, the master detects failures itself.
+    """
     names = server_names(size)
     servers = [
         kind(name, first_chain(*names), Reads(reads), machine=machine) for name in (*names, *spares)
@@ -143,7 +146,7 @@ def a_server_restarts(kind: type[ChainServer] = ChainServer, **options: Any) -> 
 
 
 def joining(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """Return the state in which n2 has just been appended to a chain of one with a write."""
+    """Return the state in which the master has appended n2 to n1, which has a write."""
     clients = [client("c1", ("n1", X1), ("n1", X2)), client("c2", ("n2", READ))]
     world = chain_of(1, *clients, kind=kind, spares=("n2",), pings=True, **options)
     return world.follow(
@@ -186,7 +189,7 @@ def only_n1_fails(world: World) -> bool:
 
 @bounded(within=only_n1_fails)
 def the_only_full_server_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n1 crashes before or after n2 has received the state."""
+    """n1, the only server with the state, crashes before or after the new tail n2 receives it."""
     faults = Faults(crashes=1, restarts=0, crashable=("n1",))
     return joining(kind, faults=faults, **options)
 
@@ -202,7 +205,7 @@ def a_message_is_lost(
 
 @bounded(within=quiet)
 def the_middle_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """n2 crashes before it forwards an update. No other message is lost."""
+    """The middle server crashes before it forwards an update. No other message is lost."""
     faults = Faults(crashes=1, restarts=0, crashable=("n2",))
     world = chain_of(
         3,
@@ -218,7 +221,7 @@ def the_middle_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> W
 
 @bounded(within=lambda world: world["master"].chain.epoch <= 2)
 def a_live_tail_is_removed() -> World:
-    """The watchdog wrongly reports n2, which is up."""
+    """The tail n2 is reported to the master as failed, although it is up."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", READ), ("n2", READ))]
     world = chain_of(2, *clients, Watchdog("dog", "n2"))
     return world.follow("act dog report", "deliver dog -> master")
@@ -260,25 +263,25 @@ durable_without_fail_stop = durability.over(a_live_tail_is_removed)
 
 @reachable(a_server_fails, victim="n3")
 def a_new_tail_answers(world: World) -> bool:
-    """c1 gets its response although n3 never had the write."""
+    """A new tail responds to the client, although the failed tail never had the write."""
     return world["n3"].last == 0 and any(each.done for each in world.history.of("c1"))
 
 
 @reachable(a_server_fails, victim="n2")
 def the_neighbours_of_a_failed_server_meet(world: World) -> bool:
-    """n1 sends n3 the updates that n2 had not forwarded."""
+    """The head sends the tail an update that the failed middle server never had."""
     return world["n2"].last == 0 and world["n3"].last == 1
 
 
 @reachable(a_server_joins)
 def a_new_tail_gets_the_state(world: World) -> bool:
-    """n2 receives a snapshot and a later update, and serves c2 from them."""
+    """A new tail receives a snapshot and a later update, and serves a read from them."""
     return any(each.result == 2 for each in world.history.of("c2") if each.done)
 
 
 @reachable(the_head_returns)
 def a_write_is_lost_and_its_client_redirected(world: World) -> bool:
-    """n1 replaces its own state with that of n2."""
+    """The old head rejoins, discards a write that only it had, and redirects the write's client."""
     return isinstance(world.history.of("c1")[0].result, Redirect) and world["n1"].is_full
 
 
@@ -294,5 +297,5 @@ def a_removed_tail_learns_of_it(world: World) -> bool:
 
 @reachable(a_live_tail_is_removed)
 def known_limit_stale_reads_without_fail_stop(world: World) -> bool:
-    """c2 reads 1, and then a stale empty value."""
+    """If a live tail is removed, a client can read a write at the head and miss it at that tail."""
     return linearizable(world) is not True

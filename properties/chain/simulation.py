@@ -55,7 +55,10 @@ FAULT_SECONDS = 12.0
 
 
 def readers(names: tuple[str, ...], patience: float | None = 0.5) -> list[Script]:
-    """Return a client w that keeps writing at the head, and r that reads at the first tail."""
+    """Return two clients: w keeps writing at the first of `names`, and r reading at the last.
+
+    `patience` is the timeout of a write, in seconds.
+    """
 
     def write() -> Iterator[Any]:
         for number in range(1, 60):
@@ -72,7 +75,10 @@ def readers(names: tuple[str, ...], patience: float | None = 0.5) -> list[Script
 
 
 def cut_off(at_second: float, seconds: float, server: str = "n3") -> Policy:
-    """Return one run with `server` cut off from the master at `at_second`, for `seconds`."""
+    """Return a policy of one simulation that cuts `server` off from the master for `seconds`.
+
+    The cut begins at `at_second`.
+    """
     cut = at(at_second, Partition(["master"], [server]), lasting=seconds)
     return simulated(seed=1, runs=1, until=14.0, faults=[cut])
 
@@ -121,7 +127,7 @@ def the_tail_returns_unknowingly(kind: type[ChainServer] = ChainServer) -> World
 
 @bounded(by=cut_off(3.9, 0.2), unknown_passes=True)
 def one_ping_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
-    """The first ping of one round is lost, and nothing else."""
+    """The master's first ping to the tail in one detection period is lost, and nothing else."""
     return the_tail_is_cut_off(master=master)
 
 
@@ -180,7 +186,10 @@ NEWS_IS_LOST = simulated(
 
 @bounded(by=NEWS_IS_LOST, unknown_passes=True)
 def news_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
-    """n3 fails, and n2 misses the announcement of the new chain. The master does not ping."""
+    """The tail n3 fails, and its predecessor n2 misses the announcement of the new chain.
+
+    The master does not ping, and learns of the failure from reports.
+    """
     names = ("n1", "n2", "n3")
     servers = [ChainServer(name, first_chain(*names), machine=Counters()) for name in names]
     counting = counter_clients((Update, Query), names[:2], 1, 1.0, FAULT_SECONDS)
@@ -219,5 +228,5 @@ def one_lost_message_removes_no_server(world: World) -> bool:
 
 @reachable(the_tail_is_cut_off)
 def a_live_tail_is_removed(world: World) -> bool:
-    """It is removed without knowing it."""
+    """The master removes the tail, which is up and does not know of its removal."""
     return world["master"].chain.epoch > 1 and world["n3"].chain.epoch == 1

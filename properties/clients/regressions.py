@@ -19,7 +19,7 @@ from properties.support.scripted_runs import (
 
 @scripted
 def a_roll_call_is_answered_late(roll: type[RollCall] = RollCall) -> ScriptedRun:
-    """n2 responds only to the first round, and that response arrives in the second."""
+    """n1 pings n2 in rounds. n2 responds only to the first, and is heard in the second."""
     plot = "n1 > n2; fire n1 roll; n2 > n1; fire n1 roll; fire n1 roll; fire n1 roll"
     return play(scripted_world(CRDTStore("n1", roll_call=roll(rounds=2)), CRDTStore("n2")), plot)
 

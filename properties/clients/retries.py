@@ -110,7 +110,7 @@ class Teller(ClientNode):
 def a_node_counts_up(
     node: type[Node] = RaftNode, client: type[Teller] = Teller, size: int = 3
 ) -> World:
-    """The client is a node, so it crashes as well as the servers."""
+    """A client increments a counter repeatedly. It is a node, so it may crash like the servers."""
     names = server_names(size)
     return World.of(*service(node, names), client("c", names))
 
@@ -167,14 +167,20 @@ SPLIT = simulated(
 
 @bounded(by=SPLIT, unknown_passes=True)
 def sent_to_the_old_primary(client: type[Any] = ClusterClient) -> World:
-    """n3 takes over. n1 cannot complete commands, and n2 still redirects to n1."""
+    """A partition separates the primary n1 and the backup n2 from n3 and the view service.
+
+    n3 takes over. n1 cannot complete commands, and n2 still redirects the client to n1.
+    """
     scenario = a_node_counts_up if issubclass(client, Teller) else counting_up
     return scenario(PrimaryBackupServer, client)
 
 
 @always(sent_to_the_old_primary)
 def redirects_are_bounded(world: World) -> bool | str:
-    """Redirects are bounded: the view changes within 5 s, at two refusals a second."""
+    """The client is redirected or rejected at most 15 times.
+
+    The view changes within 5 s, and the client should get about two such responses a second.
+    """
     refused = sum(isinstance(each.result, Refusal) for each in world.history.of("c"))
     return refused <= 15 or f"the client is refused {refused} times"
 

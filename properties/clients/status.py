@@ -86,7 +86,7 @@ def polls(server: str) -> Iterator[Any]:
 
 
 def polled(make: Callable[[str], Node], size: int) -> World:
-    """Return servers n1, n2, ..., and a polling client for each."""
+    """Return a world of `size` servers from `make(name)`, each with a client polling its status."""
     names = [f"n{number}" for number in range(1, size + 1)]
     return World.of(*map(make, names), *(Script(f"at_{name}", polls, name) for name in names))
 
@@ -147,7 +147,10 @@ ONE_CRASH = simulated(seed=1, runs=1, until=FAULT_SECONDS + 1, faults=[at(1.0, C
 
 @bounded(by=ONE_CRASH, unknown_passes=True)
 def one_is_down(roll: type[RollCall] = RollCall) -> World:
-    """n3 has been down for 3 s when the clients begin to ask."""
+    """Of three stores, n3 has been down for 3 s when the clients begin to ask which are alive.
+
+    `roll` is the class of the stores' failure detector.
+    """
     return polled(partial(CRDTStore, roll_call=roll(seconds=0.5)), 3)
 
 

@@ -37,7 +37,7 @@ def store_world(
     faults: Faults | None = None,
     digests: bool = False,
 ) -> World:
-    """Return the stores a and b, and a client for each that has requests."""
+    """Return a world of the stores a and b, and clients that send them `requests[store]`."""
     scripts = [
         Script(f"at_{store}", send_requests, *((store, each) for each in asked))
         for store, asked in requests.items()
@@ -71,7 +71,7 @@ def counting_and_reading() -> World:
 
 
 def sets(kind: type[CRDTStore] = CRDTStore) -> World:
-    """1 and "1" are added at a; 1 is removed at b, which may or may not have seen it."""
+    """Store a adds 1 and "1" to a set. Store b removes 1, and may or may not have seen the add."""
     requests = {"a": (Add("s", 1), Add("s", "1")), "b": (Remove("s", 1),)}
     return store_world(requests, kind=kind, network="duplicating")
 

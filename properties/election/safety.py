@@ -142,7 +142,7 @@ def first_days(
     kind: type[LeaderElection] = LeaderElection,
     size: int = 3,
 ) -> World:
-    """The first few steps of a group, which may include a crash and a lost message."""
+    """The first few steps of `size` members, which may include a crash and a lost message."""
     faults = Faults(crashes=1, drops=1)
     return group(size, strategy, kind, heartbeats=True, faults=faults)
 
@@ -151,7 +151,7 @@ def first_days(
 def ring(
     strategy: type[Strategy] = RingStrategy, kind: type[LeaderElection] = LeaderElection
 ) -> World:
-    """Three members on a ring. Heartbeats are off, because they act like another victory."""
+    """Three members on a ring. Heartbeats are off, because they only announce the winner again."""
     return group(3, strategy, kind, network=duplicating())
 
 
@@ -227,7 +227,7 @@ def term_is_durable(before: World, after: World) -> bool | str:
 
 @always(elections_and_a_crash)
 def a_victory_carries_its_own_term(world: World) -> bool | str:
-    """A victory announces a term that its sender has entered and no other member announces."""
+    """A leader announces only a term that it has entered, and that no other member announces."""
     winners: dict[int, str] = {}
     for sent in world.in_flight:
         if isinstance(sent.message, Victory | Heartbeat):
@@ -247,7 +247,7 @@ def a_fault_free_run_elects_a_leader(world: World) -> bool | str:
 
 @always(first_days)
 def a_fault_free_run_elects_the_highest_rank(world: World) -> bool | str:
-    """Bully: that leader is the live member of the highest rank."""
+    """Bully: from every state, a fault-free run elects the live member of the highest rank."""
     return rules.highest_rank_leads(fault_free_run(world))
 
 
@@ -292,7 +292,7 @@ def a_dead_leader_is_replaced(world: World) -> bool:
 
 @reachable(elections_and_a_crash)
 def a_member_comes_back(world: World) -> bool:
-    """n3 was down, and follows or leads again."""
+    """The member n3 has crashed and restarted, and follows a leader or leads again."""
     return world.faults_left["restarts"] == 0 and world["n3"].current_leader is not None
 
 
@@ -304,6 +304,6 @@ def a_vote_without_a_winner(world: World) -> bool:
 
 @reachable(ring)
 def a_dead_member_is_skipped(world: World) -> bool:
-    """n1 offers its token to n2, gets no receipt, and then offers it to n3."""
+    """n1 sends the election token to the next member n2, gets no ack, and sends it to n3."""
     passed = world["n1"].campaign
     return passed is not None and (passed.candidate, passed.to) == ("n1", "n3")

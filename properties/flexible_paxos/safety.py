@@ -31,7 +31,10 @@ def first_leader(
     *more: Script,
     **options: Any,
 ) -> World:
-    """Return the state in which n1 leads round 1, all have promised, and a request has arrived."""
+    """Return a state of four servers in which n1 leads round 1, and has a client's request.
+
+    `phases` has the quorums of phases 1 and 2, and `more` has further clients.
+    """
     clients = [client("c1", ("n1", Write(1))), *more]
     world = cluster(4, *clients, kind=kind, phases=phases, **options).follow("fire n1 election")
     for name in ("n2", "n3", "n4"):
@@ -54,19 +57,22 @@ def elections(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def successor(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
-    """n4 challenges n1. Its quorum of three must include one of the two that chose."""
+    """n4 challenges the leader n1. Any three that elect it include one of any two that accepted."""
     return first_leader(kind).follow("fire n4 election")
 
 
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def successor_on_a_grid(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
-    """A row elects: n1 and n2, then n3 and n4. One server of each row chooses."""
+    """n4 challenges the leader n1, with quorums on the grid of the rows (n1, n2) and (n3, n4).
+
+    Phase 1 needs a whole row, and phase 2 one server of each row.
+    """
     return first_leader(kind, GRID).follow("fire n4 election")
 
 
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def successor_with_weights(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
-    """Three of five votes in each phase: n1 and any other, or all the others."""
+    """n4 challenges the leader n1. Each phase needs three of five votes, and n1 has two of them."""
     phases = (weights(WEIGHTS, 3), weights(WEIGHTS, 3))
     return first_leader(kind, phases).follow("fire n4 election")
 
@@ -79,7 +85,7 @@ def one_chooses(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(2))
 def rivals(kind: type[MultiPaxosNode] = FlexiblePaxosNode, **options: Any) -> World:
-    """n4 has won round 2 with the promises of n2 and n3, and has a command of its own."""
+    """n1 has a command in round 1. n4 has won round 2 with n2 and n3, and has another command."""
     other = client("c2", ("n4", Cas(None, 2)))
     world = first_leader(kind, (3, 2), other, **options)
     return ask(elect(world, "n4", "n2", "n3"), "c2")
@@ -112,7 +118,7 @@ linearizable_on_a_grid = multi_paxos.linearizable.over(successor_on_a_grid)
 
 @reachable(successor)
 def two_quorums_of_phase_2_choose(world: World) -> bool:
-    """n1 and n2 have chosen slot 1, and so have n3 and n4, under another ballot."""
+    """Two disjoint quorums, (n1, n2) and (n3, n4), choose slot 1 in different ballots."""
     first, other = world["n2"].at(1), world["n3"].at(1)
     both = world["n1"].chosen == world["n4"].chosen == 1
     return both and bool(first and other) and first.ballot != other.ballot

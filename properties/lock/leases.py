@@ -34,9 +34,10 @@ from properties.support.timed import lasting, paced
 
 @lasting(10.0)
 def a_lock_is_kept(kind: type[LockServer] = LockServer) -> World:
-    """Client a keeps hold 1 by renewing and reacquiring, but not hold 2. b takes other locks.
+    """Client a acquires a reentrant lock twice, and keeps renewing only the first acquisition.
 
-    Finally a releases the lock, acquires it again, and repeats the old release.
+    Client b takes other locks. Finally a releases the lock, acquires it again, and repeats the old
+    release.
     """
     holder = [Acquire("L", 1), Acquire("L", 2), *[Renew("L", 1, 1)] * 4, *[Acquire("L", 1)] * 4]
     holder += [Renew("L", 1, 2), Renew("L", 1, 1), Release("L", 1, 1)]
@@ -48,7 +49,10 @@ def a_lock_is_kept(kind: type[LockServer] = LockServer) -> World:
 
 @lasting(10.0)
 def a_replicated_lock_is_kept(table: type[LockTable] = LockTable) -> World:
-    """As `a_lock_is_kept`, on Raft. b withdraws a call with the same number as a's hold."""
+    """On Raft, client a acquires a lock twice, and keeps renewing only the first acquisition.
+
+    Client b withdraws a request whose number is also that of a's acquisition.
+    """
     holder: list[Any] = [AcquireLock("L"), AcquireLock("L"), *[RenewLock("L", 1, 1)] * 4]
     holder += [AcquireLock("L", again) for again in range(6, 10)]
     holder += [RenewLock("L", 1, 2), RenewLock("L", 1, 1), ReleaseLock("L", 1, 1)]

@@ -144,7 +144,10 @@ def locked(
     network: Network | None = None,
     **options: Any,
 ) -> World:
-    """Return servers n1, n2, ... that replicate a lock, a store, and clients of both."""
+    """Return a world of `size` Raft servers that replicate a lock, a fenced store, and clients.
+
+    `clients(lock)` creates the clients.
+    """
     servers = [kind(f"n{number}", **options) for number in range(1, size + 1)]
     lock = DistributedLock("mutex", servers, lease_seconds=2.0)
     for each in servers:
@@ -153,7 +156,7 @@ def locked(
 
 
 def searched(size: int, clients: Clients, *voters: str, **options: Any) -> World:
-    """Return a cluster with the basic options for a search, which n1 leads in term 1."""
+    """Return a world of `size` basic Raft servers with a lock, after `voters` have elected n1."""
     plain = {"no_op": False, "heartbeat_seconds": None} | BASIC_OPTIONS
     return elect(locked(size, clients, **(plain | options)), "n1", *voters)
 
@@ -175,7 +178,7 @@ def grants_of(world: World) -> Iterator[tuple[str, Grant]]:
 
 @bounded(by=bfs(), within=max_term(1))
 def two_clients(**kinds: Any) -> World:
-    """One server and two clients, which exercises the table. Leases may expire at any moment."""
+    """One server and two clients, which exercises `LockTable`. Leases may expire at any moment."""
     return searched(
         1, lambda lock: [Script(name, visit, lock, "n1") for name in ("c1", "c2")], **kinds
     )
@@ -287,7 +290,7 @@ OLD_ROUND = simulated(
 
 
 def posts(lock: DistributedLock, count: int) -> Iterator[Any]:
-    """Acquire `lock` at n1, and then send it `count` requests that have no effect."""
+    """Acquire `lock` at the server n1, and then use up log slots with `count` useless requests."""
     yield sleep(0.9)
     yield lock.acquire(to="n1")
     yield sleep(0.15)
@@ -305,10 +308,11 @@ def renews(lock: DistributedLock) -> Iterator[Any]:
 
 @bounded(by=OLD_ROUND, unknown_passes=True)
 def an_old_round_is_chosen(table: type[LockTable] = LockTable) -> World:
-    """On Multi-Paxos, the partitioned leader n1 has proposed an `Expire` in a late slot.
+    """On Multi-Paxos, a stale `Expire` command, which ages all leases, is chosen after a newer one.
 
-    Then n2 leads, ends a round soon after granting the lock to c2, and crashes. The next leader
-    finds n1's proposal, and proposes it again.
+    The partitioned leader n1 has proposed it in a late slot. Then n2 leads, commits its own
+    `Expire` soon after granting the lock to c2, and crashes. The next leader finds n1's proposal,
+    and proposes it again.
     """
     patience = {"n1": (0.15, 0.151), "n2": (0.2, 0.201), "n3": (0.25, 0.251)}
     servers = [MultiPaxosNode(name, election_seconds=each) for name, each in patience.items()]
@@ -400,7 +404,7 @@ holds_expire_separately = always(two_clients)(rules.holds_expire_separately)
 
 @always(an_old_round_is_chosen)
 def a_timely_renewal_keeps_the_lock(world: World) -> bool:
-    """A lease lasts at least one round, across failovers."""
+    """A client that renews its lease on time keeps the lock, across failovers."""
     return not any(isinstance(each.result, LockLost) for each in world.history.of("c2"))
 
 
@@ -413,7 +417,7 @@ def a_renewed_lock_is_not_granted_again(world: World) -> bool | str:
 
 @reachable(an_old_round_is_chosen)
 def a_lease_is_renewed_under_another_leader(world: World) -> bool:
-    """The log has two `Expire` commands for the same round, and only one counts."""
+    """A lease is renewed although the log has the same `Expire` command twice."""
     rounds = [entry.command for entry in world["n3"].log if entry]
     ends = [each for each in rounds if isinstance(each, Expire)]
     renewed = any(isinstance(each.result, Renewed) for each in world.history.of("c2"))
@@ -462,7 +466,7 @@ def a_request_is_passed_on_and_granted(world: World) -> bool:
 
 @reachable(a_new_leader)
 def a_new_leader_grants_an_old_request(world: World) -> bool:
-    """c1 asks the old leader and waits; the new one expires the lease and grants the lock."""
+    """The old leader's client c1 waits, and gets the lock after the new leader's client c2."""
     granted = dict(grants_of(world))
     return "c2" in granted and "c1" in granted and granted["c2"].token < granted["c1"].token
 

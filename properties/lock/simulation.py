@@ -44,9 +44,9 @@ def retry(to: str, request: Any, timeout: float) -> Iterator[Any]:
 
 
 def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
-    """Acquire, write and release, `rounds` times. Every second round has a nested hold.
+    """Acquire the lock, write to the store and release the lock, `rounds` times.
 
-    Hold numbers are never reused.
+    Every second round also acquires it a second time, nested. Each acquisition has a new number.
     """
     for number in range(rounds):
         outer, inner = 2 * number, 2 * number + 1
@@ -106,7 +106,7 @@ def is_worker(name: str) -> bool:
 
 @monitor(lock_under_load)
 class only_time_takes_a_lock_from_its_holder:
-    """Mutual exclusion: an unexpired lease ends only when all its holds are released."""
+    """Mutual exclusion: an unexpired lease ends only when each nested acquisition is released."""
 
     def __init__(self) -> None:
         # The previous lease: its token, its holds, and those that expire in the next round.

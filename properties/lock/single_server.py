@@ -77,7 +77,7 @@ class Worker(Node):
 
     @on(Renewed)
     def go_on(self, host: Host, sender: str, answer: Renewed) -> None:
-        """Do nothing, because the write is already in flight."""
+        """Ignore the confirmed renewal, because the write to the store is already in flight."""
 
     @on(LockLost)
     def give_up(self, host: Host, sender: str, answer: LockLost) -> None:
@@ -170,7 +170,10 @@ def a_message_is_lost_and_one_is_copied() -> World:
 
 @bounded(within=lambda world: world["lock"].token <= 3)
 def messages_are_duplicated_forever() -> World:
-    """Each duplicate of an old request is granted again, so the search stops at three grants."""
+    """Two workers on a network that may deliver each message any number of times.
+
+    Each duplicate of an old request is granted again, so the search stops at three grants.
+    """
     return lock_world(network="duplicating")
 
 
@@ -189,7 +192,7 @@ def a_nested_hold(**options: Any) -> World:
 
 @bounded(within=lambda world: world["lock"].token <= 2)
 def a_nested_hold_comes_again(**options: Any) -> World:
-    """Duplicated requests for one hold arrive while the other is held, or neither is."""
+    """One client acquires a lock twice, nested, and its requests may be duplicated at any time."""
     return lock_world(Nester("nester"), network="duplicating", **options)
 
 
@@ -198,7 +201,7 @@ def a_nested_hold_comes_again(**options: Any) -> World:
 
 @step_always(anyone_crashes_once)
 def only_time_takes_a_lock_from_its_holder(before: World, after: World) -> bool:
-    """Mutual exclusion: a hold ends only by release or lease expiry."""
+    """Mutual exclusion: a client loses a lock only by releasing it, or when its lease expires."""
     if not after["lock"].is_up:
         return True
     now = after["lock"].leases

@@ -48,7 +48,10 @@ READ = Get("k")
 
 
 def reads_elsewhere(first: str, second: str, write: Any) -> Iterator[Any]:
-    """Write at the leader `first`, and then read at `second` and `first` with the context."""
+    """Send `write` to the leader `first`, and then read its key at `second` and at `first`.
+
+    Each read passes on the causal context of the previous response.
+    """
     done = yield call(first, write)
     answer = yield call(second, Get(write.key, after=done.context))
     if isinstance(answer, Found):
@@ -56,13 +59,13 @@ def reads_elsewhere(first: str, second: str, write: Any) -> Iterator[Any]:
 
 
 def reads_then_writes(leader: str, other: str, key: str, value: Any) -> Iterator[Any]:
-    """Read `key` at `leader`, and write at `other` with that possibly stale context."""
+    """Read `key` at `leader`, and write `value` at `other` with the causal context of that read."""
     found = yield call(leader, Get(key))
     yield call(other, Put(key, value, found.context))
 
 
 def writes_twice(leader: str, key: str, first: Any, second: Any) -> Iterator[Any]:
-    """Write `first` with an empty context, and then `second` with the context of the response."""
+    """Write the value `first` with an empty causal context, then `second` with the response's."""
     done = yield call(leader, Put(key, first, context=()))
     yield call(leader, Put(key, second, done.context))
 
@@ -76,7 +79,10 @@ def leaders_and_clients(
     network: str = "duplicating",
     faults: Faults | None = None,
 ) -> World:
-    """Return the leaders, and a client (at_a, at_b) for each leader that has `requests`."""
+    """Return a world of `leaders` and `clients`, plus clients that send `requests`, by leader name.
+
+    The client that sends requests to the leader a is named at_a.
+    """
     scripts = [
         Script(f"at_{leader}", send_requests, *((leader, each) for each in asked))
         for leader, asked in requests.items()
@@ -117,14 +123,17 @@ def a_key_is_deleted(
 
 @bounded(max_depth=14)
 def a_context_is_old(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """c reads at a and writes with that context. A blind write may come in between."""
+    """The client c reads a key and overwrites what it read. Another write may come in between."""
     c = Script("c", reads_then_writes, "a", "a", "k", "y")
     return leaders_and_clients({"a": (Put("k", "x", context=()),)}, c, kind=kind)
 
 
 @bounded(max_depth=14)
 def a_client_goes_on(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """c writes with an empty context, and then again with the context of the response."""
+    """The client c writes a key twice, the second time with the first response's causal context.
+
+    Another client writes the same key concurrently.
+    """
     c = Script("c", writes_twice, "a", "k", "y", "z")
     return leaders_and_clients({"a": (Put("k", "x", context=()),)}, c, kind=kind)
 
@@ -133,9 +142,10 @@ def a_client_goes_on(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 def a_writer_has_read_elsewhere(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "last writer wins"
 ) -> World:
-    """c has read x at a, and overwrites it at b, whose clock lags. z is written in between.
+    """The client c has read the value x at leader a, and overwrites it at b, whose clock lags.
 
-    The clock of a is ahead because it has accepted writes of other keys.
+    A third leader writes z, with a timestamp in between. The clock of a is ahead because it has
+    accepted writes of other keys.
     """
     c = Script("c", reads_then_writes, "a", "b", "k", "y")
     requests = {"a": (Put("m", 1), Put("m", 2), Put("k", "x")), "d": (Put("m", 1), Put("k", "z"))}
@@ -174,7 +184,7 @@ def two_writes_and_a_loss(
 
 @bounded(within=one_per_link)
 def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
-    """Two keys in different leaves are written, and one message may be lost."""
+    """Two keys in different leaves of the Merkle tree are written, and one message may be lost."""
     requests = {"a": (Put("k", "x"), Put("m", "x"))}
     return leaders_and_clients(requests, kind=kind, network="unordered", faults=Faults(drops=1))
 
@@ -226,7 +236,7 @@ session_guarantees = always(a_client_moves)(multi_leader_invariants.session_guar
 
 @always(a_context_is_old)
 def only_shown_versions_are_replaced(world: World) -> bool | str:
-    """Versions that c has not been shown remain as siblings of its write."""
+    """Versions that the client c has not read survive its write, as concurrent siblings."""
     served = world["a"].served
     written = {
         each.operation.value

@@ -70,7 +70,10 @@ def two_led_one_round(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), max_depth=4)
 def campaigns_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """Of five servers, only n2 promised n1, and then helped n5 to choose. n1 campaigns again."""
+    """n1 campaigns a second time. Only n2 had promised its first ballot, which was too few.
+
+    In between, n2 has helped n5, another of the five servers, to get a command chosen.
+    """
     world = elect(cluster(5, client("c1", ("n5", Write(1))), kind=kind), "n1", "n2")
     world = elect(world, "n5", "n2", "n4").follow(*ask("c1", "n5"))
     return elect(choose(world, "n5", 1, "n2", "n4"), "n1")

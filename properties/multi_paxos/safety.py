@@ -55,7 +55,10 @@ def cluster(
     patient: bool = False,
     **options: Any,
 ) -> World:
-    """Return servers n1, n2, ... and their `clients`. `kind` may be a buggy variant."""
+    """Return a world of servers n1, n2, ... and their `clients`. `kind` may be a buggy variant.
+
+    `phases` has the quorums of phases 1 and 2. `options` go to `World.of`.
+    """
     servers = [
         kind(
             f"n{number}",
@@ -101,7 +104,10 @@ def choose(world: World, leader: str, slot: int, *acceptors: str) -> World:
 
 
 def rounds(highest: int, *standing: str) -> Callable[[World], bool]:
-    """Return a state constraint: no round above `highest`, and only `standing` as candidates."""
+    """Return a state constraint: no ballot round exceeds `highest`.
+
+    If `standing` names servers, only those may be candidates.
+    """
 
     def within(world: World) -> bool:
         return all(
@@ -159,7 +165,10 @@ def rivals(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 
 @bounded(by=bfs(), within=rounds(2))
 def rivals_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """As `rivals`, but n3, whose promise decides, may crash and lose unsynced writes."""
+    """n1 and n2 lead rounds 1 and 2 with different commands. n2's only other promise is from n3.
+
+    n3 may crash and lose unsynced writes.
+    """
     faults = Faults(crashes=1, unsynced_loss=True, crashable=("n3",))
     return ask(elect(first_leader(kind, faults=faults), "n2", "n3"), "c2")
 
@@ -169,7 +178,10 @@ partial_broadcast = with_partial_sends(rivals_and_a_crash, __name__, "partial_br
 
 @bounded(by=bfs(), within=rounds(2, "n2"))
 def in_order(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
-    """As `successor`, over FIFO links, where no message can be held back forever."""
+    """n1 leads and has a command, and n2 may start an election.
+
+    The links are FIFO, so no message can be held back forever.
+    """
     return first_leader(kind, network=ordered())
 
 
@@ -185,8 +197,8 @@ def gap(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
 def overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads round 2 of five servers, unaware that n3 has preempted it and chosen slot 2.
 
-    n2 holds n1's proposal for slot 2. A `Missing` that n1 sent to n3 before it led is still in
-    flight.
+    n2 holds n1's proposal for slot 2. A request for chosen entries (`Missing`), which n1 sent to n3
+    before it led, is still in flight.
     """
     clients = [client("c1", ("n1", Write(1))), *(client(c, ("n3", Write(c))) for c in ("c2", "c3"))]
     world = cluster(5, *clients, kind=kind, heartbeats=True, network=duplicating())
@@ -258,7 +270,10 @@ quorum_suffices = always(cluster_of_one)(rules.quorum_suffices)
 
 @always(rivals)
 def replicas_agree(world: World) -> bool | str:
-    """Servers agree on applied commands and states. Unlike `logs_agree`, it ignores the past."""
+    """Servers agree on the commands that they have applied, and on the resulting states.
+
+    Unlike `logs_agree`, this compares only their current logs, not earlier ones.
+    """
     for one, other in combinations(servers_of(world), 2):
         slot = min(one.chosen, other.chosen)
         if [*map(rules.value_of, one.log[:slot])] != [*map(rules.value_of, other.log[:slot])]:
@@ -376,7 +391,7 @@ def a_successor_finishes_what_the_first_leader_began(world: World) -> bool:
 
 @reachable(rivals)
 def a_command_gives_way(world: World) -> bool:
-    """n1 replaces the command of c1 with that of c2, applies it, and notifies c1."""
+    """The deposed leader replaces its client's command with its rival's, and tells the client."""
     told = [call.result for call in world.history.of("c1")] == [Overwritten()]
     return told and world["n1"].state == 2
 

@@ -39,7 +39,11 @@ def cluster(
     catches_up: bool = False,
     **options: Any,
 ) -> World:
-    """Return the nodes n1, n2, ..., of which the first have `proposals`, and their `clients`."""
+    """Return a world of the nodes n1, n2, ... and their `clients`.
+
+    The first nodes propose the values in `proposals`. With `catches_up`, undecided nodes
+    periodically ask for the decision.
+    """
     values = [*proposals, *[None] * (size - len(proposals))]
     nodes = [
         kind(f"n{number}", proposal=value, catch_up_seconds=1.0 if catches_up else None)
@@ -71,7 +75,7 @@ def second_attempt(kind: type[PaxosNode] = PaxosNode) -> World:
 
 @bounded(by=bfs(), within=max_round(1))
 def acceptor_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
-    """n3, whose promise decides, may crash and lose unsynced writes."""
+    """n1 and n2 propose different values. The third acceptor may crash and lose unsynced writes."""
     return duel(kind, faults=Faults(crashes=1, crashable=("n3",), unsynced_loss=True))
 
 
@@ -218,6 +222,6 @@ def a_client_gets_the_value_of_another(world: World) -> bool:
 
 @reachable(one_proposer)
 def an_acceptor_finishes_what_the_proposer_began(world: World) -> bool:
-    """n2 decides in its own ballot while n1 waits; then c1 gets its response."""
+    """The acceptor n2 finishes n1's proposal in its own ballot, and n1's client gets a response."""
     answered = [each.result for each in world.history.completed] == ["x"]
     return answered and world["n1"].accepted.ballot == (2, "n2")

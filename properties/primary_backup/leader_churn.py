@@ -39,7 +39,10 @@ converges = eventually(many_views)(monitors.text_converges)
 
 @always(many_views)
 def the_timer_flag_is_true(world: World) -> bool:
-    """`is_resending` matches the timer. Otherwise commands would postpone it or never set it."""
+    """A server's flag `is_resending` is true exactly while its resend timer is set.
+
+    Otherwise new commands would keep postponing the timer, or never set it.
+    """
     servers = world.nodes(PrimaryBackupServer)
     return all(each.is_resending == ("resend" in each.timers) for each in servers)
 

@@ -27,7 +27,10 @@ from properties.support.scripted_runs import (
 def a_primary_returns(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, service: type[ViewService] = ViewService
 ) -> ScriptedRun:
-    """Only n1 has b's command. It is removed, becomes a backup, takes over, and gets a backup."""
+    """The primary n1 is removed with an unreplicated command, and returns as a backup.
+
+    It then becomes the primary again, and n2 rejoins as its backup.
+    """
     plot = """
         ask a; n1 n2; ask b; lose
         fire views check; fire views check; views n2; fire views check; views n2

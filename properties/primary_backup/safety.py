@@ -61,7 +61,10 @@ def servers_and_service(  # noqa: PLR0913
     faults: Faults | None = None,
     network: str = "duplicating",
 ) -> World:
-    """Return servers n1 (the first primary), n2, ..., and a view service that may suspect any."""
+    """Return a world of servers n1 (the first primary), n2, ..., a view service, and `clients`.
+
+    If `suspects` is true, the service may time out on any server and change the view.
+    """
     names = server_names(size)
     first = first_view(*names)
     return World.of(
@@ -74,12 +77,15 @@ def servers_and_service(  # noqa: PLR0913
 
 
 def suspect(world: World) -> World:
-    """Return the state after the view service has timed out and sent `Seal` to all servers."""
+    """Return the state after the view service has timed out on all servers and begun a view change.
+
+    Its `Seal` messages, which ask the servers to leave the old epoch, are in flight.
+    """
     return world.follow("fire views check", "fire views check")
 
 
 def succeed(world: World, *servers: str) -> World:
-    """Return the state after `servers` have sealed the next epoch and formed its view."""
+    """Return the state after `servers` have answered a view change, and form the next view."""
     epoch = world["views"].epoch
     for name in servers:
         answer = f"deliver {name} -> views Sealed({epoch=},"
@@ -88,7 +94,7 @@ def succeed(world: World, *servers: str) -> World:
 
 
 def epochs(highest: int) -> Callable[[World], bool]:
-    """Return a state constraint: no epoch above `highest`, and no pings after its view exists."""
+    """Return a state constraint: no epoch above `highest`, and no pings once it has a view."""
 
     def within(world: World) -> bool:
         epoch, view = world["views"].epoch, world["views"].view
@@ -155,7 +161,7 @@ def a_deposed_primary_of_three(
 
 @bounded(within=epochs(2))
 def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
-    """Of two backups, n3 has a write and n2 does not. The primary n1 misses the `Seal`."""
+    """Of two backups, n3 has a write and n2 does not. The primary n1 misses the view change."""
     options = {"faults": Faults(drops=1), **options}
     world = servers_and_service(3, client("c1", ("n1", X1)), kind=kind, **options)
     world = suspect(world.follow(*ask("c1", "n1"), "deliver n1 -> n3 Replicate"))
@@ -166,9 +172,10 @@ def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **optio
 def an_old_primary_is_back(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """n2 led epoch 2 with an unreplicated write. n1 acknowledges another in epochs 3 and 4.
+    """The former primary n2, with a stale log, is a backup again when the primary n1 is suspected.
 
-    n2 is a backup again in epoch 4, but has not caught up yet. Now n1 is suspected.
+    n2 led epoch 2 with an unreplicated write. n1 acknowledges another in epochs 3 and 4, and n2 has
+    not caught up in epoch 4.
     """
     clients = [client("c1", ("n1", X1)), client("c2", ("n2", X2))]
     options = {"mode": "semi-sync", **options}
@@ -198,9 +205,10 @@ def an_old_primary_is_back(
 def a_log_that_has_not_joined(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
 ) -> World:
-    """n3 has had a write of n1 since epoch 3. n4 copied n2, which led epoch 4 without it.
+    """A view change begins while the backup n3 has a write, but has not caught up with its primary.
 
-    Now n1 leads n3 and n4, and n3 has missed the entries after that write. Then n1 is suspected.
+    n3 got that write from n1 in epoch 3. n4 copied n2, which led epoch 4 without it. Now n1 leads
+    n3 and n4, and n3 has missed the entries after that write. Then n1 is suspected.
     """
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", X2)), client("c3", ("n1", X3))]
     options = {"mode": "semi-sync", **options}
@@ -363,7 +371,7 @@ def two_servers_think_they_lead(world: World) -> bool:
 
 @reachable(a_deposed_primary_returns)
 def an_unacknowledged_write_is_undone(world: World) -> bool:
-    """n1 replaces its own state with that of n2."""
+    """The deposed primary discards its unacknowledged write, and takes the new primary's state."""
     return bool(world["n1"].base[0]) and world["n1"].last == world["n2"].last
 
 

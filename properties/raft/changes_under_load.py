@@ -58,9 +58,9 @@ FAULT_SECONDS = 8.0
 
 @dataclass(frozen=True)
 class Ledger:
-    """Counters by key, and the number of each client's last applied command.
+    """A state machine of counters by key, which also tracks each client's last command number.
 
-    A command that is applied twice or out of order is recorded under "again".
+    A command that is applied twice or out of order is recorded under the key "again".
     """
 
     initial: ClassVar[tuple[tuple[str, Any], ...]] = ()
@@ -101,7 +101,10 @@ def repeats(name: str, servers: tuple[str, ...], rounds: int, timeout: float) ->
 
 
 def targets_of(first: tuple[str, ...], spare: tuple[str, ...], many: bool) -> Targets:
-    """Return configurations in which the `spare` servers replace as many others, and back."""
+    """Return (voters, learners) steps that swap `spare` servers for voters of `first`, and back.
+
+    If `many` is true, several voters change in one step.
+    """
     count = min(len(spare), len(first))
     old, kept = first[:count], first[count:]
     if many:
@@ -173,9 +176,10 @@ def changes_under_load(
     asked: str = "the leader",
     **options: Any,
 ) -> World:
-    """Servers n1, n2, ..., of which the last few have yet to join, and their clients.
+    """Servers n1, n2, ... with clients that write, change the membership and transfer leadership.
 
-    If `many` is true, several voters change at once.
+    `members` is (initial voters, servers yet to join). If `many` is true, several voters change at
+    once. `log` and `asked` select server options from `LOGS` and `FORWARDING`.
     """
     names = tuple(f"n{number}" for number in range(1, sum(members) + 1))
     first, spare = names[: members[0]], names[members[0] :]

@@ -51,7 +51,7 @@ def leads(world: World, name: str) -> bool:
 
 @bounded(by=bfs(), within=n1_works)
 def one_server_is_deaf(kind: type[RaftNode] = RaftNode, pre_vote: bool = True) -> World:
-    """n1 leads and n2 hears from it. n3 does not, and its requests reach all servers repeatedly."""
+    """n1 leads and n2 hears from it. n3 does not and campaigns, over a network that duplicates."""
     options = CAREFUL | {"pre_vote": pre_vote}
     world = cluster(3, kind=kind, network=duplicating(), **options)
     world = elect(world, "n1", "n2").follow("deliver n1 -> n2 AppendEntries")

@@ -59,7 +59,11 @@ Targets = tuple[tuple[tuple[str, ...], tuple[str, ...]], ...]
 def changing(
     size: int, joining: int, *clients: Script, kind: type[RaftNode] = RaftNode, **options: Any
 ) -> World:
-    """Return `size` servers and `joining` more that have yet to join. Learners are off."""
+    """Return a world of `size` members, `joining` servers outside the cluster, and `clients`.
+
+    By default a new server becomes a voter directly, without joint consensus or a time as a
+    learner.
+    """
     faults, network = options.pop("faults", None), options.pop("network", None)
     off = {"learners_first": False, "joint_consensus": False, "heartbeat_seconds": None}
     options = BASIC_OPTIONS | off | options
@@ -147,7 +151,7 @@ def two_leaders_change_it(kind: type[RaftNode] = RaftNode, no_op: bool = True) -
 
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 does not know that n2 leads term 2 and removes it. n1 is asked to keep all three."""
+    """n2 leads term 2 and is removing n1. The deposed n1 is asked to keep all three as voters."""
     admins = [admin("a1", "n1", "n1 n2 n3"), admin("a2", "n2", "n2 n3")]
     world = elect(changing(3, 0, *admins, kind=kind, no_op=True), "n1", "n2")
     for voter in ("n2", "n3"):
@@ -388,7 +392,7 @@ def committed(world: World, voters: str) -> bool:
 
 @reachable(one_joins)
 def a_server_that_joined_counts(world: World) -> bool:
-    """n3 has confirmed an entry that n2 has not received."""
+    """An entry is committed thanks to the new voter n3, although the old voter n2 lacks it."""
     return committed(world, "n1 n2 n3") and world["n2"].log.last_index < 2
 
 
@@ -418,7 +422,7 @@ def one_server_is_left(world: World) -> bool:
 
 @reachable(two_leaders_change_it)
 def a_leader_without_a_commit_rejects_a_change(world: World) -> bool:
-    """n2 has yet to commit its no-op."""
+    """The new leader n2 rejects a membership change, because it has not committed its no-op yet."""
     answers = [call.result for call in world.history.of("a2")]
     return isinstance(answers[0], ChangeRefused) and "committed nothing" in answers[0].reason
 
@@ -430,14 +434,14 @@ def a_removed_server_still_campaigns(world: World) -> bool:
 
 @reachable(a_joint_change)
 def both_halves_have_agreed(world: World) -> bool:
-    """The cluster consists of n1 and n4, and the client has its response."""
+    """A joint consensus completes: the voters are n1 and n4, and the client has its response."""
     answers = [call.result for call in world.history.of("a1") if call.done]
     return answers == [Configuration(frozenset({"n1", "n4"}))]
 
 
 @reachable(a_joint_change)
 def the_old_voters_alone_cannot_elect(world: World) -> bool:
-    """n2 has only the joint configuration, and the vote of n3 is not enough to elect it."""
+    """In joint consensus, a majority of the old voters alone (n2 and n3) does not elect n2."""
     second = world["n2"]
     alone = second.votes == {"n2", "n3"} and second.configuration.is_joint
     return alone and second.role is Role.CANDIDATE
@@ -445,7 +449,7 @@ def the_old_voters_alone_cannot_elect(world: World) -> bool:
 
 @reachable(a_joint_change_and_snapshots)
 def a_change_is_finished_by_another_leader(world: World) -> bool:
-    """n2 leads and completes the removal of n1 and itself as voters; it must respond to a1."""
+    """A new leader, n2, completes the joint consensus that its predecessor began."""
     second = world["n2"]
     done = second.current_term == 2 and not second.configuration.is_joint
     return done and second.snapshot.configuration == second.configuration

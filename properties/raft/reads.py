@@ -91,6 +91,6 @@ def a_new_leader_answers_a_read(world: World) -> bool:
 
 @reachable(a_new_leader_is_asked)
 def a_read_waits_for_a_commit(world: World) -> bool:
-    """n2 leads, but does not yet know what is committed."""
+    """A read waits at the new leader n2, which does not yet know what is committed."""
     second = world["n2"]
     return bool(second.reads) and second.rounds != {} and second.commit_index < 3

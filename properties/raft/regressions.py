@@ -46,7 +46,10 @@ RAFT = {"machine": Text(), "check_quorum": False, "max_entries": 1, "trailing_en
 def a_log_is_overwritten(
     kind: type[RaftNode] = GoesFarBack, snapshots: int | None = None
 ) -> ScriptedRun:
-    """Only n1 has a membership change and two commands. It loses an election and follows n3."""
+    """The leader n1 has an unreplicated membership change and two commands, which n3 overwrites.
+
+    `snapshots` is the servers' option `snapshot_entries`.
+    """
     servers = [kind(name, snapshot_entries=snapshots, **RAFT) for name in server_names(3)]
     change = "n1", ChangeMembership(("n1", "n3"), ("n2",))
     plot = """
@@ -73,7 +76,10 @@ def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
 
 @scripted
 def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
-    """n3 takes no snapshots. It catches up without the first one sent, and later with the next."""
+    """The follower n3 catches up without the first snapshot sent to it, and later by a second one.
+
+    It takes no snapshots of its own.
+    """
     settings = RAFT | {"pipeline": False, "pre_vote": False, "max_entries": 9}
     servers = [
         kind(name, snapshot_entries=None if name == "n3" else 2, **settings)
@@ -88,7 +94,10 @@ def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
 
 @scripted
 def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> ScriptedRun:
-    """Only n1 has c's command. n3 leads, has not committed yet, and sends an older snapshot."""
+    """The old leader n1 has an unreplicated command when it gets a snapshot from the new leader n3.
+
+    n3 has not committed in its term yet, and its snapshot ends before that command.
+    """
     settings = RAFT | {"pre_vote": False, "snapshot_entries": 2}
     plot = """
         fire n1 election; n1 n2 n3; ask a; n1 n2 n3; ask b; n1 n2 n3; ask c; lose
@@ -99,7 +108,10 @@ def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> Script
 
 
 def bookkeeping_is_correct(choice: Choice, before: World, after: World) -> Iterator[str]:
-    """Yield violations in a step's bookkeeping: commits, reads, match indices and members."""
+    """Yield a message for each inconsistent field of the server that took the step `choice`.
+
+    This covers its commit index, pending requests and reads, match indices and configuration.
+    """
     old, new = before[choice.node], after[choice.node]
     if not (old.is_up and new.is_up):
         return

@@ -68,7 +68,10 @@ def cluster(
     heartbeats: bool = False,
     **options: Any,
 ) -> World:
-    """Return `size` servers as in figure 2, without a no-op. `options` go to `clusters.cluster`."""
+    """Return a world of `clients` and `size` servers as in figure 2 of the Raft paper.
+
+    A new leader appends no no-op. `options` go to `clusters.cluster`.
+    """
     basic = BASIC_OPTIONS | {"no_op": False, "heartbeat_seconds": 0.05 if heartbeats else None}
     return clusters.cluster(size, *clients, machine=machine or CasRegister(), **(basic | options))
 
@@ -133,9 +136,9 @@ def first_leader(kind: type[RaftNode] = RaftNode, *more: Script, **options: Any)
 
 @bounded(by=bfs(), within=max_term(2))
 def rivals(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 has a command in term 1, and n2 has won term 2 with n3 and has a conflicting one.
+    """n1 has a command in term 1. n2 has won term 2 with n3's vote, and has a conflicting one.
 
-    c3 asks n1, which may not know that it is deposed.
+    A third client reads from n1, which may not know that it is deposed.
     """
     reader = client("c3", ("n1", Read()))
     world = first_leader(kind, reader, heartbeats=True, network=duplicating())
@@ -144,7 +147,10 @@ def rivals(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(2))
 def rivals_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
-    """As `rivals`, but n3, whose vote decides, may crash and lose unsynced writes."""
+    """n1 and n2 lead terms 1 and 2 with conflicting commands. n2's only other vote is from n3.
+
+    n3 may crash and lose unsynced writes.
+    """
     faults = Faults(crashes=1, unsynced_loss=True, crashable=("n3",))
     return ask(elect(first_leader(kind, faults=faults), "n2", "n3"), "c2")
 
@@ -188,7 +194,10 @@ def late_reply(kind: type[RaftNode] = RaftNode) -> World:
 
 @bounded(by=bfs(), within=max_term(3, "n1"), max_depth=5)
 def early_reply(kind: type[RaftNode] = RaftNode) -> World:
-    """As `late_reply`, but n1 received the reply of n2 in term 1, and gets none now."""
+    """n1 leads again in term 3, after n2 acknowledged its entries in term 1.
+
+    In between, n3 led term 2 and replaced those entries on n1, so the old acknowledgement is void.
+    """
     world = cluster(5, client("c1", ("n1", Write(1))), kind=kind, no_op=True)
     world = ask(elect(world, "n1", "n3", "n4"), "c1")
     both = f"AppendEntries(term=1, prev_index=0, prev_term=0, entries=({Entry(1)!r}, "
@@ -409,7 +418,7 @@ def every_request_is_answered(world: World) -> bool:
 
 @reachable(rivals)
 def an_entry_is_overwritten(world: World) -> bool:
-    """n1 replaces the command of c1 with that of c2, commits it, and notifies c1."""
+    """The deposed leader replaces its client's command with its rival's, and tells the client."""
     first = world["n1"]
     told = [call.result for call in world.history.of("c1")] == [Overwritten()]
     return told and first.state == 2
@@ -417,7 +426,7 @@ def an_entry_is_overwritten(world: World) -> bool:
 
 @reachable(figure_8)
 def the_old_entry_is_lost_after_all(world: World) -> bool:
-    """Figure 8 (d): n2 leads term 4, and n3, which held the entry of term 1, has that of term 2."""
+    """Figure 8 (d) of the Raft paper: a leader overwrites an entry that a majority once held."""
     return world["n2"].role is Role.LEADER and world["n3"].log == world["n2"].log
 
 

@@ -51,7 +51,10 @@ NAMES = ("n1", "n2", "n3", "n4", "n5")
 
 
 def writes_on(wait: float, size: int, first: str, *commands: Any) -> Iterator[Any]:
-    """After `wait` seconds, send each of `commands`, retrying it until it has a result."""
+    """After `wait` seconds, send each of `commands`, retrying it until it has a result.
+
+    The client starts at the server `first`, and moves on through the `size` servers of the cluster.
+    """
     yield sleep(wait)
     server, pause = first, 0.01
     for serial, command in enumerate(commands, 1):
@@ -144,7 +147,10 @@ def leases_of_a_clock_that_is_behind(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def cut_off(kind: type[RaftNode]) -> World:
-    """Return a cluster led by n1, with a client that reads there and one that writes anywhere."""
+    """Return a world of three servers with lease reads, in which a client makes n1 the leader.
+
+    Another client reads at n1, and a third writes at any server.
+    """
     names = NAMES[:3]
     servers = [kind(name, machine=CasRegister(), lease_reads=True) for name in names]
     clients = [
@@ -227,10 +233,10 @@ LATE_NEWS = simulated(
 
 @bounded(by=LATE_NEWS, unknown_passes=True)
 def leases_and_late_news(kind: type[RaftNode] = RaftNode) -> World:
-    """n3 campaigns while n1 leads. n2 loses n1, hears it again, and then gets n3's request.
+    """n3 campaigns while n1 leads, and its vote request reaches n2 late.
 
-    Only n2 could elect n3, whose request is slow. n1 still holds a lease confirmed by n2 and n5,
-    and a client reads from it.
+    n2 has lost contact with n1 and regained it by then, and only its vote could elect n3. n1 still
+    holds a lease confirmed by n2 and n5, and a client reads from it.
     """
     patience = {
         "n1": (0.15, 0.9),
@@ -267,9 +273,9 @@ LATE_ORDER = simulated(
 
 @bounded(by=LATE_ORDER, unknown_passes=True)
 def leases_and_a_late_order(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 has aborted a transfer to n2 when its `TimeoutNow` arrives after all.
+    """The leader n1 has aborted a transfer to n2, but its `TimeoutNow` reaches n2 after all.
 
-    The voters for n2 do not wait for the lease to expire, and n1 does not learn of the election.
+    The voters for n2 do not wait for n1's lease to expire, and n1 does not learn of the election.
     """
     names = NAMES[:3]
 
@@ -288,7 +294,10 @@ def leases_and_a_late_order(kind: type[RaftNode] = RaftNode) -> World:
 
 
 def makes_lead(wait: float, to: str, *servers: str) -> Iterator[Any]:
-    """Ask each of `servers` to transfer leadership to `to`. The current leader does."""
+    """After `wait` seconds, ask each of `servers` to transfer leadership to the server `to`.
+
+    Only the current leader among them complies.
+    """
     yield sleep(wait)
     for server in servers:
         yield call(server, TransferLeadership(to), timeout=0.05)

@@ -119,7 +119,7 @@ def nothing_is_missing_between_snapshot_and_log(world: World) -> bool | str:
 
 @step_always(left_behind)
 def snapshots_monotonic(before: World, after: World) -> bool | str:
-    """Figure 5.3, rule 5: an older snapshot never replaces a newer one."""
+    """An older snapshot never replaces a newer one (Ongaro's dissertation, figure 5.3)."""
     for server in servers_of(before):
         if after[server.name].snapshot.index < server.snapshot.index:
             return f"{server.name} went back from its snapshot at {server.snapshot.index}"

@@ -52,7 +52,10 @@ single_leader_per_term_of_late_orders = single_leader_per_term.over(late_orders)
 
 @always(late_orders)
 def a_leader_that_hands_over_takes_nothing_on(world: World) -> bool | str:
-    """Step 1: a leader accepts no commands during a transfer, so that the target can catch up."""
+    """A leader accepts no commands during a transfer, so that the target can catch up.
+
+    This is step 1 in section 3.10 of Ongaro's dissertation.
+    """
     for leader in leaders_of(world):
         under_way = leader.transfer
         if under_way is None or not under_way.told:

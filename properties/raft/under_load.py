@@ -153,7 +153,7 @@ class CommitTracker:
         self.known: dict[str, int] = {}
 
     def new_commits(self, server: Any) -> Iterator[tuple[int, Entry, bool]]:
-        """Yield (index, entry, is first commit) for each new commit of `server`.
+        """Yield (index, entry, whether no server committed it before) for `server`'s new commits.
 
         A server that restarts commits its entries again.
         """
@@ -354,8 +354,9 @@ heartbeat_timer_is_set_simulated = heartbeat_timer_is_set.over(
 def every_client_is_served(world: World) -> bool | str:
     """Each client gets a response to a command that it sent after the faults stopped.
 
-    This is not required of several `plain` servers. In the paper's Raft, a one-way partition can
-    leave a leader that sends but cannot receive, and is never deposed (dissertation, 6.2).
+    This is not required of several servers without `check_quorum`. In the paper's Raft, a one-way
+    partition can leave a leader that sends but cannot receive, and is never deposed (dissertation,
+    6.2).
     """
     servers = world.nodes(RaftNode)
     if len(servers) > 1 and not servers[0].check_quorum:

@@ -23,8 +23,9 @@ def ask(world: World, name: str) -> World:
 def linearizable(world: World) -> bool | str:
     """Linearizability: each command takes effect once, between its request and its response.
 
-    `NotLeader` describes only one copy of a request. So this applies only if the network does not
-    duplicate, or if a server that has sent it never leads again.
+    A command rejected with `NotLeader` is assumed to have no effect, but a duplicate of its request
+    might. So this applies only if the network does not duplicate, or if a server that has sent
+    `NotLeader` never leads again.
     """
     machine = next(node.machine for node in world.nodes() if hasattr(node, "machine"))
     return is_linearizable(world, machine)
@@ -33,9 +34,10 @@ def linearizable(world: World) -> bool | str:
 def no_command_is_dropped(
     world: World, log_entries: Callable[[World], Iterable[tuple[Any, bool]]]
 ) -> bool | str:
-    """Check that each open call is in flight, uncommitted in a log, or has a response in flight.
+    """Check that each unanswered request is in flight, uncommitted in a log, or being answered.
 
     `log_entries` yields each entry of each server, and whether that server has committed it.
+    Returns True or the violation.
     """
 
     def is_pending(world: World, operation: Operation) -> bool:

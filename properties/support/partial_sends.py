@@ -19,9 +19,10 @@ from properties.support.sizes import sized
 def with_partial_sends(
     scenario: Callable[..., World], module: str, name: str, runs: int | None = None
 ) -> Callable[..., World]:
-    """Return `scenario` with `partial_sends=1`. Traces find it as `name` in `module`.
+    """Return `scenario` with `partial_sends=1`, so that a crash may cut a broadcast short.
 
-    `runs` is the number of random runs in the small sample.
+    Saved traces look the result up as `name` in `module`. `runs` is the number of random runs if
+    HAPPYSIM_SAMPLES=small.
     """
 
     @wraps(scenario, assigned=["__doc__"])

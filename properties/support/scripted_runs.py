@@ -36,7 +36,10 @@ scripted = bounded(by=bfs(), max_depth=1)
 
 
 def scripted_world(*nodes: Node, **clients: tuple[str, Any]) -> World:
-    """Return `nodes` that may crash, and `clients` with one (server, request) each."""
+    """Return a world of `nodes` that may crash, on a network that duplicates messages.
+
+    Each of `clients` becomes a script of that name, which sends one (server, request).
+    """
     scripts = [Script(name, send_requests, plan) for name, plan in clients.items()]
     faults = Faults(crashes=CRASHES, unsynced_loss=True)
     return World.of(*nodes, *scripts, faults=faults, network=duplicating())
@@ -96,7 +99,10 @@ def _deliver_between(
 
 
 def every_step(world: World, *rules: Rule) -> bool | str:
-    """Check `rules` on every step from `world` that changes a node."""
+    """Check `rules` on every step from `world` that changes a node. Return True or a violation.
+
+    A rule takes (choice, state before, state after), and yields a message for each violation.
+    """
     nodes = {each.name for each in world.nodes()}
     for choice, after in world.steps():
         if choice.node in nodes and after[choice.node] != world[choice.node]:
@@ -117,7 +123,10 @@ def arriving(choice: Choice, world: World) -> Any:
 
 
 def ignores(is_old: Callable[[Any, Any], bool]) -> Rule:
-    """Return the rule that a message with `is_old(node, message)` does not change its receiver."""
+    """Return a check for `every_step`: a stale message does not change its receiver.
+
+    `is_old(receiver, message)` says whether a message is stale.
+    """
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         message, old, new = arriving(choice, before), before[choice.node], after[choice.node]
@@ -130,7 +139,7 @@ def ignores(is_old: Callable[[Any, Any], bool]) -> Rule:
 
 
 def has_synced(fields: str) -> Rule:
-    """Return the rule that a crash does not change `fields`, on the nodes that have them."""
+    """Return a check for `every_step`: a crash changes none of the space-separated `fields`."""
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         for field in fields.split() if choice.kind is Kind.CRASH else ():
@@ -141,7 +150,7 @@ def has_synced(fields: str) -> Rule:
 
 
 def keeps(*invariants: Callable[[World], bool | str]) -> Rule:
-    """Return the rule that `invariants` hold after each step other than a crash."""
+    """Return a check for `every_step`: `invariants` hold after each step other than a crash."""
 
     def rule(choice: Choice, before: World, after: World) -> Iterator[str]:
         for invariant in invariants if not choice.is_crash else ():
@@ -152,7 +161,10 @@ def keeps(*invariants: Callable[[World], bool | str]) -> Rule:
 
 
 def writers(**servers: str) -> dict[str, tuple[str, ClientRequest]]:
-    """Return, for each client in `servers`, a request that writes its name at its server."""
+    """Return clients for `scripted_world`, each of which writes its own name at one server.
+
+    `servers` maps a client's name to that server.
+    """
     return {client: (server, ClientRequest(client)) for client, server in servers.items()}
 
 
@@ -172,14 +184,20 @@ BOTH = ("n1", "n2")
 
 
 def never_goes_back(choice: Choice, before: World, after: World) -> Iterator[str]:
-    """Yield a violation if the log of n1 or n2 shrinks without its joining a later epoch."""
+    """Yield a violation if the step `choice` shortens the log of the server n1 or n2.
+
+    A server may do that only when it adopts the log of a later epoch.
+    """
     old, new = before[choice.node], after[choice.node]
     if choice.node in BOTH and (new.joined, new.last) < (old.joined, old.last):
         yield f"{choice.node} goes back from {old.last} to {new.last}"
 
 
 def written_thrice(timer: str, *stores: Any) -> ScriptedRun:
-    """Return a run of three writes and two restarts of the writer, each followed by repair."""
+    """Return a scripted run in which the store n1 takes three writes and restarts twice.
+
+    In between, its anti-entropy timer, named `timer`, fires and it synchronizes with n2.
+    """
     agree = f"fire n1 {timer}; n1 > n2; n2 > n1; n1 > n2; n1 n2"
     again = "crash n1; restart n1"
     plot = f"ask a; {agree}; {again}; {agree}; ask b; {agree}; ask c; {again}; {agree}"

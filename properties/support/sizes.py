@@ -18,8 +18,9 @@ def sized(small: _T, full: _T) -> _T:
 
 
 def thinned(cases: Iterable[_T], step: int) -> list[_T]:
-    """Return every `step`-th of `cases` for the small sample, and all of them for the full one.
+    """Return every `step`-th of `cases` if HAPPYSIM_SAMPLES=small, and otherwise all of them.
 
-    To keep each value of a product, choose a step that is coprime to the length of its last factor.
+    If `cases` is a Cartesian product, a step that is coprime to the length of its last factor keeps
+    each value of that factor.
     """
     return list(cases)[:: sized(step, 1)]

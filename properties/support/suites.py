@@ -8,7 +8,7 @@ from happysim.suites import Suite
 
 
 def slow_except(suite: Suite, *cases: str) -> Suite:
-    """Return `suite` with every member marked slow, except those of the scenarios `cases`."""
+    """Return `suite` with its properties marked `slow` for pytest, except in the named `cases`."""
     quick = {each.name: each for each in suite if each.name.partition("[")[2][:-1] in cases}
     missing = set(cases) - {name.partition("[")[2][:-1] for name in quick}
     if missing:

@@ -8,5 +8,8 @@ from happysim import Property, must_break
 
 
 def breaks(prop: Property, **variant: Any) -> Property:
-    """Return `prop` over its own scenario with the arguments `variant`, marked `must_break`."""
+    """Return `prop` marked as expected to fail, with the arguments `variant` for its scenario.
+
+    Those arguments usually select a buggy class, as in `kind=ForgetsItsVote`.
+    """
     return must_break(prop.over(prop.scenario, **variant))

@@ -22,9 +22,10 @@ NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicati
 
 
 def after_first(world: World, fits: Callable[[Choice], bool]) -> World | None:
-    """Return the state after the first choice of `world` that `fits`, or None.
+    """Return the state after the first enabled choice with `fits(choice)`, or else None.
 
-    This is for properties that do not read the history. `World.step` would record that they may.
+    This is for properties that do not read the clients' history. `World.step` would record that
+    they may.
     """
     for choice, slot, move in world.enabled():
         if fits(choice) and not is_ignored(move) and not choice.crashing:

@@ -55,7 +55,7 @@ def group(
     faults: Faults | None = None,
     network: Delivery | None = None,
 ) -> World:
-    """Return members m1, m2, ..., with short suspicions. `kind` may be a buggy variant."""
+    """Return a world of members m1, m2, ... with short suspicion timeouts, and `scripts`."""
     members = [
         kind(f"m{number}", delegates=1, suspicion_factor=1, gossip_factor=2, updates_max=2)
         for number in range(1, size + 1)
@@ -68,7 +68,7 @@ def leaver(name: str) -> Iterator[object]:
 
 
 def probes(*highest: int) -> Callable[[World], bool]:
-    """Return a state constraint: m1, m2, ... make at most the numbers of probes in `highest`."""
+    """Return a state constraint: m1 makes at most `highest[0]` probes, m2 `highest[1]`, etc."""
     return lambda world: all(
         member.sequence <= most for member, most in zip(members_of(world), highest, strict=True)
     )
@@ -78,9 +78,10 @@ def probes(*highest: int) -> Callable[[World], bool]:
 
 
 def rounds(world: World, count: int, cut: frozenset[tuple[str, str]] = frozenset()) -> World:
-    """Return the state after `count` periods, in which the (source, target) links of `cut` fail.
+    """Return the state after all members have run `count` protocol periods in lockstep.
 
-    If no drops are left in the fault budget, their messages are delayed instead.
+    Messages on the (source, target) links of `cut` are dropped, or delayed if the fault budget has
+    no drops left.
     """
     for _ in range(count):
         for member in active(world):
@@ -162,7 +163,10 @@ def first_steps(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
 
 @bounded(by=bfs(), max_depth=2)
 def four_members(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
-    """Four members, at most one step from the start, with unlimited drops for cut links."""
+    """Four members, at most one step from the start.
+
+    Drops are unlimited, so that a property can continue from each state with some links cut.
+    """
     return group(4, kind, faults=Faults(drops=unlimited))
 
 
@@ -210,7 +214,10 @@ def hosts_are_watched(kind: type[MembershipProtocol] = MembershipProtocol) -> Wo
 
 
 def strangers(kind: type[MembershipProtocol], *seeds: tuple[str, ...]) -> World:
-    """Return members m1, m2, ... that have joined through `seeds`. All may crash."""
+    """Return a state in which members m1, m2, ... have formed a group. All of them may crash.
+
+    `seeds` has, for each member, the names of those that it contacts to join.
+    """
     members = [kind(f"m{number}", known, delegates=1) for number, known in enumerate(seeds, 1)]
     return rounds(World.of(*members, faults=Faults(crashes=len(seeds), drops=unlimited)), 8)
 
@@ -253,13 +260,19 @@ def a_start_while_cut_off(kind: type[MembershipProtocol] = MembershipProtocol) -
 
 @bounded(by=bfs(), max_depth=sized(1, 2))
 def four_at_the_start() -> World:
-    """`four_members`, with a bound that the buggy variants do not share."""
+    """Four members, near their initial state: `four_members`, shallower for `make test`.
+
+    The buggy variants keep the full bound.
+    """
     return four_members()
 
 
 @bounded(by=bfs(), max_depth=sized(2, 3))
 def soon_after_a_leave() -> World:
-    """`one_has_left`, with a bound that the buggy variants do not share."""
+    """The first steps after m2 has left the group: `one_has_left`, shallower for `make test`.
+
+    The buggy variants keep the full bound.
+    """
     return one_has_left()
 
 
@@ -294,7 +307,7 @@ def text_of(update: Update) -> str:
 
 @always(back_from_the_dead)
 def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
-    """An active member overrides any claim against it once it hears of it."""
+    """A live member that hears that it is suspected or dead refutes that."""
     for member in active(world):
         said = [
             update
@@ -347,7 +360,7 @@ def after_a_partition_all_are_back(world: World) -> bool | str:
 
 @always(four_at_the_start)
 def a_late_member_catches_up(world: World) -> bool | str:
-    """m1 and m2 were each isolated. m2 learns of m1's return after that gossip has ended."""
+    """A member that was isolated learns of another's return after the gossip about it has ended."""
     alone = both_ways(("m1",), ("m2", "m3", "m4")) | both_ways(("m2",), ("m1", "m3", "m4"))
     one_back = rounds(rounds(world, 10, alone), 10, both_ways(("m2",), ("m1", "m3", "m4")))
     return wrong_views(rounds(one_back, 8)) or True
@@ -397,7 +410,7 @@ the_group_is_found_after_a_start_apart = live_members_find_the_group.over(a_star
 
 @always(the_first_comes_back)
 def a_departed_member_can_rejoin(world: World) -> bool | str:
-    """m1 finds the group again, although it has no seeds."""
+    """A member that left and restarted finds the group again, although it has no seeds."""
     known = {member.name: member.alive_members for member in active(rounds(world, 8))}
     return set(known.values()) == {("m1", "m2", "m3")} or str(known)
 
@@ -429,7 +442,7 @@ def a_dead_member_comes_back(world: World) -> bool:
 
 @reachable(one_prober)
 def a_delegate_saves_the_target(world: World) -> bool:
-    """The only ack that m1 receives is the one that m3 relays."""
+    """An indirect probe succeeds: the prober m1 gets the target's ack only as relayed by m3."""
     passed = any(
         isinstance(sent.message, Ack) and (sent.source, sent.target) == ("m3", "m1")
         for sent in world.in_flight

@@ -17,7 +17,10 @@ Updates = Callable[..., Any] | Iterable[Callable[..., Any]]
 
 
 def constructor(where: str, kind: Any) -> Callable[[Any], Any]:
-    """Return `kind` if it takes a replica's name. Otherwise raise an error that names `where`."""
+    """Return `kind`, the user's CRDT class or factory, if it accepts a replica's name.
+
+    Otherwise raise `ScenarioError`, prefixed with `where`: "state_crdt" or "op_crdt".
+    """
     if not callable(kind):
         raise ScenarioError(f"{where}: pass the class, not an instance of {type(kind).__name__}")
     if not _accepts(kind, 1):
@@ -31,7 +34,10 @@ def constructor(where: str, kind: Any) -> Callable[[Any], Any]:
 
 
 def replica_ids(where: str, replicas: int | Sequence[str | int]) -> tuple[Any, ...]:
-    """Return the replica ids for the argument `replicas`, which is a count or the ids."""
+    """Return the replica ids for the argument `replicas`, which is a count or the ids.
+
+    `where` is the name of the public function, for error messages.
+    """
     if isinstance(replicas, int) and 2 <= replicas <= len(ascii_lowercase):
         return tuple(ascii_lowercase[:replicas])
     ids = tuple(replicas) if isinstance(replicas, Sequence) else ()
@@ -44,7 +50,10 @@ def replica_ids(where: str, replicas: int | Sequence[str | int]) -> tuple[Any, .
 
 
 def operation_count(where: str, operations: int) -> int:
-    """Return `operations` if it is at least 2. Otherwise raise an error that names `where`."""
+    """Return `operations`, the most updates in one execution, if it is at least 2.
+
+    Otherwise raise `ScenarioError`, prefixed with `where`: "state_crdt" or "op_crdt".
+    """
     if type(operations) is not int or operations < 2:
         raise ScenarioError(
             f"{where}: operations={operations!r}; give at least 2, so that updates can conflict"
@@ -53,7 +62,11 @@ def operation_count(where: str, operations: int) -> int:
 
 
 def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
-    """Check the argument `updates`: a list of functions, or one that may also take `choose`."""
+    """Validate the user's `updates`, and return one `Update` for each function.
+
+    `updates` is a list of functions of a replica, or one function that may also take a `choose`
+    callback. `where` is the name of the public function, for error messages.
+    """
     if callable(updates):
         if not (_accepts(updates, 1) or _accepts(updates, 2)):
             raise ScenarioError(f"{where}: updates= must take (replica) or (replica, choose)")
@@ -74,7 +87,10 @@ def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
 
 
 def reader(where: str, argument: str, accessor: Accessor) -> Callable[[Any], Any]:
-    """Turn `accessor`, the argument `value=` or `state=`, into a function of a replica."""
+    """Turn `accessor`, a function, a property or an attribute name, into a function of a replica.
+
+    Errors name the public function `where` and its `argument`, which is "value" or "state".
+    """
     if isinstance(accessor, str):
         return partial(_read, accessor)
     if hasattr(accessor, "__get__") and not callable(accessor):
@@ -88,7 +104,10 @@ def reader(where: str, argument: str, accessor: Accessor) -> Callable[[Any], Any
 
 
 def receiver(where: str, argument: str, accessor: Accessor) -> Callable[[Any, Any], Any]:
-    """Turn `accessor`, the argument `merge=` or `apply=`, into a function of (replica, payload)."""
+    """Turn `accessor`, a function or a method name, into a function of (replica, received data).
+
+    Errors name the public function `where` and its `argument`, which is "merge" or "apply".
+    """
     if isinstance(accessor, str):
         return partial(_call_method, accessor)
     if not callable(accessor) or not _accepts(accessor, 2):

@@ -25,7 +25,7 @@ class Update(NamedTuple):
 
 
 class Updated(NamedTuple):
-    """A replica after an update, and the operation to send, if the type has operations."""
+    """A replica after an update, and the operation to broadcast (None for a state-based CRDT)."""
 
     replica: Saved
     operation: Snapshot | None = None
@@ -33,7 +33,10 @@ class Updated(NamedTuple):
 
 @dataclass(frozen=True)
 class Definition:
-    """The arguments of `state_crdt` or `op_crdt`. `receive` is `merge` or `apply`."""
+    """The validated arguments of `state_crdt` or `op_crdt`.
+
+    `receive` is the user's `merge` function in the first case, and `apply` in the second.
+    """
 
     kind: Callable[[Any], Any]
     ids: tuple[Any, ...]
@@ -93,10 +96,11 @@ class DataType:
     def call_update(
         self, replica: Saved, index: int, seconds: int, pick: Pick
     ) -> tuple[Saved, Any]:
-        """Call update number `index` on a copy of `replica`. Return the copy and the result.
+        """Call the user's update function number `index` on a copy of `replica`, at time `seconds`.
 
-        `pick` decides each call of `choose`. The function is restarted after each one, with the
-        picks so far as plain data, because `adopt` may have to repeat the call later.
+        Returns the copy and the function's result. `pick` selects an option for each call of
+        `choose`. The function is restarted after each pick, with the picks so far as plain data,
+        because `adopt` may have to repeat the call later.
         """
         update, picks = self.definition.updates[index], tuple[int, ...]()
         while True:
@@ -110,7 +114,11 @@ class DataType:
             picks += (labels.index(pick(labels)),)
 
     def update(self, replica: Saved, index: int, seconds: int, pick: Pick) -> Updated | None:
-        """Return the outcome of update number `index`, or None if it does not apply here."""
+        """Run the user's update function number `index` on a copy of `replica`, at time `seconds`.
+
+        Returns the new replica and its operation, or None if the update changes nothing or its
+        precondition fails. `pick` selects an option for each call of `choose`.
+        """
         try:
             after, result = self.call_update(replica, index, seconds, pick)
         except Exception as error:
@@ -149,7 +157,10 @@ class DataType:
         return self._saved(replica.read(state), "the result of state=")
 
     def call_receive(self, replica: Saved, payload: Snapshot, seconds: int) -> tuple[Saved, Any]:
-        """Merge or apply `payload` on a copy of `replica`. Return the copy and the result."""
+        """Call the user's `merge` or `apply` with a copy of `replica` and a peer's `payload`.
+
+        Returns the copy and the function's result. `seconds` is the time on the replica's clock.
+        """
         return replica.after(seconds, _receive, self.definition.receive, payload)
 
     def receive(self, replica: Saved, payload: Snapshot, seconds: int) -> Saved:
@@ -189,9 +200,9 @@ class DataType:
         return None
 
     def check_comparable(self, replica: Saved, part: str) -> None:
-        """Raise `ProtocolError` unless two copies of `replica` are equal in `part`.
+        """Raise `ProtocolError` if the `value` or `state` of `replica` does not equal itself.
 
-        `part` is "value" or "state".
+        `part` is "value" or "state", and names the function whose results are compared with `==`.
         """
         found = self._observed(replica, part)
         if not self._are_equal(found, self._observe(replica, part), part):
@@ -217,7 +228,10 @@ def text_of(value: Any) -> str:
 
 
 class _Undecided(BaseException):
-    """Aborts an update at a call of `choose` that has no pick yet. `labels` are its options."""
+    """Aborts a user's update at a call of `choose` for which no option is selected yet.
+
+    `labels` are the options of that call.
+    """
 
     def __init__(self, labels: list[Any]) -> None:
         self.labels = labels
@@ -248,7 +262,10 @@ def _receive(replica: Any, function: Callable[[Any, Any], Any], payload: Snapsho
 
 
 def _replaced(replica: Saved, result: Any) -> Saved:
-    """Return `result` as the new replica if it has the class of `replica`, or else `replica`."""
+    """Return the replica after a user's function has returned `result`.
+
+    That is `result` if it has the class of `replica`, and otherwise `replica` itself.
+    """
     mine, theirs = type(replica.copy()), type(result)
     if not (issubclass(mine, theirs) or issubclass(theirs, mine)):
         return replica

@@ -21,7 +21,7 @@ _P = ParamSpec("_P")
 
 
 def _law(function: Callable[_P, bool | str]) -> Callable[_P, bool | str]:
-    """Make an exception in the user's functions a violation, with a schedule that leads to it."""
+    """Decorate a CRDT law, so that an exception in user code is a violation and gets a trace."""
 
     @wraps(function)
     def law(*worlds: _P.args, **named: _P.kwargs) -> bool | str:

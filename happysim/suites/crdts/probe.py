@@ -71,7 +71,7 @@ def _text(error: Exception) -> str:
 
 
 def _outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
-    """Yield the result or exception of `call` for every sequence of answers to its choices."""
+    """Yield the result or exception of `call(pick)` for every sequence of options from `pick`."""
     pending: list[list[int]] = [[]]
 
     def pick(given: list[int], used: list[int], labels: Sequence[Any]) -> Any:
@@ -91,7 +91,10 @@ def _outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
 
 
 def _conventions_of_updates(data_type: DataType, new: Saved) -> Conventions:
-    """Infer from the `new` replica whether updates mutate it, and how they reject a call."""
+    """Infer whether updates mutate a replica, and which exceptions mean a failed precondition.
+
+    It tries each update on `new`, a replica in its initial state.
+    """
     preconditions, mutates = set[tuple[int, type]](), False
     for index in range(len(data_type.definition.updates)):
         for outcome in islice(
@@ -105,7 +108,10 @@ def _conventions_of_updates(data_type: DataType, new: Saved) -> Conventions:
 
 
 def _conventions_of_receive(data_type: DataType, first: Saved, second: Saved) -> Conventions:
-    """Infer the conventions of `merge` or `apply`, by sending `second` an update of `first`."""
+    """Infer whether `merge` or `apply` mutates a replica or returns a new one, and what it takes.
+
+    It updates the replica `first`, and sends the state or the operations to the replica `second`.
+    """
     definition = data_type.definition
     run = _effective_run(data_type, first, second)
     conventions = data_type.conventions
@@ -126,7 +132,10 @@ def _conventions_of_receive(data_type: DataType, first: Saved, second: Saved) ->
 
 
 def _merges_states(data_type: DataType, run: list[Updated], receiver: Saved) -> bool:
-    """Return whether `merge` accepts the result of `state`. Otherwise it must take a replica."""
+    """Return whether the user's `merge` takes the result of `state`, instead of a whole replica.
+
+    It tries to merge the last replica of the update sequence `run` into `receiver`.
+    """
     definition, errors = data_type.definition, []
     for merges_states in (True, False):
         trial = DataType(definition, Conventions(merges_states=merges_states))
@@ -143,9 +152,10 @@ def _merges_states(data_type: DataType, run: list[Updated], receiver: Saved) -> 
 
 
 def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Updated]:
-    """Return a shortest sequence of updates that changes the value of a `new` replica.
+    """Return a shortest sequence of updates that changes the value of the initial replica `new`.
 
     Raises `ScenarioError` if there is none, or if one of the updates has only raised exceptions.
+    `other` is a second initial replica, used only to suggest `apply_locally=True` in that error.
     """
     definition = data_type.definition
     # Turn preconditions off, so that their exceptions are seen here. `receive_returns` is safe to
@@ -187,7 +197,10 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
 def _runs(
     data_type: DataType, new: Saved
 ) -> Iterator[tuple[int, list[Updated], Updated | Exception | None]]:
-    """Yield (update index, earlier updates, outcome) for update sequences, breadth first."""
+    """Try sequences of updates on the initial replica `new`, breadth first.
+
+    Yields (index of the last update, results of the earlier ones, result or exception of the last).
+    """
     runs: list[list[Updated]] = [[]]
     for run in runs:
         replica = run[-1].replica if run else new

@@ -64,7 +64,7 @@ class Replica(Node):
 
     @action(when=lambda self: len(self.seen) < self.data_type.definition.operations)
     def update(self, host: Host) -> None:
-        """Make one of the updates."""
+        """Apply any one of the user's update functions, and send the result to the peers."""
         labels = [each.label for each in self.data_type.definition.updates]
         index = labels.index(host.choose(labels))
         made = self.data_type.update(Saved.of(self.crdt), index, len(self.seen) + 1, host.choose)
@@ -80,7 +80,10 @@ class Replica(Node):
         raise NotImplementedError
 
     def receive(self, payload: Snapshot, updates: Iterable[str]) -> bool:
-        """Merge or apply `payload`, which holds `updates`. Return whether any of them is new."""
+        """Merge or apply a peer's `payload`, and return whether it brought an unseen update.
+
+        `updates` are the ids of the updates that `payload` contains.
+        """
         before, seen = Saved.of(self.crdt), _union(self.seen, updates)
         after = self.data_type.receive(before, payload, len(seen))
         is_new = seen != self.seen
@@ -121,7 +124,10 @@ class OperationReplica(Replica):
 
 
 def replicas_world(data_type: DataType, delivery: str) -> World:
-    """Return the initial state: new replicas, on the network that `delivery` names."""
+    """Return the initial state: new replicas, on a network with the `delivery` guarantee.
+
+    `delivery` is a key of `DELIVERIES`, such as "causal".
+    """
     base = StateReplica if data_type.definition.is_state_based else OperationReplica
     attributes = {"data_type": data_type, "delivery": delivery, "__module__": __name__}
     kind = type(base.__name__, (base,), attributes)
@@ -130,7 +136,7 @@ def replicas_world(data_type: DataType, delivery: str) -> World:
 
 
 def few_operations(world: World) -> bool:
-    """Bound the search to `operations` updates, and one duplicate that changes a replica.
+    """Bound the search to the user's limit on updates, and one duplicate that changes a replica.
 
     Without the second bound, a `merge` that is not idempotent would give infinitely many states.
     """

@@ -49,7 +49,10 @@ class _WholeText(SequentialObject):
 
 @dataclass(frozen=True)
 class KeyedText(_WholeText):
-    """`_WholeText` with keys, for CRAQ. Results span keys, so histories cannot be split by key."""
+    """A state machine that appends words to a text, where a word's first letter is its CRAQ key.
+
+    An update returns the words of all keys, so histories cannot be checked key by key.
+    """
 
     def key(self, operation: str) -> str | None:
         """Return the key of `operation`, or None if it concerns all keys."""
@@ -64,7 +67,10 @@ def linearizable(world: World) -> bool | str:
 def exhaustive(
     name: str, make: Callable[[], World], checks: Mapping[str, Check], within: Any = None
 ) -> Case:
-    """Return an exhaustive case, with a state limit in case a bug makes the state space explode."""
+    """Return a case that checks `checks` by breadth-first search from the world `make()`.
+
+    `within` is a state constraint. The number of states is capped, in case a bug makes it explode.
+    """
     return Case(name, make, checks, bfs(), within=within, max_worlds=_STATES_MAX)
 
 
@@ -80,7 +86,11 @@ def faults_and_bridges() -> Menu:
 
 @dataclass(frozen=True)
 class Timing:
-    """The durations of simulated runs, derived from the protocol's two timers."""
+    """The durations of simulated runs, in seconds, derived from the protocol's two timers.
+
+    `check_seconds` is the period of failure detection (None if off), and `resend_seconds` that of
+    retransmission.
+    """
 
     check_seconds: float | None
     resend_seconds: float
@@ -107,13 +117,17 @@ class Timing:
 
     @property
     def suits_churn(self) -> bool:
-        """Whether the timers fit the fixed rates of `leader_churn`."""
+        """Whether the timers have the time scale that `leader_churn.churn` assumes."""
         return 0.05 <= self.fastest <= self.slowest <= 2.0
 
     def with_counters(
         self, requests: tuple[Wrap, Wrap], names: tuple[str, ...], *nodes: Node, clients: int = 2
     ) -> World:
-        """Return a world of `nodes`, with `clients` counter clients of the servers `names`."""
+        """Return a world of `nodes`, and `clients` that increment and read counters at `names`.
+
+        `requests` has two functions that wrap a command in a request: for increments, and for
+        reads.
+        """
         scripts = counter_clients(requests, names, clients, self.slowest, self.until)
         faults = Faults(crashes=1, unsynced_loss=True)
         return World.of(*nodes, *scripts, faults=faults, network=lan(self.fastest / 10))
@@ -122,7 +136,10 @@ class Timing:
 def churn(
     environment: Environment, timing: Timing, runs: int, *more: Plan, **arguments: Sequence[Any]
 ) -> Policy:
-    """Return the runs of `leader_churn`, with `more` faults and each combination of `arguments`."""
+    """Return a policy of simulations with the faults of `leader_churn.churn`, and `more` faults.
+
+    The runs cycle through the combinations of `arguments`, which are values for the scenario.
+    """
     usual = leader_churn.churn(runs, seconds=8.0)
     plans = [*usual.faults, *more]
     return environment.simulated(runs, usual.until, plans, 30.0 + timing.calm, arguments)
@@ -131,9 +148,10 @@ def churn(
 def cut_link_cases(
     environment: Environment, timing: Timing, make: Callable[[], World]
 ) -> list[Case]:
-    """Return cases in which `n1` never reaches some servers, but the coordinator reaches all.
+    """Return cases in which the server `n1` is permanently cut off from one or all other servers.
 
-    `make` creates the world of `Timing.with_counters`. Clients must finish although nothing heals.
+    The master or view service reaches all servers, and clients must finish although nothing heals.
+    `make` creates a world with `Timing.with_counters`.
     """
     first, *others = server_names(environment.size)
     if timing.check_seconds is None or not others or not environment.allows(Partition()):

@@ -38,20 +38,20 @@ class ClassUnderTest(Generic[_T]):
         self.fixed = changed | self.given
 
     def option(self, name: str, *preferred: Any) -> Any:
-        """Return the fixed value of option `name`, or else `preferred`, or else its default."""
+        """Return the user's value for option `name`, else the first `preferred`, or the default."""
         return self.values(name, *preferred, self.defaults[name])[0]
 
     def values(self, name: str, *preferred: Any) -> tuple[Any, ...]:
-        """Return the values to try for option `name`: the fixed one, or else all `preferred`."""
+        """Return the values to try for option `name`: the user's if set, or else `preferred`."""
         return (self.fixed[name],) if name in self.fixed else preferred
 
     def make(self, *arguments: Any, **chosen: Any) -> _T:
-        """Create an instance with the `chosen` options, and the caller's for the rest."""
+        """Create an instance of the class under test. `chosen` options override the user's."""
         return self.kind(*arguments, **(self.given | chosen))
 
 
 def _defaults(kind: type) -> dict[str, Any]:
-    """Return the defaults of the parameters of `kind`, without those that a factory makes."""
+    """Return the constructor defaults of `kind`, except those from a `default_factory`."""
     return {
         name: each.default
         for name, each in signature(kind).parameters.items()
@@ -62,7 +62,10 @@ def _defaults(kind: type) -> dict[str, Any]:
 def check_options(
     suite: str, options: Mapping[str, Any], reserved: Collection[str], *roles: ClassUnderTest[Any]
 ) -> None:
-    """Raise `ScenarioError` for an option that no role takes, or that the suite sets itself."""
+    """Raise `ScenarioError` if one of the user's `options` is `reserved` or unknown.
+
+    `roles` are the classes under test that may accept an option. `suite` is a name for the error.
+    """
     for name in options:
         if name in reserved:
             raise ScenarioError(
@@ -77,7 +80,11 @@ def check_options(
 def server_and_coordinator(
     suite: str, kind: object, other: object, shipped: tuple[type, type], options: Mapping[str, Any]
 ) -> tuple[ClassUnderTest[Any], ClassUnderTest[Any]]:
-    """Return the roles of the servers and their coordinator. `kind` may be a class of either."""
+    """Return the (server, coordinator) classes under test, with the user's `options`.
+
+    `shipped` has the built-in classes in that order. The user's `kind` may be a subclass of either,
+    and `other` is the coordinator class if `kind` is a server class.
+    """
     server, coordinator = shipped
     if isinstance(kind, type) and issubclass(kind, coordinator) and other is coordinator:
         kind, other = server, kind

@@ -42,9 +42,10 @@ class _CyclingRuns(Simulated):
     combinations: tuple[tuple[tuple[str, Any], ...], ...] = ((),)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
-        """Return a function from a run's number to its settings.
+        """Return a function from a run's number to its seed, faults and scenario arguments.
 
-        If there are fewer runs than combinations, they are spread evenly over them.
+        If there are fewer runs than combinations of arguments, the runs are spread evenly over
+        them.
         """
         plain, count = super().drawer(scenario), len(self.combinations)
 
@@ -58,10 +59,11 @@ class _CyclingRuns(Simulated):
 
 @dataclass(frozen=True)
 class Environment:
-    """The cluster size, faults and effort given to a suite. For None, the suite chooses.
+    """The `nodes`, `faults` and `effort` arguments of a suite. None lets the suite choose.
 
-    A search obeys the budgets of `faults`. A simulation has no budgets, so it injects the kinds of
-    fault whose budget is not zero. Delays, pauses and clock faults need no budget.
+    `effort` is "quick" or "thorough". A search obeys the budgets of `faults`. A simulation has no
+    budgets, so it injects the kinds of fault whose budget is not zero. Delays, pauses and clock
+    faults need no budget.
     """
 
     suite: str
@@ -85,22 +87,22 @@ class Environment:
 
     @property
     def size(self) -> int:
-        """The number of nodes in most cases."""
+        """The cluster size for most of the suite's cases: the user's `nodes`, or else 3."""
         return self.nodes or 3
 
     def sizes(self, *preferred: int) -> tuple[int, ...]:
-        """Return the cluster sizes to check: `preferred`, unless `nodes` or `faults` was given.
+        """Return the cluster sizes to check: `preferred`, unless the user gave `nodes` or `faults`.
 
-        Given faults also fix the size, because they may name nodes.
+        Then there is only one size. Faults fix it too, because they may name nodes.
         """
         return preferred if self.nodes is None and self.faults is None else (self.size,)
 
     def runs(self, quick: int) -> int:
-        """Scale a number of runs, `quick`, for the suite's effort."""
+        """Return the number of runs: `quick` for `effort="quick"`, and more for "thorough"."""
         return quick if self.effort == "quick" else quick * _THOROUGH
 
     def depth(self, quick: int) -> int:
-        """Scale a depth bound, `quick`, for the suite's effort."""
+        """Return the depth bound: `quick` for `effort="quick"`, and 2 more for "thorough"."""
         return quick if self.effort == "quick" else quick + 2
 
     def budget(self, preferred: Faults) -> Faults:
@@ -112,7 +114,7 @@ class Environment:
         return duplicating() if self.faults is None else unordered()
 
     def allows(self, fault: Fault) -> bool:
-        """Return whether a simulation may inject `fault` as it is."""
+        """Return whether the user's fault budgets let a simulation inject `fault` unchanged."""
         return list(self.permitted(fault)) == [fault]
 
     def simulated(
@@ -123,10 +125,11 @@ class Environment:
         calm: float | None = None,
         arguments: Mapping[str, Sequence[Any]] | None = None,
     ) -> Policy:
-        """Return `runs` simulations that inject the permitted faults of `plans` until `until`.
+        """Return a policy of simulations that inject the faults of `plans` until second `until`.
 
-        All nodes recover in the fault-free period of `calm` seconds that follows. The runs cycle
-        through all combinations of the scenario's `arguments`.
+        `runs` is their number for `effort="quick"`. Faults that the user's budgets forbid are left
+        out. All nodes recover in the fault-free period of `calm` seconds that follows. The runs
+        cycle through all combinations of the scenario's `arguments`.
         """
         faults = [
             replace(plan, fault=fault) for plan in plans for fault in self.permitted(plan.fault)
@@ -152,9 +155,11 @@ class Environment:
         arguments: Mapping[str, Sequence[Any]],
         plans: Sequence[Plan] = (),
     ) -> Policy:
-        """Return swarm testing: each run draws from `menu` and `arguments`, and has `plans`.
+        """Return a swarm testing policy, whose runs each draw their faults from `menu`.
 
-        A swarm always draws duplication. If that is not allowed, the runs have fixed fault rates.
+        They also draw the scenario's `arguments`. Every run also has the faults of `plans`. `runs`,
+        `until` and `calm` are as for `simulated`. Any swarm can duplicate messages, so if the
+        user's budgets forbid that, the runs have fixed fault rates instead.
         """
         if not self.allows(Echo()):
             drawn = [randomly(fault, every=until / 2, lasting=until / 6) for _, fault in menu]
@@ -173,7 +178,10 @@ class Environment:
         )
 
     def permitted(self, fault: Fault) -> Iterator[Fault]:
-        """Yield the forms of `fault` that the caller's faults allow."""
+        """Yield `fault` restricted to the user's fault budgets, or nothing if they forbid it.
+
+        A crash may become several, one for each node that is allowed to crash.
+        """
         budget = self.faults
         if budget is None:
             yield fault

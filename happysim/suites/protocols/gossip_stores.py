@@ -22,14 +22,20 @@ SIMULATED_FAULTS = Faults(crashes=1, unsynced_loss=True)
 
 
 def letter_names(suite: str, argument: str, count: int) -> tuple[str, ...]:
-    """Return `a`, `b`, ... for `count` servers. Errors name the `argument` of `suite`."""
+    """Return the names `a`, `b`, ... for `count` servers.
+
+    If `count` is invalid, the error names the function `suite` and its parameter `argument`.
+    """
     if type(count) is not int or not 2 <= count <= len(ascii_lowercase):
         raise ScenarioError(f"suites.{suite}: {argument}={count!r}; give a number from 2 to 26")
     return tuple(ascii_lowercase[:count])
 
 
 def exhaustive_faults(names: tuple[str, ...]) -> Faults:
-    """Return the default budgets of an exhaustive search, whose clients do not retry."""
+    """Return the default fault budgets of an exhaustive search: one crash and one lost message.
+
+    Losses are limited to the servers `names`, because the clients do not retry.
+    """
     return Faults(crashes=1, unsynced_loss=True, drops=1, droppable=names)
 
 
@@ -45,6 +51,9 @@ def in_flight_at_most(count: int, kinds: Any) -> Callable[[World], bool]:
 def simulations(
     environment: Environment, runs: int, interval: float, arguments: Mapping[str, Sequence[Any]]
 ) -> Policy:
-    """Return the simulations of servers that gossip every `interval` seconds."""
+    """Return a swarm testing policy for servers that gossip every `interval` seconds.
+
+    Each of the `runs` draws its scenario arguments from `arguments`.
+    """
     until, calm = FAULTY_INTERVALS * interval, max(100.0, 100 * interval)
     return environment.swarm(runs, until, calm, faults_and_clocks(), arguments)

@@ -32,7 +32,7 @@ class Phases(NamedTuple):
 
 
 def shown(ballot: Ballot) -> str:
-    """Return `ballot` as it appears in messages."""
+    """Return `ballot` as text for the description of a violation."""
     return f"ballot {tuple(ballot)}"
 
 
@@ -43,6 +43,7 @@ def unsafe_proposal(
 
     A vote is an acceptor, a ballot and a value. It is safe if its ballot has no other value, a
     quorum has promised that ballot, and no lower ballot has chosen another value or still can.
+    `promised` has each acceptor's highest promise, and `phases` the quorums.
     """
     ballots: dict[Ballot, tuple[Any, list[str]]] = {}
     for name, ballot, value in votes:
@@ -70,10 +71,11 @@ def unsafe_proposal(
 
 
 def not_chosen(phases: Phases, accepted: Mapping[str, Vote], value: Any) -> str:
-    """Return why `value` could still be overruled, given each acceptor's last vote, or else "".
+    """Return why `value` could still be overruled, or "" if it is chosen for good.
 
-    A quorum must hold it, and it must be the highest vote in each quorum of phase 1. The first is
-    not enough, because votes that were cast in different ballots can still be overruled.
+    `accepted` has each acceptor's last vote. A quorum of phase 2 must hold `value`, and it must be
+    the highest vote in each quorum of phase 1. The first is not enough, because votes that were
+    cast in different ballots can still be overruled.
     """
     holders = [name for name, vote in accepted.items() if vote.value == value]
     if not phases.choosing.holds(holders):

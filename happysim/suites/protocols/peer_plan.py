@@ -82,14 +82,14 @@ class PeerPlan:
         return self.kind(name, **{**self.options, **settings})
 
     def guided(self, runs: int) -> Policy:
-        """Return a guided search that makes `runs` runs in a quick suite."""
+        """Return a guided search policy with `runs` runs, or more for `effort="thorough"`."""
         return guided(1, self.env.runs(runs), workers=1)
 
     def searched(self, *processes: Node | Script, crashes: int) -> World:
-        """Return a world for a search, with the caller's faults if there are any.
+        """Return a world of `processes` for a search, with the user's fault budgets if given.
 
-        Otherwise it has `crashes` that lose unsynced writes, and every message may arrive any
-        number of times or never. That covers partitions too.
+        Otherwise it allows this many `crashes`, which lose unsynced writes, and every message may
+        arrive any number of times or never. That covers partitions too.
         """
         faults = self.env.budget(Faults(crashes=crashes, unsynced_loss=crashes > 0))
         return World.of(*processes, faults=faults, network=self.env.delivery())
@@ -102,10 +102,11 @@ class PeerPlan:
     def simulations(
         self, timing: Timing, runs: int, arguments: Mapping[str, Sequence[Any]], has_quorum: bool
     ) -> Iterator[tuple[str, Policy, bool]]:
-        """Yield (name, strategy, whether all nodes recover) for swarm testing and leader churn.
+        """Yield (case name, policy, whether all nodes recover) for random faults and leader churn.
 
-        Each makes `runs` runs in a quick suite, which draw the scenario's `arguments`. With
-        `has_quorum`, the first heals only a majority.
+        Each policy makes `runs` runs for `effort="quick"`, which draw the scenario's `arguments`.
+        `has_quorum` says that a majority is enough for progress, and the first then heals only a
+        majority.
         """
         mixed: Any = self.env.swarm(runs, timing.until, timing.calm, faults_and_clocks(), arguments)
         if has_quorum and capabilities(mixed).drawn_faults is not None:

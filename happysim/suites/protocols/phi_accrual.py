@@ -44,7 +44,7 @@ _BEAT_SECONDS = 0.2
 
 
 class Observer(Node):
-    """Owns a detector, and records the latest heartbeat that it reported."""
+    """A node that feeds heartbeats to its `detector`, and records the `newest` timestamp."""
 
     detector: PhiAccrualDetector
     newest: Time | None = None
@@ -57,13 +57,16 @@ class Observer(Node):
         self.reported += 1
 
     def scaled(self, intervals: float) -> Time:
-        """Convert a multiple of `first_interval` to the detector's unit. Ints stay ints."""
+        """Return `intervals` times the detector's `first_interval`, rounded if that is an int."""
         unit = self.detector.first_interval
         return round(intervals * unit) if isinstance(unit, int) else intervals * unit
 
 
 class AnyArrivals(Observer):
-    """Reports heartbeats with every sequence of `_GAPS`, from time 0 or from a large time."""
+    """Feeds its detector heartbeats with every sequence of the gaps in `_GAPS`.
+
+    The first is at time 0, or at a time as large as a Unix timestamp.
+    """
 
     @action
     def hear(self, host: Host) -> None:
@@ -80,7 +83,10 @@ class Heartbeat:
 
 
 class RingWatcher(Observer):
-    """Sends heartbeats to `watcher`, and stamps those that it receives with its own clock."""
+    """Sends heartbeats to the node `watcher`, and feeds those that it receives to its detector.
+
+    It timestamps them on arrival, by its own clock.
+    """
 
     watcher: str = ""
 
@@ -95,7 +101,7 @@ class RingWatcher(Observer):
 
     @on(Heartbeat)
     def hear(self, host: Host, sender: str, beat: Heartbeat) -> None:
-        """Report the heartbeat."""
+        """Feed the heartbeat to the detector, with the local time of its arrival."""
         self.report(self.scaled(host.now_seconds / _BEAT_SECONDS))
 
 
@@ -111,9 +117,10 @@ def _distribution(detector: PhiAccrualDetector) -> tuple[float, float]:
 
 
 def _queries(detector: PhiAccrualDetector) -> list[tuple[Time, float]]:
-    """Return increasing (time, standard deviations late) pairs at which to query `detector`.
+    """Return the times at which to query `detector`, in increasing order.
 
-    The first time is before the last heartbeat, as if the clock had been set back.
+    Each is paired with how overdue the next heartbeat is then, in standard deviations. The first
+    time is before the last heartbeat, as if the clock had been set back.
     """
     if detector.last_heard is None or not detector.intervals:
         return []
@@ -180,7 +187,7 @@ def _of_each(guarantee: Callable[[PhiAccrualDetector], bool | str]) -> Callable[
 
 
 def _heartbeats(before: World, after: World) -> Iterator[tuple[Any, Any]]:
-    """Yield the observer that has just reported a heartbeat, before and after it."""
+    """Yield (old state, new state) of the node, if any, whose detector just got a heartbeat."""
     for old in before.nodes(Observer):
         if (new := after[old.name]).reported > old.reported:
             yield old, new
@@ -197,7 +204,7 @@ def stale_heartbeats_are_ignored(before: World, after: World) -> bool | str:
 
 
 def sliding_window(before: World, after: World) -> bool | str:
-    """The window has the latest intervals. An outage counts, but as at most twice the mean."""
+    """The window has the latest heartbeat intervals, with an outage capped at twice the mean."""
     for old, new in _heartbeats(before, after):
         detector, intervals = old.detector, list(new.detector.intervals)
         if old.newest is None:

@@ -57,7 +57,7 @@ class AsksTheTailAndReadsItsOwn(ChainServer):
 
 
 class SaysWhatItHasHeard(ChainServer):
-    """Asks its successor instead of the tail, and any server reports its latest as committed."""
+    """Asks its successor, not the tail, what is committed, and reports its own latest version."""
 
     def tell_version(self, host: Host, server: str, request: AskVersion) -> None:
         host.reply(Version(self.last, request.command, request.operation))

@@ -20,7 +20,7 @@ from properties.support.variants import breaks
 
 
 class TakesAnyJoining(ChainMaster):
-    """Accepts a `Joined` from an earlier time that the server was added."""
+    """Accepts a stale `Joined` (state transfer done) from an earlier time that a server joined."""
 
     def take_joined(self, host: Host, server: str, news: Any) -> None:
         super().take_joined(host, server, replace(news, since=self.chain.since(server)))
@@ -47,14 +47,14 @@ a_restart_ends_the_need_of_leases = breaks(it_still_needs_leases, kind=ForgetsLe
 
 
 class TakesAnyGreeting(ChainServer):
-    """Trusts the response to a `Hello` from before its last restart."""
+    """Trusts the master's response to a restart announcement (`Hello`) from an earlier restart."""
 
     def take_chain(self, host: Host, master: str, news: CurrentChain) -> None:
         super().take_chain(host, master, replace(news, life=news.life and self.life))
 
 
 class GrantsByItsOwnClock(ChainMaster):
-    """Starts a lease when the response arrives, by the master's clock."""
+    """Dates a server's lease by the master's clock when a ping is answered, not by the server's."""
 
     def grant(self, host: Host, server: str, answer: Alive) -> None:
         super().grant(host, server, Alive(host.now))

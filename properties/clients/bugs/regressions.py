@@ -26,7 +26,7 @@ an_old_result_is_taken = breaks(no_step_gives_a_serial_to_two_commands, kind=Tak
 
 @dataclass(frozen=True)
 class DatesAnswersOnArrival(RollCall):
-    """Counts a late response for the current round."""
+    """Counts a late response to an earlier round of pings as one to the current round."""
 
     def with_answer(self, server: str, number: int) -> RollCall:
         return super().with_answer(server, self.number)

@@ -30,7 +30,7 @@ class ForgetsToNumber(ClusterClient):
 def counting_until_it_goes_wrong(
     client: type[ClusterClient] = ForgetsToNumber, size: int = 3
 ) -> World:
-    """Enough runs for a command to take effect while its response is lost."""
+    """A client increments a counter, in enough runs to lose the response to an applied command."""
     return counting_up(client=client, size=size)
 
 
@@ -52,7 +52,7 @@ two_servers_redirect_forever = must_break(
 
 
 class GoesByTheCall(CRDTStore):
-    """Recognizes a duplicated request, but not a retry."""
+    """Ignores serial numbers, so it detects a duplicated message but not a client's retry."""
 
     def serve_numbered(self, host: Host, client: str, request: ClientRequest) -> None:
         super().serve_numbered(host, client, ClientRequest(request.command))

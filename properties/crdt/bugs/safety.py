@@ -60,7 +60,7 @@ Types = Mapping[str, type[Replica]]
 
 
 def with_type(kind: str, replica: type[Replica]) -> Types:
-    """Return the types of a correct store, with `replica` as the type of `kind`."""
+    """Return `CRDTStore.KINDS`, with the CRDT class `replica` for the type name `kind`."""
     return MappingProxyType({**CRDTStore.KINDS, kind: replica})
 
 

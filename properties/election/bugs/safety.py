@@ -35,7 +35,7 @@ a_dead_leader_on_the_ring_is_never_missed = must_break(
 
 
 class LeavesItToItsStrategy(LeaderElection):
-    """Sets no fallback timer, so it blocks if the strategy does nothing."""
+    """Sets no fallback timer in an election, so it blocks if its election strategy does nothing."""
 
     def stay_awake(self, host: Host) -> None:
         pass
@@ -91,7 +91,7 @@ no_leader_is_elected_simulated = must_break(
 
 
 class TakesAnyVictory(LeaderElection):
-    """Accepts a victory of any term, so a late one replaces the leader of a later term."""
+    """Accepts a winner's announcement of any term, so a late one replaces a later term's leader."""
 
     def is_stale(self, term: int) -> bool:
         return False
@@ -174,7 +174,7 @@ class CountsOldVotes(RandomizedStrategy):
 
 
 class WaitsForTheDead(RingStrategy):
-    """Never skips a dead member, so the token blocks there."""
+    """Never skips a dead member of the ring, so the election token stops there."""
 
     def expire(self, member: LeaderElection, host: Host) -> None:
         pass

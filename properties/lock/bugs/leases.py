@@ -26,7 +26,10 @@ class TrustingClient(Node):
         self.asked(host)
 
     def asked(self, host: Host) -> None:
-        """Start the timer, since a lease cannot precede its request (Gray and Cheriton 1989)."""
+        """Start the client's lease timer when it sends its request.
+
+        The server's lease cannot begin earlier than that (Gray and Cheriton 1989).
+        """
         host.set_timer("hold", self.hold_seconds)
 
     @on(LockGrant)
@@ -36,7 +39,7 @@ class TrustingClient(Node):
             self.believes = True
 
     def granted(self, host: Host) -> None:
-        """Do nothing, because the timer is already running."""
+        """Do nothing on a grant, because the lease timer has run since the request."""
 
     @on.timer("hold")
     def let_go(self, host: Host) -> None:
@@ -44,7 +47,7 @@ class TrustingClient(Node):
 
 
 class CountsFromTheGrant(TrustingClient):
-    """Starts its timer when the grant arrives, so a slow message extends its belief."""
+    """Starts its lease timer when the grant arrives, so a slow grant makes it overstay."""
 
     def asked(self, host: Host) -> None:
         pass
@@ -56,7 +59,10 @@ class CountsFromTheGrant(TrustingClient):
 def two_clients(
     kind: type[TrustingClient] = TrustingClient, hold_seconds: float = 9.0, lease: float = 5.0
 ) -> World:
-    """A lease lasts for two rounds of the server's timer, of `lease` seconds each."""
+    """A lock server, and two clients that assume that they hold the lock for `hold_seconds`.
+
+    The server's timer fires every `lease` seconds, and a lease expires at the second firing.
+    """
     return World.of(
         LockServer("lock", lease_seconds=lease),
         kind("c1", hold_seconds=hold_seconds),

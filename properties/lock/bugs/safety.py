@@ -27,14 +27,14 @@ from properties.lock import safety as lock
 
 
 class NeverExpires(LockTable):
-    """Never ends a round, so a crashed holder keeps its lock."""
+    """Never issues the `Expire` command that ages leases, so a crashed holder keeps its lock."""
 
     def round_over(self, state: Locks) -> None:
         return None
 
 
 class ForgetsOuterHolds(LockTable):
-    """Does not count holds, so releasing the inner one frees the lock."""
+    """Does not count nested acquisitions, so releasing the inner one frees the lock."""
 
     def without(self, state: Locks, held: Held, hold: int) -> tuple[Locks, Answers]:
         return self.free(state, held.lock)
@@ -108,7 +108,7 @@ class TrustsItsOwnClock(RaftNode):
 
 
 class AgesAtOnce(LockTable):
-    """Expires a lease after one round, even if it began just before the round ended."""
+    """Ends a lease at the first `Expire` instead of the second, even if it has only just begun."""
 
     def expire(self, state: Locks) -> tuple[Locks, Answers]:
         return super().expire(replace(state, held=tuple(map(_aged, state.held))))
@@ -119,7 +119,7 @@ def _aged(held: Held) -> Held:
 
 
 class RenewsAllHolds(LockTable):
-    """Renews all of a client's holds on each acquire, including those that it has forgotten."""
+    """Renews all of a client's nested acquisitions on each acquire, even those it has forgotten."""
 
     def acquire(self, state: Locks, asking: Waiting) -> tuple[Locks, Answers]:
         held = state.holding(asking.lock)
@@ -129,7 +129,7 @@ class RenewsAllHolds(LockTable):
 
 
 class RenewsThemTogether(LockTable):
-    """Renews all holds of a grant together, including one whose release was lost."""
+    """Renews all nested acquisitions of a lock together, including one whose release was lost."""
 
     def renew(self, state: Locks, command: RenewLock) -> tuple[Locks, Renewed | LockLost]:
         state, answer = super().renew(state, command)
@@ -140,7 +140,7 @@ class RenewsThemTogether(LockTable):
 
 
 class CountsOldRounds(LockTable):
-    """Counts an `Expire` from an earlier leader, however many rounds have passed since."""
+    """Applies a stale `Expire` from an earlier leader, which ends leases too early."""
 
     def is_next(self, state: Locks, rounds: int) -> bool:
         return True

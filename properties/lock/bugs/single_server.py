@@ -15,7 +15,7 @@ class NeverExpires(LockServer):
 
 
 class ForgetsOuterHolds(LockServer):
-    """Does not count holds, so releasing the inner one frees the lock."""
+    """Does not count nested acquisitions, so releasing the inner one frees the lock."""
 
     def _let_go(self, lease: Lease, hold: int) -> bool:
         return True
@@ -29,7 +29,7 @@ class TakesAnyRelease(LockServer):
 
 
 class RenewsAllHolds(LockServer):
-    """Renews all of a client's holds on each acquire, including those that it has forgotten."""
+    """Renews all of a client's nested acquisitions on each acquire, even those it has forgotten."""
 
     @on(Acquire)
     def acquire(self, host: Host, sender: str, request: Acquire) -> None:

@@ -10,7 +10,7 @@ from properties.support.variants import breaks
 
 
 class TakesAnyEqual(MultiLeaderNode):
-    """Trusts an `Equal` for a root from before its last write."""
+    """Trusts a peer's reply that their Merkle roots are equal, even after a newer write."""
 
     def rest(self, host: Host, sender: str, answer: Any) -> None:
         self.trust(host, sender)

@@ -21,7 +21,7 @@ from properties.multi_leader import safety as multi_leader
 
 
 class ReadsBeforeADelay(MultiLeaderNode):
-    """Merges a push in one step and stores it in a later one, overwriting writes in between."""
+    """Merges a peer's records in one step and stores them later, losing writes in between."""
 
     late: dict[str, Record] = {}
 
@@ -39,14 +39,14 @@ class ReadsBeforeADelay(MultiLeaderNode):
 
 
 class OverwritesWhatItHasNotRead(MultiLeaderNode):
-    """Lets a write replace all versions, whatever its context."""
+    """Lets a write replace all versions of its key, even those that its client has not read."""
 
     def overwrite(self, record: Record, version: Version, context: Context) -> Record:
         return Record(union(record.seen, (version.dot,)), (version,))
 
 
 class ShowsTheWriteAlone(MultiLeaderNode):
-    """Responds to a write with a context that covers siblings, but hides their values."""
+    """Responds to a write with a causal context that covers concurrent versions, but hides them."""
 
     def answer(self, host: Host, record: Record) -> None:
         newest = max(record.versions, key=lambda each: each.timestamp)
@@ -116,7 +116,7 @@ class KeepsItsOwnOfEqualTimestamps(MultiLeaderNode):
 
 
 class ForgetsWhenItsWriterRead(MultiLeaderNode):
-    """Ignores the writer's context in the timestamp, so a write may predate what it replaces."""
+    """Ignores what a client has read in the timestamp of its write, which may then predate that."""
 
     def tick(self, host: Host, read: Context) -> None:
         super().tick(host, ())

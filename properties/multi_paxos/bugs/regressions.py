@@ -13,7 +13,7 @@ from properties.support.variants import breaks
 
 
 class KnowsBallotsByName(MultiPaxosNode):
-    """Compares ballots by name only, so it commits the leader's entry from an older ballot."""
+    """Compares ballots by proposer only, so it commits the leader's entry from an older round."""
 
     def is_of(self, slot: int, ballot: Any) -> bool:
         entry = self.at(slot)

@@ -49,7 +49,7 @@ class ProposesAgain(PaxosNode):
 
 @bounded(by=bfs(), within=max_round(1, n1=2, n3=3))
 def a_proposer_that_proposed_again() -> World:
-    """n1's second ballot has one value from before n2's promise, and another from after it."""
+    """The buggy proposer n1 has sent two values in one ballot: before and after a late promise."""
     return second_attempt(ProposesAgain).follow(
         "fire n1 retry",
         "deliver n1 -> n3 Prepare(ballot=Ballot(2,",
@@ -66,7 +66,7 @@ two_values_of_a_ballot_chosen = must_break(agreement.over(a_proposer_that_propos
 
 
 class CountsLateAnswers(PaxosNode):
-    """Counts an Accepted from an earlier ballot, and so decides None before it has a value."""
+    """Counts an `Accepted` from an earlier ballot, and so decides on None before it has a value."""
 
     def take_accepted(self, host: Host, sender: str, accepted: Accepted) -> None:
         self.accepted_by.add(sender)

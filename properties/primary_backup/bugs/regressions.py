@@ -16,7 +16,7 @@ the_primary_stalls = breaks(cut_links.also_by_a_primary, kind=primary_backup.Nev
 
 
 class SettlesAnyView(ViewService):
-    """Settles the current view on a `Settled` from an earlier one."""
+    """Lets the current view serve clients on an earlier view's `Settled` (backups caught up)."""
 
     def settle(self, host: Host, primary: str, news: Any) -> None:
         super().settle(host, primary, replace(news, epoch=self.view.epoch))
@@ -35,7 +35,7 @@ class SendsNoSnapshot(PrimaryBackupServer):
     """Never sends a snapshot, so a backup that lags far behind never catches up."""
 
     def send_snapshot(self, host: Host, backup: str) -> None:
-        """Do nothing."""
+        """Omit the snapshot that `backup` needs, which is the bug."""
 
 
 a_view_is_settled_early = breaks(

@@ -138,7 +138,7 @@ class ObeysDeposedPrimaries(PrimaryBackupServer):
 
 
 class ServesBeforeItsViewIsSettled(PrimaryBackupServer):
-    """Responds before its view is settled, so the next view may start without its commands."""
+    """Responds before enough backups have its log, so the next view may lack its commands."""
 
     def may_serve(self) -> bool:
         return True
@@ -152,7 +152,10 @@ class CountsLogsThatHaveNotJoined(PrimaryBackupServer):
 
 
 class TakesAnySealForEnough(ViewService):
-    """Accepts one sealed server of the settled view as enough, in every mode."""
+    """Starts a new view once any one member of the last serving view has left its old epoch.
+
+    Not every replication mode guarantees that this member has all acknowledged commands.
+    """
 
     def is_enough(self) -> bool:
         return any(server in self.sealed for server in self.settled.members)
@@ -173,7 +176,7 @@ class TakesTheNewestEntry(ViewService):
 
 
 class SettlesByOldNews(ViewService):
-    """Settles the current view on a `Settled` from any epoch."""
+    """Lets the current view serve clients on a `Settled` (backups caught up) from any epoch."""
 
     def settle(self, host: Host, primary: str, news: Settled) -> None:
         super().settle(host, primary, Settled(self.view.epoch))

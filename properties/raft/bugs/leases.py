@@ -24,9 +24,10 @@ from properties.raft.safety import cluster, linearizable, servers_of
 
 
 class LeaseByTimer(RaftNode):
-    """Models a lease as a timer that starts with a probe, and is valid once that is confirmed.
+    """Models a read lease as a timer, which starts with a round of messages to confirm leadership.
 
-    `lease_round` is the round of that probe, or None if the timer is not running.
+    The lease is valid once a quorum has answered that round. `lease_round` is its number, or None
+    if the timer is not running.
     """
 
     lease_round: int | None = None
@@ -60,7 +61,10 @@ class ForgetsThatClocksDrift(LeaseByTimer):
 
 
 def leaders_are_far_apart(world: World) -> bool:
-    """State constraint: n1 stays in term 1, n3 never follows n1, and there are at most 2 probes."""
+    """State constraint: n1 stays in term 1, n3 never follows n1, and only n2 may win term 2.
+
+    A leader starts at most two rounds of messages to confirm its leadership for reads.
+    """
     first, _, third = servers_of(world)
     asked = max(server.round for server in servers_of(world))
     apart = first.current_term == 1 and third.leader != "n1"

@@ -43,7 +43,7 @@ from properties.support.log_clients import ask
 class ChangesAtOnce(RaftNode):
     """Changes the configuration before committing an entry of its own term.
 
-    The dissertation allowed this until Ongaro found the bug.
+    Ongaro's dissertation allowed this, until he reported the bug in 2015.
     """
 
     def has_committed_in_term(self) -> bool:

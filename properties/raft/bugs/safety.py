@@ -214,7 +214,7 @@ entry_lost_in_a_crash = must_break(
 
 
 class CommitsByCountingAlone(RaftNode):
-    """Commits an entry of an older term by counting replicas, as in figure 8."""
+    """Commits an entry of an older term by counting replicas, as in figure 8 of the Raft paper."""
 
     def may_commit(self, index: int) -> bool:
         return True

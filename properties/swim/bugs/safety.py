@@ -126,7 +126,7 @@ class RefutesForOthers(MembershipProtocol):
 
 
 class TakesTheLastWord(MembershipProtocol):
-    """Lets the last claim of an incarnation win, so an old ALIVE clears a suspicion."""
+    """Lets the last status heard for an incarnation win, so an old ALIVE clears a suspicion."""
 
     def overrides(self, known: Claim | None, heard: Claim) -> bool:
         return known is None or known.incarnation <= heard.incarnation
@@ -161,11 +161,14 @@ class ForgetsWhomItMet(MembershipProtocol):
 
 
 class KnowsItsSeedsAlone(AsksWhileAlone, ForgetsWhomItMet):
-    """Has both bugs, so a first member that was down while the others restarted is lost."""
+    """Forgets its peers in a restart, and stops contacting its seeds once it knows any member.
+
+    So the group loses a first member, which has no seeds, if the others restart while it is down.
+    """
 
 
 class WaitsForARefutation(MembershipProtocol):
-    """Waits for a monitored node to refute a suspicion, which it cannot do."""
+    """Waits for a monitored non-member to refute a suspicion, which only members can do."""
 
     def clear(self, host: Host, ack: Ack) -> None:
         pass
@@ -180,7 +183,7 @@ class LeavesWhoLeftAlone(ForgetsWhomItMet):
 
 
 class RefutesOnce(MembershipProtocol):
-    """Ignores a claim that it has refuted before, so a member that missed that never learns."""
+    """Refutes a suspicion only once, so a member that missed the refutation never learns of it."""
 
     def answer_claim(self, host: Host, update: Update) -> None:
         if update.incarnation >= self.incarnation:
@@ -188,7 +191,7 @@ class RefutesOnce(MembershipProtocol):
 
 
 class LeavesItToWhoLeft(MembershipProtocol):
-    """Does not repeat that a member has left, so one that forgot it declares it dead."""
+    """Does not gossip again that a member has left, so a peer that forgot this declares it dead."""
 
     def speak_for_who_left(self, update: Update) -> None:
         pass

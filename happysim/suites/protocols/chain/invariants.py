@@ -32,7 +32,10 @@ def is_member(server: Any, chain: Chain) -> bool:
 
 
 def update_propagation(world: World) -> bool | str:
-    """Each server's history is a prefix of its predecessor's (section 3.2 of the paper)."""
+    """Each server's history is a prefix of its predecessor's.
+
+    This is the Update Propagation Invariant of van Renesse and Schneider 2004, section 3.2.
+    """
     for before, after in pairwise(in_chain(world)):
         if after.last > before.last:
             return f"{after.name} is at {after.last}, before {before.name} at {before.last}"
@@ -46,7 +49,7 @@ def update_propagation(world: World) -> bool | str:
 def inprocess_requests(world: World) -> bool | str:
     """A server's history is its committed updates, then its unacknowledged ones, without gaps.
 
-    This is the paper's Inprocess Requests Invariant.
+    This is the Inprocess Requests Invariant of van Renesse and Schneider 2004.
     """
     # A tail that crashes right after storing a snapshot marks it as stable when it restarts.
     for server in (each for each in servers_of(world) if each.is_up):
@@ -60,7 +63,7 @@ def inprocess_requests(world: World) -> bool | str:
 
 
 def stability(world: World) -> bool | str:
-    """An update is marked stable only if every server in the chain has it."""
+    """A server marks an update as stable (committed) only if every server in the chain has it."""
     for other in in_chain(world):
         for server in servers_of(world):
             if server.is_full and server.stable > other.last:
@@ -89,7 +92,7 @@ def durability(world: World) -> bool | str:
 
 
 def monotonic_history(before: World, after: World) -> bool | str:
-    """Epochs never decrease, and a server keeps its updates until it joins again."""
+    """Epochs never decrease, and a server keeps its updates until it rejoins the chain."""
     for server in servers_of(before):
         now = after[server.name]
         if server.joined == now.joined and now.last < server.last:
@@ -107,7 +110,10 @@ def single_chain_per_epoch(before: World, after: World) -> bool | str:
 
 
 def state_transfer(before: World, after: World) -> bool | str:
-    """The master ends a server's join only after the state transfer for that very join."""
+    """The master counts a new server as up to date only after its state transfer.
+
+    A transfer from an earlier time that the server was added is not enough.
+    """
     old, new = before["master"].chain, after["master"].chain
     for name, since in old.joining:
         if name in new.servers and not new.since(name) and after[name].joined != since:
@@ -126,7 +132,7 @@ def removed_servers_are_silent(world: World) -> bool | str:
 
 
 def removed_servers_redirect(world: World) -> bool | str:
-    """A server that knows of its removal holds no query, because it may never be answerable."""
+    """A server that knows of its removal keeps no query waiting, as it may never be answerable."""
     for server in servers_of(world):
         if server.asking and not server.is_full:
             return f"{server.name} is not part of {server.chain}, but has a query to answer"
@@ -145,7 +151,10 @@ def retransmission(world: World) -> bool | str:
 
 
 def clean_keys_are_committed(world: World, *queries: Any) -> bool | str:
-    """Check that each of `queries` that a server finds clean returns the committed value."""
+    """Check that a key which a CRAQ server considers clean has its committed value there.
+
+    `queries` are the read commands to try. Returns True or the violation.
+    """
     for server in servers_of(world):
         for query in queries if server.is_full else ():
             _, here = server.machine.apply(server.state, query)
@@ -167,7 +176,7 @@ def no_update_is_dropped(world: World) -> bool | str:
 
 
 def converges(world: World) -> bool | str:
-    """The servers of the chain have one stable state and no waiting query.
+    """The chain's servers have the same, fully committed state, and no waiting query.
 
     If the master detects failures itself, every server is back in the chain.
     """

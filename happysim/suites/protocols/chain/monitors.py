@@ -13,7 +13,7 @@ from happysim.worlds.world import World
 
 
 def _reads_are_protected(world: World) -> bool:
-    """Return whether no server can be removed and still serve reads."""
+    """Return whether stale reads are ruled out: all servers use leases, or none is ever pinged."""
     is_static = world["master"].check_seconds is None
     return is_static or all(each.has_leases for each in servers_of(world))
 
@@ -28,7 +28,10 @@ def text_converges(world: World) -> bool | str:
 
 
 class CountsWithLeases(CountsAreLinearizable):
-    """Checks counters for linearizability. Reads count once every server requires a lease."""
+    """A monitor that counter increments and reads on a chain are linearizable.
+
+    Reads are checked only once every server requires a lease, because earlier ones may be stale.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -46,7 +49,10 @@ class CountsWithLeases(CountsAreLinearizable):
 
 
 class TextWithLeases(TextIsLinearizable):
-    """Checks the text for linearizability. Reads count once every server requires a lease."""
+    """A monitor that appends to and reads of a text on a chain are linearizable.
+
+    Reads may be stale until every server requires a lease.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -95,7 +101,10 @@ class SoundBeliefs(ServerMonitor):
             self.committed = max(self.committed, server.state, key=len)
 
     def _of_prober(self, world: World) -> bool | str:
-        """Check that the version reported to the prober was committed since it asked."""
+        """Check the last version that a server reported as committed to the `VersionProber` node.
+
+        It must have been the latest committed version at some time since the request.
+        """
         prober, version = world["prober"], len(self.committed.split())
         self.floors.setdefault(prober.round, version if _reads_are_protected(world) else 0)
         server, asked, told = prober.reply

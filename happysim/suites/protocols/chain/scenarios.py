@@ -61,12 +61,15 @@ class VersionProber(Node):
 
     @on(Version)
     def take_version(self, host: Host, server: str, version: Version) -> None:
-        """Keep the response."""
+        """Record the version that `server` reports as committed, for a monitor to check."""
         self.reply = server, version.operation.number, version.number
 
 
 def client(name: str, *plan: tuple[str, str]) -> Script:
-    """Return a client that sends each (server, `KeyedText` command) of `plan` in turn."""
+    """Return a client that sends each (server, command) of `plan` in turn.
+
+    A command such as "x?" is a query of the key x, and one such as "x1" is an update.
+    """
     requests = [(to, (Query if word.endswith("?") else Update)(word)) for to, word in plan]
     return Script(name, send_requests, *requests)
 
@@ -81,7 +84,10 @@ class ChainScenarios:
     def nodes(
         self, size: int, spares: int, check_seconds: float | None, **options: Any
     ) -> list[Node]:
-        """Return `size` servers, of which the last `spares` are not in the chain, and a master."""
+        """Return `size` servers, of which the last `spares` are not in the chain, and a master.
+
+        The master's failure detection has a period of `check_seconds`, or is off if that is None.
+        """
         names = server_names(size)
         members = names[: max(1, size - spares)]
         return [
@@ -97,7 +103,10 @@ class ChainScenarios:
         faults: Faults | None = None,
         pings: bool = False,
     ) -> World:
-        """Return a world for a search. It has no clock, and therefore no leases."""
+        """Return a world of `size` servers, a master and `others`, for an untimed search.
+
+        It has no clock, and therefore no leases. With `pings`, the master detects failures itself.
+        """
         check_seconds = self.master.option("check_seconds", 1.0) if pings else None
         reads = self.server.option("reads", "any")
         nodes = self.nodes(
@@ -106,12 +115,15 @@ class ChainScenarios:
         return World.of(*nodes, *others, faults=faults, network=network)
 
     def reconfigured(self, size: int, faults: Faults, network: Delivery, *clients: Script) -> World:
-        """Return a chain whose master can remove any server, and append it again."""
+        """Return a world of a chain whose master can remove any server, and append it again."""
         reporter = FailureReporter("reporter", server_names(size))
         return self.searched(size, *clients, reporter, network=network, faults=faults, pings=True)
 
     def with_failures(self, size: int, faults: Faults, network: Delivery, reads: bool) -> World:
-        """Return a reconfigurable chain with a writer at each server, and a reader if `reads`."""
+        """Return a world whose master can remove any of `size` servers, each with a writing client.
+
+        If `reads` is true, each server also has a reading client.
+        """
         names = server_names(size)
         clients = [
             client(f"w{at}", (name, f"x{at}"), (name, f"{'y*'[at % 2]}{at}"))
@@ -124,12 +136,15 @@ class ChainScenarios:
     def with_counters(
         self, timing: Timing, size: int, spares: int = 0, clients: int = 2, **options: Any
     ) -> World:
-        """Return a simulated chain under the counter workload."""
+        """Return a world to simulate: a chain, and `clients` that increment and read counters.
+
+        The last `spares` of the `size` servers start outside the chain.
+        """
         nodes = self.nodes(size, spares, timing.check_seconds, machine=Counters(), **options)
         return timing.with_counters((Update, Query), server_names(size), *nodes, clients=clients)
 
     def with_text(self, timing: Timing, size: int, **options: Any) -> World:
-        """Return a simulated chain under the workload of `leader_churn`."""
+        """Return a world to simulate: a chain, and clients that append to and read a text."""
         options |= {"machine": leader_churn.Text(), "resend_seconds": timing.resend_seconds}
         nodes = self.nodes(size, 0, timing.check_seconds, **options)
         if options["reads"] == "any":

@@ -80,7 +80,7 @@ def chain(
 
 
 def _clean_keys(world: World) -> bool | str:
-    """CRAQ: a key that a server finds clean has the committed value."""
+    """CRAQ: a key that a server considers clean has its committed value there."""
     return invariants.clean_keys_are_committed(world, "x?", "y?")
 
 

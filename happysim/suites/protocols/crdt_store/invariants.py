@@ -152,7 +152,7 @@ def gossip_continues(world: World) -> bool | str:
 
 
 def _effect(update: Any) -> tuple[Key, Callable[[Any], Any]]:
-    """Return the key of `update`, and its sequential specification as a function of the value."""
+    """Return the key of `update`, and a function from its old value to the expected new one."""
 
     def others(elements: Sequence[Any]) -> list[Any]:
         return [each for each in elements if encode(each) != encode(update.element)]
@@ -170,13 +170,16 @@ def _effect(update: Any) -> tuple[Key, Callable[[Any], Any]]:
 
 
 def _served(store: CRDTStore, plan: Plan) -> list[Any]:
-    """Return the updates that `store` has applied for its clients."""
+    """Return the updates that `store` has applied. `plan(client)` lists a client's requests."""
     served = (each for client, count in store.served.items() for each in plan(client)[:count])
     return [each for each in served if not isinstance(each, Get)]
 
 
 def exactly_once(world: World, plan: Plan) -> bool | str:
-    """Merged, the counters of all stores hold each served increment and decrement once."""
+    """The merged counters of all stores include each served increment and decrement exactly once.
+
+    `plan(client)` lists the requests of a client.
+    """
     expected, held = dict[Key, int](), dict[Key, list[Replica]]()
     for store in world.nodes(CRDTStore):
         for key, change in map(_effect, _served(store, plan)):
@@ -195,7 +198,10 @@ def exactly_once(world: World, plan: Plan) -> bool | str:
 
 
 def updates_take_effect(before: World, after: World, plan: Plan) -> bool | str:
-    """An update changes the value at its store as it would in a sequential program."""
+    """An update changes the value at its store as it would in a sequential program.
+
+    `plan(client)` lists the requests of a client.
+    """
     for was, now in zip(before.nodes(CRDTStore), after.nodes(CRDTStore), strict=True):
         for client, count in now.served.items():
             update = plan(client)[count - 1]
@@ -214,7 +220,10 @@ def updates_take_effect(before: World, after: World, plan: Plan) -> bool | str:
 
 
 def durability(world: World) -> bool | str:
-    """A store has recorded each update that it acknowledged to its client, `at_<store name>`."""
+    """A store has a record of each update that it has acknowledged to its client.
+
+    The client of the store `a` is named `at_a`.
+    """
     for store in world.nodes(CRDTStore):
         client = f"at_{store.name}"
         served = store.served.get(client, 0)
@@ -243,7 +252,7 @@ def read_your_writes(world: World) -> bool | str:
 
 
 def progress(world: World, plan: Plan) -> bool | str:
-    """Each client has a response to its last request."""
+    """Each client has a response to all of its requests, which `plan(client)` lists."""
     for store in world.nodes(CRDTStore):
         client = f"at_{store.name}"
         done = sum(call.done for call in world.history.of(client))

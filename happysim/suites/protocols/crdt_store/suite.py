@@ -101,14 +101,14 @@ def _laws(kind: type[CRDTStore], effort: Effort) -> Iterator[Case]:
 
 @dataclass(frozen=True)
 class _Cluster:
-    """The scenarios of one suite."""
+    """Builds the cases of `crdt_store` for the stores `names`. `role` has their class."""
 
     role: ClassUnderTest[CRDTStore]
     names: tuple[str, ...]
     environment: Environment
 
     def exhaustive(self) -> Iterator[Case]:
-        """Yield the search of concurrent increments, if the cluster is small enough."""
+        """Yield an exhaustive search of concurrent increments, if the cluster is small enough."""
         size = len(self.names)
         if size <= EXHAUSTIVE_MAX:
             plan = _two_increments
@@ -117,7 +117,7 @@ class _Cluster:
             yield Case(f"{size}_stores", make, _checks(plan), bfs(), within=within)
 
     def guided(self) -> Iterator[Case]:
-        """Yield a guided search of each workload."""
+        """Yield a guided search for each kind of CRDT: counters, registers and sets."""
         for name, plan in {"counters": _counters, "registers": _registers, "sets": _sets}.items():
             make = partial(self._untimed, plan, GUIDED_FAULTS, 2, name != "registers")
             by = guided(runs=self.environment.runs(60), workers=1)
@@ -125,7 +125,7 @@ class _Cluster:
             yield Case(f"{len(self.names)}_stores_{name}", make, checks, by)
 
     def simulated(self) -> Case:
-        """Return the simulations, in which each client updates all types."""
+        """Return the simulated case, in which each client updates every kind of CRDT."""
         role, interval = self.role, self.role.option("gossip_seconds")
 
         def make(digests: bool = False, timeout: float = 1.0, has_ids: bool = False) -> World:
@@ -223,7 +223,11 @@ def _two_increments(client: str) -> Sequence[Any]:
 
 
 def _counters(client: str) -> Sequence[Any]:
-    """Return the requests of `client`, chosen so that different states have equal values."""
+    """Return the counter requests of `client`.
+
+    They make stores reach equal counts by different updates, to catch one that compares only
+    values.
+    """
     plans = {
         "at_a": [Increment("n"), Increment("n"), Increment("a", 2), Get(COUNTER, "a")],
         "at_b": [Increment("n"), Decrement("n"), Decrement("n", 2)],

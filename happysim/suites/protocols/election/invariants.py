@@ -13,7 +13,7 @@ _ByTerm = tuple[tuple[int, str], ...]
 
 
 def members_of(world: World) -> tuple[Any, ...]:
-    """Return views of the members."""
+    """Return all `LeaderElection` nodes, up or down."""
     return world.nodes(LeaderElection)
 
 
@@ -28,7 +28,7 @@ def leaders_of(world: World) -> list[Any]:
 
 
 def _by_term(field: str) -> Past[_ByTerm]:
-    """Return a history variable of the (term, member name) values that `field` has had."""
+    """Return a history variable: the (term, value of `field`) pairs that each member has had."""
 
     def with_name(known: _ByTerm, member: Any) -> _ByTerm:
         now = member.current_term, getattr(member, field)
@@ -42,7 +42,7 @@ _FOLLOWED, _VOTED = _by_term("current_leader"), _by_term("voted_for")
 
 @_FOLLOWED.reader
 def leader_agreement(world: World) -> bool | str:
-    """Members never follow different leaders in one term, nor one that has not reached it."""
+    """Members never follow different leaders in one term, nor one that is in an earlier term."""
     first: dict[int, tuple[str, str]] = {}
     for member in members_of(world):
         for term, leader in _FOLLOWED.of(world, member):
@@ -83,7 +83,10 @@ def are_agreed(world: World) -> bool | str:
 
 
 def has_leader_of(world: World, followers: int) -> bool | str:
-    """Check that a live leader has at least `followers` followers in its term, counting itself."""
+    """Check that a live leader has at least `followers` followers in its term, counting itself.
+
+    Returns True, or else a description of whom each live member follows.
+    """
     live = live_members(world)
     views = [(each.current_leader, each.current_term) for each in live]
     if any(views.count((e.name, e.current_term)) >= followers for e in live if e.is_leader):

@@ -141,7 +141,11 @@ def _leadership(all_recover: bool) -> Check:
 def _failover(
     plan: PeerPlan, make: Callable[[], World], size: int, timeout: float, is_ranked: bool
 ) -> Case:
-    """Return a case in the papers' fault model: bounded delays, and crashes without restarts."""
+    """Return a simulated case with bounded delays, and up to two crashes without restarts.
+
+    That is the fault model of the election papers. `make` creates a world of `size` members.
+    `is_ranked` is for bully and ring, which need no majority and must elect the highest rank.
+    """
     tolerated = size - 1 if is_ranked else (size - 1) // 2
     victims = [server_names(size)[-1], ""][:tolerated]
     faults = [at(4 * turn * timeout, Crash(name)) for turn, name in enumerate(victims, 1)]

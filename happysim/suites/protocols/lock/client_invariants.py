@@ -48,8 +48,9 @@ def store_is_fenced(world: World) -> bool | str:
 class MutualExclusion:
     """A monitor that no other client gets a lock until it is released or its lease expires.
 
-    A lease lasts at least `lease_seconds` from the request that acquired or renewed it. The store
-    takes the writes of the latest holder. A `LockServer` that restarts is allowed to forget leases.
+    A lease lasts at least `lease_seconds` from the request that acquired or renewed it. The
+    `FencedStore` must accept the writes of the latest holder. A `LockServer` that restarts is
+    allowed to forget leases.
     """
 
     def __init__(self) -> None:

@@ -26,7 +26,7 @@ LAST_WRITE = FencedWrite(0, 0)
 
 
 def visit(lock: DistributedLock, server: str, times: int = 1) -> Generator[Any, Any, None]:
-    """Acquire the lock, write its token to the store, and release it."""
+    """Acquire `lock`, write its fencing token to the store, and release it, this many `times`."""
     for _ in range(times):
         grant = yield lock.acquire(to=server)
         yield call("store", FencedWrite(grant.token, grant.token))
@@ -39,7 +39,7 @@ def acquire(lock: DistributedLock, server: str) -> Generator[Any, Any, None]:
 
 
 def nest(lock: DistributedLock, server: str) -> Generator[Any, Any, None]:
-    """Take an outer and an inner hold, and release the inner one first."""
+    """Acquire the reentrant `lock` twice, and release the inner acquisition first."""
     outer = yield lock.acquire(to=server)
     inner = yield lock.acquire(to=server)
     yield inner.release(to=server)
@@ -47,7 +47,10 @@ def nest(lock: DistributedLock, server: str) -> Generator[Any, Any, None]:
 
 
 def give_up(lock: DistributedLock, server: str) -> Generator[Any, Any, None]:
-    """After a timeout, withdraw the request and try without queueing. Release twice."""
+    """Acquire `lock`. On a timeout, withdraw the request and try once more without queueing.
+
+    If the lock is granted, it is released twice.
+    """
     grant = yield lock.acquire(timeout=1.0, to=server)
     if not grant:
         yield lock.withdraw(to=server)
@@ -58,7 +61,10 @@ def give_up(lock: DistributedLock, server: str) -> Generator[Any, Any, None]:
 
 
 def visit_server(lock: str, holds: int) -> Generator[Any, Any, None]:
-    """Acquire `lock` `holds` times at a `LockServer`, renew once, write, and release all holds."""
+    """Acquire `lock` at a `LockServer`, renew it once, write to the store, and release it.
+
+    The lock is reentrant, and `holds` is the number of nested acquisitions.
+    """
     grants: list[LockGrant] = []
     for hold in range(holds):
         grants.append((yield call("lock", Acquire(lock, hold))))
@@ -121,7 +127,7 @@ class _Client:
 
 
 def work(name: str, plan: Work) -> Generator[Any, Any, None]:
-    """Use locks in every way: nested, renewed, past the lease, and without a release."""
+    """Run the client `name`, which randomly nests, renews, overstays and abandons its locks."""
     client = _Client(name, plan)
     random, lease = client.random, plan.lease
     for _ in range(plan.visits):

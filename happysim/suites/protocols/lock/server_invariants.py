@@ -24,7 +24,10 @@ def grant_has_full_lease(before: World, after: World) -> bool | str:
 
 
 def holds_expire_separately(before: World, after: World) -> bool | str:
-    """A request renews only one hold, so a hold that its client is unaware of expires."""
+    """A request renews only one hold, so a hold that its client is unaware of expires.
+
+    A hold is one acquisition of a reentrant lock.
+    """
     for lock, lease in before["lock"].leases.items():
         now = after["lock"].leases.get(lock)
         if now is not None and now.token == lease.token:

@@ -178,7 +178,7 @@ class _LockCases:
 
     @property
     def pace(self) -> float:
-        """The longest election timeout, in seconds. A lease lasts for two."""
+        """The servers' longest election timeout, in seconds. A lease lasts twice as long."""
         server = self.classes["server"]("n1", **self.options)
         return 0.3 if self.is_single else float(server.election_seconds[1])
 
@@ -190,7 +190,11 @@ class _LockCases:
         kind: Any = None,
         **preferred: Any,
     ) -> World:
-        """Return the servers, the store, and `clients(lock)`. `kind` replaces the server class."""
+        """Return a world of `size` lock servers, a fenced store, and the scripts `clients(lock)`.
+
+        The user's options override the `preferred` ones. If `kind` is given, it replaces the user's
+        server class, and only `preferred` applies.
+        """
         classes, lease = self.classes, 2 * self.pace
         options = preferred if kind else preferred | dict(self.options)
         kind, handle = kind or classes["server"], None
@@ -278,7 +282,7 @@ class _LockCases:
             yield Case("guided", lambda: self.world(size, visiting, faults, **basic), checks, by)
 
     def _table_cases(self) -> Iterator[Case]:
-        """Yield exhaustive searches of the table and the store, on one shipped Raft server."""
+        """Yield exhaustive searches of `LockTable` and `FencedStore`, on a single `RaftNode`."""
         workloads = {
             "two_holders": (scripts.visit, scripts.visit),
             "nested_holds": (scripts.nest, scripts.acquire),

@@ -32,7 +32,7 @@ def tables_of(world: World) -> Iterator[tuple[Any, Locks]]:
 
 
 def _applied(before: World, after: World) -> Iterator[tuple[str, Locks, Locks, tuple[Entry, ...]]]:
-    """Yield (name, old table, new table, entries) for each server that applied entries."""
+    """Yield (server name, old lock table, new lock table, log entries applied) for one step."""
     for server, old in tables_of(before):
         now = after[server.name]
         first, last = server.commit_index, now.commit_index
@@ -41,7 +41,7 @@ def _applied(before: World, after: World) -> Iterator[tuple[str, Locks, Locks, t
 
 
 def _released(held: Held, entries: tuple[Entry, ...]) -> set[int]:
-    """Return the holds of `held` that `entries` release or withdraw."""
+    """Return the ids of the acquisitions of the lock `held` that `entries` release or withdraw."""
     holds = set()
     for entry in entries:
         command, operation = entry.command, entry.operation
@@ -56,7 +56,11 @@ def _released(held: Held, entries: tuple[Entry, ...]) -> set[int]:
 
 
 def hold_ends_by_release_or_expiry(before: World, after: World) -> bool | str:
-    """A hold ends when it is released or after two rounds, and not otherwise."""
+    """A client keeps a lock until it releases it, or two lease rounds end without a renewal.
+
+    Each `Expire` command ends a round. Each acquisition of the reentrant lock is checked
+    separately.
+    """
     for name, old, new, entries in _applied(before, after):
         rounds = sum(isinstance(entry.command, Expire) for entry in entries)
         for held in old.held:
@@ -118,7 +122,10 @@ def waiters_are_blocked(world: World) -> bool | str:
 
 
 def leases_expire(world: World) -> bool | str:
-    """Only the leader ends rounds, and two rounds end every lease, so a dead holder loses it."""
+    """Only the leader has the expiry timer, and two `Expire` commands end every lease.
+
+    So a dead holder loses its lock.
+    """
     for server, table in tables_of(world):
         if server.is_leader != ("round" in server.timers):
             return f"{server.name} is a {server.role}, and has the timers {server.timers}"
@@ -133,7 +140,7 @@ def leases_expire(world: World) -> bool | str:
 
 
 def holds_expire_separately(world: World) -> bool | str:
-    """Two rounds end a hold whose release was lost, even if its client renews another hold."""
+    """An acquisition whose release was lost expires, even if its client renews a nested one."""
     for server, table in tables_of(world):
         for held in table.held:
             later = table
@@ -148,7 +155,10 @@ def holds_expire_separately(world: World) -> bool | str:
 
 
 def stale_expiry_is_ignored(world: World) -> bool | str:
-    """The end of an earlier round has no effect. A new leader may commit it after a later one."""
+    """An `Expire` command for an earlier lease round has no effect.
+
+    A new leader may commit such a command after a later one.
+    """
     for server, table in tables_of(world):
         if table.rounds and server.machine.apply(table, Expire(table.rounds - 1))[0] != table:
             return f"on {server.name}, a second end of round {table.rounds} would age the leases"

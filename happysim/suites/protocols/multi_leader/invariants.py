@@ -26,7 +26,7 @@ from happysim.worlds.world import World
 
 
 def known(world: World, key: str) -> Record:
-    """Return the join of the records of `key` at all leaders."""
+    """Return the record of `key` that results from merging those of all leaders."""
     return reduce(joined, (each.records.get(key, NOTHING) for each in world.nodes(MultiLeaderNode)))
 
 
@@ -61,7 +61,7 @@ def commutative(world: World) -> bool | str:
 
 
 def anti_entropy_continues(world: World) -> bool | str:
-    """If two live leaders differ, one of them keeps comparing its tree with the other's."""
+    """If two live leaders differ, one of them keeps comparing Merkle trees with the other."""
     for one, other in permutations(world.nodes(MultiLeaderNode), 2):
         if ("anti-entropy" in one.timers) != bool(one.unsure):
             return f"{one.name} has the timers {one.timers}, but must compare {sorted(one.unsure)}"
@@ -116,10 +116,10 @@ def exactly_once(before: World, after: World) -> bool | str:
 
 
 def no_lost_updates(before: World, after: World) -> bool | str:
-    """A write replaces exactly the versions in its context, and nothing else removes a version.
+    """A write replaces exactly the versions in its causal context, and nothing else removes one.
 
-    Only the resolver may drop others. This needs clients that never write one value, or delete one
-    key, with two different contexts.
+    Only the conflict resolver may drop other versions. This needs clients that never write one
+    value, or delete one key, with two different contexts.
     """
     for was, now in _leaders(before, after):
         old_records, new_records = was.records, now.records
@@ -180,7 +180,10 @@ def _last_responses(world: World) -> Iterator[tuple[Any, Done | Found]]:
 
 
 def session_guarantees(world: World) -> bool | str:
-    """Read-your-writes, monotonic reads and writes-follow-reads, for the context of a request."""
+    """A response reflects every write in the causal context of its request.
+
+    That gives read-your-writes, monotonic reads and writes-follow-reads.
+    """
     for request, response in _last_responses(world):
         context: Context = request.after if isinstance(request, Get) else request.context or ()
         if not has_seen(response.context, context):
@@ -189,7 +192,7 @@ def session_guarantees(world: World) -> bool | str:
 
 
 def durability(world: World) -> bool | str:
-    """The leaders still know each write that a response has shown."""
+    """Each write that a response has shown to a client is still known to some leader."""
     for request, response in _last_responses(world):
         if not has_seen(known(world, request.key).seen, response.context):
             return f"{request} was answered with {response.context}, which no leader has any more"
@@ -197,9 +200,9 @@ def durability(world: World) -> bool | str:
 
 
 def reads_show_siblings(world: World) -> bool | str:
-    """A response shows each current version in its context, which its client may then overwrite.
+    """A response shows each current version that its causal context lets the client overwrite.
 
-    This checks the shipped resolvers, and values that are frozensets.
+    This is checked only for the built-in conflict resolvers, and for values that are frozensets.
     """
     resolver = world.nodes(MultiLeaderNode)[0].resolver
     if type(resolver) not in (Siblings, Merged, LastWriterWins):

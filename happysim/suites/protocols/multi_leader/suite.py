@@ -103,7 +103,7 @@ def multi_leader(
 
 @dataclass(frozen=True)
 class _Cluster:
-    """The scenarios of one suite."""
+    """Builds the cases of `multi_leader` for the leaders `names`. `role` has their class."""
 
     role: ClassUnderTest[MultiLeaderNode]
     names: tuple[str, ...]
@@ -125,7 +125,10 @@ class _Cluster:
         yield Case(f"{size}_nodes", make, _OF_LEADERS, bfs(), within=few_messages_and_restarts)
 
     def guided(self) -> Iterator[Case]:
-        """Yield a guided search with siblings and one without, unless the resolver is fixed."""
+        """Yield guided searches: one keeps concurrent writes, and one uses last-writer-wins.
+
+        If the user has set the conflict resolver, there is one search, with that resolver.
+        """
         is_fixed = "resolver" in self.role.fixed
         names = ["siblings"] if is_fixed else ["siblings", "last_writer_wins"]
         for depth, name in enumerate(names, 1):
@@ -237,7 +240,10 @@ def _client(
     timeout: float | None,
     pause: float | None,
 ) -> Generator[Any, Any, None]:
-    """Repeat each request at its leader until it succeeds. Stop if one fails `attempts` times."""
+    """Send the request of each of `steps` until it succeeds. Stop if one fails `attempts` times.
+
+    A step such as "put k 0" has an action, a key, and an index into `leaders`.
+    """
     contexts: dict[str, Context] = {}
     for number, step in enumerate(steps, 1):
         action, key, index = step.split()

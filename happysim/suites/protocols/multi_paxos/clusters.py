@@ -19,7 +19,10 @@ from happysim.suites.protocols.peer_plan import PeerPlan
 
 @dataclass(frozen=True)
 class Cluster:
-    """Servers and their quorums. `label` is the prefix of its cases' names."""
+    """The names of the servers, and their quorums for each phase (None for majorities).
+
+    `label` is the prefix of the names of the suite's cases that use this cluster.
+    """
 
     label: str
     names: tuple[str, ...]
@@ -47,7 +50,10 @@ class Cluster:
 
 
 def given_cluster(plan: PeerPlan, phase_1: Phase, phase_2: Phase) -> Cluster:
-    """Return the cluster that the caller's quorums imply, or raise `ScenarioError`."""
+    """Return the cluster whose servers and size follow from the quorums `phase_1` and `phase_2`.
+
+    Raises `ScenarioError` if they leave the size open, or contradict the user's `nodes=`.
+    """
     systems = [each for each in (phase_1, phase_2) if isinstance(each, Quorums)]
     names = tuple(sorted({name for each in systems for name in each.nodes}))
     size = plan.env.nodes

@@ -15,7 +15,7 @@ from happysim.worlds.world import World
 
 
 def servers_of(world: World) -> tuple[Any, ...]:
-    """Return views of the Multi-Paxos servers."""
+    """Return all Multi-Paxos servers, up or down."""
     return world.nodes(MultiPaxosNode)
 
 
@@ -33,7 +33,7 @@ def value_of(entry: Entry | None) -> Any:
 
 @lru_cache(maxsize=16)
 def phases_for(names: tuple[str, ...], phase_1: Phase, phase_2: Phase) -> Phases:
-    """Return the quorums of the servers `names` with these options."""
+    """Return the quorum systems of the servers `names`, given their options for each phase."""
     return Phases(names, quorums_of(phase_1, names), quorums_of(phase_2, names))
 
 
@@ -95,7 +95,7 @@ def learned_is_chosen(world: World) -> bool | str:
 
 @_VOTES.reader
 def safe_proposals(world: World) -> bool | str:
-    """In each slot, a ballot has one command, and no lower ballot can choose another (P2).
+    """In each slot, a ballot has one command, and no lower one can choose another (Lamport's P2).
 
     It records every vote, so it also covers chosen commands that no server has learned.
     """
@@ -114,7 +114,7 @@ def safe_proposals(world: World) -> bool | str:
 
 @_VOTES.reader
 def chosen_in_one_ballot(world: World) -> bool | str:
-    """A quorum accepted each applied entry in a single ballot, which is not above the entry's own.
+    """A quorum accepted each applied entry in a single ballot, no higher than the entry's ballot.
 
     So a server that copies the entry can infer from its ballot which leaders may have missed it.
     """
@@ -131,7 +131,7 @@ def chosen_in_one_ballot(world: World) -> bool | str:
 
 
 def votes_are_promised(world: World) -> bool | str:
-    """A server has promised the ballot of each of its entries, and so has left any lower one."""
+    """A server has promised a ballot at least as high as that of each entry in its log."""
     for server in servers_of(world):
         highest = max((entry.ballot for entry in server.log if entry), default=None)
         if highest is not None and highest > server.ballot:
@@ -150,7 +150,7 @@ def leader_completeness(world: World) -> bool | str:
 
 
 def promises_are_kept(before: World, after: World) -> bool | str:
-    """P1a: a server accepts nothing below its promise, and never retracts a promise or a vote.
+    """A server accepts nothing below its promise (Lamport's P1a), and retracts no promise or vote.
 
     It may copy a chosen entry of any ballot. A crash may lose such copies, and another server's
     ballot that it has only heard of, because neither needs a sync. `tallies_are_accurate` reports

@@ -52,12 +52,12 @@ _SAFETY: dict[str, Check] = {
 
 
 def with_clients(load: Workload) -> dict[str, Check]:
-    """Return all safety checks, including that of the history of the clients of `load`."""
+    """Return all safety checks by name, plus linearizability for the state machine of `load`."""
     return {**_SAFETY, "linearizable": lambda scenario: linearizable(scenario, load.machine)}
 
 
 def _before_commits(checks: dict[str, Check]) -> dict[str, Check]:
-    """Return `checks` for a search that ends before anything is chosen."""
+    """Return `checks` without state machine safety, for a search too shallow to commit anything."""
     return {name: each for name, each in checks.items() if name != "state_machine_safety"}
 
 
@@ -78,14 +78,20 @@ def _single_requests(
 def _duel(
     plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool, clients: int = 2
 ) -> World:
-    """Return a cluster in which only delays and elections happen, so that a search gets deep."""
+    """Return a world without faults or periodic messages, so that a search of elections gets deep.
+
+    Each of `clients` sends one command of `load`. `patient` is the option of `MultiPaxosNode`.
+    """
     silent = dict.fromkeys(("heartbeat_seconds", "progress_seconds", "roll_call"))
     servers = cluster.servers(plan, machine=load.machine, patient=patient, **silent)
     return World.of(*servers, *_requests(cluster, load, clients))
 
 
 def _retries(plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool) -> World:
-    """Return a cluster with two retrying clients, which use its first and its last server."""
+    """Return a world with two clients that retry commands of `load` at the first and last server.
+
+    `patient` is the option of `MultiPaxosNode`.
+    """
     ends = cluster.names[0], cluster.names[-1]
     scripts = [
         Script("c1", retrying_client, ends, load.share(0, 2, 2)),
@@ -98,7 +104,11 @@ def _retries(plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool) ->
 def search_cases(
     plan: PeerPlan, clusters: list[Cluster], loads: tuple[Workload, ...], modes: tuple[bool, ...]
 ) -> Iterator[Case]:
-    """Yield the searches of `clusters`. `modes` are the values that `patient` may have."""
+    """Yield the exhaustive and guided searches of `clusters`, with the workloads `loads`.
+
+    `modes` are the values to try for the option `patient`, with which a server holds a request
+    instead of responding with `NotLeader`.
+    """
     first, load, patient = clusters[0], loads[0], modes[0]
     depth = plan.env.depth({1: 10, 2: 9, 3: 9, 4: 7}.get(len(first.names), 5))
     make = partial(_single_requests, plan, first, load, patient, 1, 1)

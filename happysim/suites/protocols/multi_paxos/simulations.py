@@ -36,7 +36,10 @@ def simulated_cases(
     loads: tuple[Workload, ...],
     modes: tuple[bool, ...],
 ) -> Iterator[Case]:
-    """Yield the simulations of `clusters`, on the time scale of the server `sample`."""
+    """Yield the simulated cases of `clusters`, with durations based on the timeouts of `sample`.
+
+    `loads` are the workloads, and `modes` the values to try for the servers' option `patient`.
+    """
     shortest, timeout = sample.election_seconds
     progress = sample.progress_seconds
     slack = min(shortest - (sample.heartbeat_seconds or 0), progress or shortest)
@@ -73,7 +76,7 @@ def simulated_cases(
 def _fault_free(
     plan: PeerPlan, cluster: Cluster, load: Workload, patient: bool, timing: Timing
 ) -> Case:
-    """Return runs on a healthy network, where a client needs no timeout and the leader stays."""
+    """Return a simulated case without faults, where clients need no timeout and leaders stay."""
     idle = 20 * timing.timeout
     requests = list(zip(cluster.names, load.share(0, 1, len(cluster.names)), strict=True))
 
@@ -104,10 +107,10 @@ def _fault_free(
 def _deaf_leader(
     plan: PeerPlan, cluster: Cluster, load: Workload, timing: Timing, progress: float
 ) -> Case:
-    """Return runs in which the first server, which leads in some, stops hearing the others.
+    """Return a simulated case in which the first server can still send, but stops receiving.
 
-    Its heartbeats and a steady stream of commands continue, and must not keep the others from
-    leading.
+    It is the leader in some runs. Its heartbeats and a steady stream of commands continue, and must
+    not keep the others from leading. `progress` is the servers' option `progress_seconds`.
     """
     deaf, *others = cluster.names
     start = 5 * timing.timeout
@@ -125,7 +128,7 @@ def _deaf_leader(
         return plan.timed(*servers, client, Script("stream", stream), timing=timing)
 
     def progress_without_it(world: World) -> bool | str:
-        """The servers that hear each other complete a command."""
+        """The other servers complete a command, although the first receives nothing from them."""
         return is_finished(world, "c", 1) or f"{deaf} hears nobody, and blocks the others"
 
     cut = at(start, Partition(others, [deaf], one_way=True))

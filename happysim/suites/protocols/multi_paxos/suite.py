@@ -75,7 +75,7 @@ def flexible_paxos(
 
 
 def _default(plan: PeerPlan, option: str) -> Any:
-    """Return the caller's `option`, or else the default of the class."""
+    """Return the value that the user gave for `option`, or else the server class's default."""
     return plan.options.get(option, getattr(plan.kind, option, None))
 
 

@@ -25,13 +25,16 @@ class Workload:
     commands: tuple[Any, ...]
 
     def share(self, client: int, clients: int, count: int) -> tuple[Any, ...]:
-        """Return `count` commands for client number `client`, dealt in turn among `clients`."""
+        """Return `count` commands for client number `client`, dealt round-robin among `clients`."""
         turns = range(client, client + clients * count, clients)
         return tuple(self.commands[turn % len(self.commands)] for turn in turns)
 
 
 def workloads(suite: str, machine: Any, commands: Any, is_given: bool) -> tuple[Workload, Workload]:
-    """Return two workloads for `machine`. One uses a register, unless the machine `is_given`.
+    """Return two workloads for the state machine `machine`, with the user's `commands` if any.
+
+    If the user gave neither commands nor a machine (`is_given`), the second uses a compare-and-set
+    register instead. `suite` is a name for errors.
 
     Raises:
         ScenarioError: If the suite knows no commands for the machine, or cannot model it.
@@ -84,7 +87,7 @@ def paced_client(
 
 
 def is_finished(world: World, client: str, commands: int) -> bool:
-    """Return whether the `paced_client` named `client` has finished `commands` commands."""
+    """Return whether the script named `client` has the result of its command number `commands`."""
     calls = world.history.of(client)
     if not calls or not calls[-1].done or isinstance(calls[-1].result, NoResult):
         return False

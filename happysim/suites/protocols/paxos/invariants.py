@@ -27,7 +27,7 @@ class WriteOnceRegister(SequentialObject):
 
 
 def nodes_of(world: World) -> tuple[Any, ...]:
-    """Return views of the Paxos nodes."""
+    """Return all Paxos nodes, up or down."""
     return world.nodes(PaxosNode)
 
 
@@ -86,7 +86,10 @@ def safe_proposals(world: World) -> bool | str:
 
 
 def promises_are_kept(before: World, after: World) -> bool | str:
-    """P1a: an acceptor accepts nothing below its promise, and never retracts a promise or vote."""
+    """An acceptor accepts nothing below its promise, and never retracts a promise or a vote.
+
+    This is Lamport's P1a.
+    """
     for node in nodes_of(before):
         now = after[node.name]
         if now.promised < node.promised:
@@ -126,7 +129,10 @@ def quorum_suffices(world: World) -> bool | str:
 
 
 def retry_is_scheduled(world: World) -> bool | str:
-    """An undecided live node will retry if it has a value, and ask for the decision if it may."""
+    """An undecided live node will retry if it has a value, and will ask for the decision.
+
+    It need not ask if `catch_up_seconds` is None.
+    """
     for node in nodes_of(world):
         if node.is_up and node.chosen is None:
             has_value = node.proposal is not None or node.accepted is not None

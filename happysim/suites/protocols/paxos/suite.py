@@ -95,7 +95,10 @@ def _proposers(plan: PeerPlan, size: int, values: int, crashes: int) -> World:
 
 
 def _duel(plan: PeerPlan, size: int) -> World:
-    """Return a cluster in which only delays and retries happen, so that a search gets deep."""
+    """Return a world of `size` nodes in which n1 and n2 propose different values.
+
+    It has no faults and no periodic messages, so that a search gets deep.
+    """
     values = {"n1": "v1", "n2": "v2"}
     silent = {"catch_up_seconds": None, "roll_call": None}
     return World.of(*(plan.node(n, proposal=values.get(n), **silent) for n in server_names(size)))
@@ -105,9 +108,9 @@ _three_ballots = max_round(0, n1=2, n2=1)
 
 
 def _with_clients(plan: PeerPlan, size: int) -> World:
-    """Return a cluster with three clients.
+    """Return a world of `size` nodes, and three clients that propose different values.
 
-    Two of them ask n1, so that n1 may propose another value after a crash.
+    Two of the clients ask the node n1, so that n1 may propose another value after a crash.
     """
     names = server_names(size)
     clients = [

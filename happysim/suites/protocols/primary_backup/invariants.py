@@ -42,12 +42,18 @@ def log_matching(world: World) -> bool | str:
 
 
 def results_of(server: Any) -> dict[str, tuple[int, Any]]:
-    """Return each client's last serial and result, without the address of its latest retry."""
+    """Return the number and the result of each client's last command on `server`, by client.
+
+    This omits the reply address of the latest retry, in which servers may differ.
+    """
     return {name: (each.operation, each.result) for name, each in server.sessions.items()}
 
 
 def state_matches_log(world: World) -> bool | str:
-    """No entry is applied twice or skipped. The state is checked until the log is compacted."""
+    """No log entry is applied twice or skipped.
+
+    The state is compared with a replay of the log only until the log is compacted.
+    """
     for server in servers_of(world):
         numbers = [entry.place[1] for entry in server.log]
         is_right = numbers == list(range(server.base[1] + 1, server.last[1] + 1))
@@ -81,7 +87,10 @@ def _has(server: Any, client: str, number: int) -> bool:
 
 
 def replication_quorum(world: World) -> bool | str:
-    """An acknowledged command is on all backups of the settled view (SYNC), or one (SEMI_SYNC)."""
+    """An acknowledged command is on all backups (SYNC), or at least one (SEMI_SYNC).
+
+    The backups are those of the last settled view, which is the last one allowed to serve clients.
+    """
     view, mode = world["views"].settled, world["n1"].mode
     for name, number in _acknowledged(world) if mode is not Mode.ASYNC else ():
         backups = [each for each in view.backups if _has(world[each], name, number)]
@@ -110,7 +119,7 @@ def sound_confirmations(world: World) -> bool | str:
 
 
 def state_transfer(world: World) -> bool | str:
-    """A view is settled only once its primary and enough of its backups have joined its epoch."""
+    """A view may serve clients only once its primary and enough backups have its initial log."""
     view = world["views"].settled
     joined = [name for name in view.members if world[name].joined >= view.epoch]
     needed = world["n1"].mode.backups_needed(len(view.backups))
@@ -123,7 +132,10 @@ def state_transfer(world: World) -> bool | str:
 
 
 def sound_seals(world: World) -> bool | str:
-    """Each `Sealed` that the view service counts is current, and matches its server's log."""
+    """The view service counts only `Sealed` replies for its epoch that match their sender's log.
+
+    With `Sealed`, a server promises to ignore earlier primaries, and reports where its log ends.
+    """
     service = world["views"]
     for name, seal in service.sealed.items():
         if min(seal.epoch, world[name].epoch) < service.epoch:
@@ -168,8 +180,8 @@ def single_view_per_epoch(before: World, after: World) -> bool | str:
 def newest_log_leads(before: World, after: World) -> bool | str:
     """With SEMI_SYNC, no backup of a new view had reported a newer log than its primary has.
 
-    Only members of the last settled view count. With SYNC each of them has every acknowledged
-    command.
+    This compares only members of the last view that was allowed to serve clients. With SYNC each of
+    them has every acknowledged command.
     """
     old, view = before["views"], after["views"].view
     if view == old.view or after["n1"].mode is not Mode.SEMI_SYNC:
@@ -208,7 +220,7 @@ def live_servers_agree(world: World) -> bool | str:
 
 
 def converges(world: World) -> bool | str:
-    """All servers are in one settled view, and agree."""
+    """All servers are in one serving view, and have the same log position and state."""
     settled = world["views"].settled
     is_complete = len(settled.members) == len(servers_of(world))
     return live_servers_agree(world) if is_complete else f"the view is {settled}"

@@ -18,14 +18,14 @@ def text_converges(world: World) -> bool | str:
 
 
 class CountsUnlessAsync(CountsAreLinearizable):
-    """Checks counters for linearizability; with `Mode.ASYNC`, only until the first failover."""
+    """A monitor that counters are linearizable; with `Mode.ASYNC`, only until a view change."""
 
     def applies_to(self, world: World, command: Any) -> bool:
         return world["n1"].mode is not Mode.ASYNC or world["views"].epoch == 1
 
 
 class SoundBeliefs(ServerMonitor):
-    """A monitor that only this epoch's confirmations count, and acknowledged commands survive.
+    """A monitor that a primary counts only its own epoch's acks, and acknowledged commands survive.
 
     It needs the workload of `leader_churn`, and the mode SYNC or SEMI_SYNC.
     """

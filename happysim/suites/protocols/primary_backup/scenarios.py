@@ -37,7 +37,10 @@ class PrimaryBackupScenarios:
     service: ClassUnderTest[ViewService]
 
     def nodes(self, size: int, check_seconds: float | None, **options: Any) -> list[Node]:
-        """Return `size` servers with `options`, and the view service."""
+        """Return `size` servers with `options`, and the view service.
+
+        The service's failure detection has a period of `check_seconds`, or is off if that is None.
+        """
         names = server_names(size)
         return [
             *(self.server.make(name, first_view(*names), **options) for name in names),
@@ -53,13 +56,19 @@ class PrimaryBackupScenarios:
         suspects: bool = False,
         **options: Any,
     ) -> World:
-        """Return a world for a search. With `suspects`, the service may depose any server."""
+        """Return a world of `size` servers, a view service and `clients`, for an untimed search.
+
+        If `suspects` is true, failure detection is on, so the service may remove any server.
+        """
         check_seconds = self.service.option("check_seconds", 1.0) if suspects else None
         nodes = self.nodes(size, check_seconds, machine=KeyedText(), **options)
         return World.of(*nodes, *clients, faults=faults, network=network)
 
     def with_failovers(self, size: int, faults: Faults, network: Delivery, **options: Any) -> World:
-        """Return a group whose view changes. Each server has two clients."""
+        """Return a world to search, in which any of `size` servers may be removed from the view.
+
+        Each server has two clients, which write and then read.
+        """
         clients = [
             client(f"{who}{at}", (name, f"x{who}{at}"), (name, "x?"))
             for at, name in enumerate(server_names(size), 1)
@@ -70,12 +79,12 @@ class PrimaryBackupScenarios:
         )
 
     def with_counters(self, timing: Timing, size: int, **options: Any) -> World:
-        """Return a simulated group under the counter workload."""
+        """Return a world to simulate: servers, and clients that increment and read counters."""
         nodes = self.nodes(size, timing.check_seconds, machine=Counters(), **options)
         return timing.with_counters((ClientRequest, ClientRequest), server_names(size), *nodes)
 
     def with_text(self, timing: Timing, size: int, **options: Any) -> World:
-        """Return a simulated group under the workload of `leader_churn`."""
+        """Return a world to simulate: `size` servers, and clients that append words to a text."""
         options |= {"machine": leader_churn.Text(), "resend_seconds": timing.resend_seconds}
         nodes = self.nodes(size, timing.check_seconds, **options)
         return leader_churn.with_clients(server_names(size), *nodes)

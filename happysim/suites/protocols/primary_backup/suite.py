@@ -76,7 +76,7 @@ def _modes(groups: PrimaryBackupScenarios, *preferred: Mode) -> list[Mode]:
 
 
 def _safety() -> dict[str, Check]:
-    """Return the checks that suit every mode, every search and every simulation."""
+    """Return the checks, by name, that hold in every replication mode, search and simulation."""
     return {
         "single_leader_per_term": partial(single_leader_per_term, term="epoch", leads="is_primary"),
         **checks_of(

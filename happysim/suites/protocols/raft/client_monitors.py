@@ -26,7 +26,7 @@ from happysim.worlds.world import World
 
 
 class CallMonitor:
-    """A base for monitors that check each response against the state when it was requested."""
+    """A base for monitors that check each response against the state when its request was sent."""
 
     def __init__(self) -> None:
         self.servers: tuple[str, ...] = ()
@@ -68,8 +68,8 @@ class CallMonitor:
     def check(self, call: Any, mark: int, is_complete: bool) -> str | None:
         """Return why the result of `call` is wrong, or None. `mark` is its request's timestamp.
 
-        Unless `is_complete`, a server may have crashed in a handler after it responded, so that
-        `observe` never saw the state behind the response.
+        If `is_complete` is false, a server crashed during the call. It may have responded first, so
+        that `observe` never saw the state behind the response.
         """
         raise NotImplementedError
 
@@ -119,8 +119,8 @@ class ConfirmedByQuorum(CallMonitor):
     """Section 6.4: a read or a membership change succeeds only after a round trip to a quorum.
 
     Between the request and the response, a quorum must have taken a step in the term of some
-    leader. If a read has waited at the leader, that must have been after its arrival. Reads under a
-    lease are exempt.
+    leader. If a read was queued at the leader, those steps must follow its arrival there. Reads
+    under a lease are exempt.
     """
 
     def __init__(self) -> None:

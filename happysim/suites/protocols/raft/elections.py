@@ -32,7 +32,7 @@ def term_monotonic(before: Server, after: Server, servers: Servers) -> str | Non
 
 @step_rule("current_term voted_for leader")
 def one_vote_per_term(before: Server, after: Server, servers: Servers) -> str | None:
-    """Section 3.4: a server keeps its vote for the whole term, or gives it to the winner."""
+    """Section 3.4: a server keeps its vote for the whole term, or changes it to the leader."""
     is_changed = before.voted_for not in (None, after.voted_for)
     is_for_winner = after.leader is not None and after.voted_for == after.leader != after.name
     if after.current_term == before.current_term and is_changed and not is_for_winner:
@@ -60,9 +60,9 @@ def election_restriction(before: Server, after: Server, servers: Servers) -> str
 
 @state_rule("current_term voted_for role leader votes log commit_index configuration")
 def elected_by_quorum(servers: Servers) -> str | None:
-    """Sections 3.4 and 3.8: votes that count were cast and are durable, and a leader has a quorum.
+    """Sections 3.4 and 3.8: a candidate counts only real, durable votes, and a leader has a quorum.
 
-    A leader is checked until it commits in its term, because it may then change the voters.
+    A leader is checked only until it commits in its term, because it may then change the voters.
     """
     for server in servers.values():
         name, term, candidate = server.name, server.current_term, servers.get(server.voted_for)
@@ -87,7 +87,10 @@ def _has_its_first_configuration(leader: Server) -> bool:
 
 
 def _possible_voters(candidate: Server, servers: Servers) -> set[str]:
-    """Return the servers that voted for `candidate`, or whose vote is no longer known."""
+    """Return the names of the servers that voted for `candidate` in its term, or may have.
+
+    A vote is no longer known once its server is in a later term, or has changed it to the winner.
+    """
     term = candidate.current_term
     return {
         each.name

@@ -34,7 +34,10 @@ def _sides(simulation: FaultTarget, random: Random, name: str) -> tuple[list[str
 
 
 class TargetedFault(Fault):
-    """A fault whose `drawn` picks the victims at injection time, and may return another fault."""
+    """A fault whose victims depend on the state at injection time, such as the current leader.
+
+    Its method `drawn` picks them, and may return a fault of another class.
+    """
 
     def check(self, simulation: FaultTarget) -> None:
         """Accept every simulation, because the fault names no node."""
@@ -106,7 +109,7 @@ class DeposeLeaders(TargetedFault):
 
 
 class _Churn:
-    """A `DeposeLeaders` in progress."""
+    """A running `DeposeLeaders` fault, which waits for each new leader and deposes it."""
 
     def __init__(self, plan: DeposeLeaders, simulation: FaultTarget) -> None:
         self.plan, self.simulation = plan, simulation

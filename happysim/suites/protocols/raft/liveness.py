@@ -80,8 +80,8 @@ class NoMessageStorm:
 class StableLeader:
     """Sections 4.2.3 and 9.6: a leader that reaches a quorum over fast links stays the leader.
 
-    Faults may hit only the last initial voter, and learners. The check begins when all initial
-    voters follow another server, and pauses during transfers.
+    This monitor assumes that faults hit only learners and the highest-numbered initial voter. It
+    begins when all initial voters follow one of the others, and pauses during leadership transfers.
     """
 
     def __init__(self) -> None:
@@ -112,7 +112,8 @@ class StableLeader:
 class LeaderStepsDownWithoutQuorum:
     """Section 6.2: with `check_quorum`, a leader that cannot commit steps down.
 
-    It checks once in an election timeout, so it must notice within two. Links must be fast or cut.
+    A leader checks its quorum once per election timeout, so it must notice within two. This monitor
+    allows three, and needs links that are either fast or cut.
     """
 
     def __init__(self) -> None:

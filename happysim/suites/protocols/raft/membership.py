@@ -22,7 +22,10 @@ from happysim.suites.protocols.raft.rules import (
 
 
 def configuration_at(server: Server, index: int, servers: Servers) -> Configuration:
-    """Return the last configuration up to `index` in the snapshot and the log of `server`."""
+    """Return the last configuration up to `index` in the snapshot and the log of `server`.
+
+    If neither has one, return its initial configuration, which by default is all `servers`.
+    """
     log = server.log
     for entry in reversed(log.entries[: max(0, index - log.offset)]):
         if isinstance(entry.command, Configuration):
@@ -72,7 +75,11 @@ def uses_latest_configuration(servers: Servers) -> str | None:
 
 @step_rule("current_term role log commit_index configuration configuration_index learners_first")
 def safe_reconfiguration(before: Server, after: Server, servers: Servers) -> str | None:
-    """Sections 4.1 to 4.3, with the correction of 2015: a leader changes voters only if safe."""
+    """Sections 4.1 to 4.3: a leader changes the voters only when that is safe.
+
+    Old and new quorums must intersect, and the old configuration must be committed. A single-server
+    change also needs a commit in the leader's own term (Ongaro's correction of 2015).
+    """
     old, new = before.configuration, after.configuration
     leads = before.role is Role.LEADER and before.current_term == after.current_term
     if not leads or old.electorates == new.electorates:
@@ -131,7 +138,10 @@ def snapshot_matches_log(servers: Servers) -> str | None:
 
 @step_rule("current_term log transfer")
 def transfer_target_is_up_to_date(before: Server, after: Server, servers: Servers) -> str | None:
-    """Section 3.10: a leader takes no commands during a transfer, and first updates the target."""
+    """Section 3.10: a leader takes no commands while it transfers leadership.
+
+    It also sends the target its whole log before it tells that to start an election.
+    """
     transfer = after.transfer
     if transfer is None:
         return None

@@ -89,10 +89,11 @@ class Nemesis:
         self.may_crash = faults.crashes == faults.restarts == unlimited
 
     def plans(self, with_crashes: bool = False) -> dict[str, list[Plan]]:
-        """Return the faults by name: leader churn, and a few others.
+        """Draw the fault schedules of one run, by name: usually leader churn, and a few others.
 
-        A run gets all faults that have a finite budget. `with_crashes` always includes crashes, and
-        adds those that hit nodes with unsynced writes; it leaves out replayed messages.
+        Partitions and crashes are always included if their budget is finite. `with_crashes` always
+        includes crashes, some aimed at nodes with unsynced writes, and leaves out replays of old
+        messages.
         """
         random, pace, faults = self.random, self.pace, self.faults
         may_echo = faults.duplicates == unlimited and not with_crashes
@@ -164,7 +165,10 @@ class Nemesis:
         return [randomly(crash, every=self.latency / 2, lasting=self.pace / 20)]
 
     def _budgeted(self, choices: list[Fault], begins: float, ends: float | None) -> Iterator[Plan]:
-        """Schedule at most `begins` of `choices` in sequence. Only the first `ends` are healed."""
+        """Yield at most `begins` faults, drawn from `choices` and scheduled one after another.
+
+        Only the first `ends` of them heal. The next one is permanent, and is the last.
+        """
         times = int(min(begins, self.until / self.pace / 3))
         span = (self.until - self.pace) / max(times, 1)
         for number in range(times):
@@ -178,12 +182,12 @@ class Nemesis:
 
 @dataclass(frozen=True)
 class DrawnRuns(Swarm):
-    """A swarm in which `draw(random, seed)` gives the faults, links and arguments of each run."""
+    """A swarm testing policy in which `draw(random, seed)` gives each run's configuration."""
 
     draw: Callable[[Random, int], Knobs] = field(kw_only=True)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
-        """Return a function from a run's number to its settings."""
+        """Return a function from a run's number to its seed, faults, links and arguments."""
 
         def knobs(number: int) -> Knobs:
             seed = self.seed_of(number)

@@ -124,7 +124,10 @@ def leader_completeness(servers: Servers) -> str | None:
 
 
 def _lost(index: int, term: int, committed_in: int, servers: Iterable[Server]) -> str | None:
-    """Describe how the entry of `term` at `index` is or can be lost, or return None."""
+    """Describe a leader or electable server that lacks a committed entry, or return None.
+
+    The entry has this `index` and `term`, and was committed in the term `committed_in`.
+    """
     everyone = list(servers)
     for server in everyone:
         if server.log.agrees(index, term):
@@ -138,7 +141,10 @@ def _lost(index: int, term: int, committed_in: int, servers: Iterable[Server]) -
 
 
 class LeaderCompleteness:
-    """A monitor of `leader_completeness`, which also covers commits that crashes have erased."""
+    """A monitor that every later leader, and every electable server, has all committed entries.
+
+    Unlike `leader_completeness`, it remembers a commit after crashes have reset the commit indices.
+    """
 
     def __init__(self) -> None:
         self.seen: dict[str, tuple[Any, ...]] = {}
@@ -162,7 +168,7 @@ class LeaderCompleteness:
 
 
 class StateMachineSafety:
-    """Figure 3.2: no two servers ever apply different entries at an index, or differ after it."""
+    """Figure 3.2: servers apply the same entry at each index, and have the same state after it."""
 
     def __init__(self) -> None:
         self.seen: dict[str, tuple[int, Any, Any]] = {}

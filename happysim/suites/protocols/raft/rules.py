@@ -32,7 +32,10 @@ StepCheck: TypeAlias = Callable[[Server, Server, Servers], str | None]
 
 @dataclass(frozen=True)
 class Rule:
-    """An invariant over `fields` of all servers. Create it with `state_rule` or `step_rule`."""
+    """An invariant of Raft servers that can be checked in both searches and simulations.
+
+    `check` reads only the servers' `fields`. Create it with `state_rule` or `step_rule`.
+    """
 
     check: Callable[..., str | None]
     fields: tuple[str, ...]
@@ -96,7 +99,7 @@ class Rule:
         return monitor(scenario, **arguments)(self._named(RuleMonitor))
 
     def copies(self, world: World) -> dict[str, Server]:
-        """Return a copy of each server of `world`, by name."""
+        """Return a copy of each Raft server of `world`, by name, with only the checked fields."""
         read = attrgetter(*self.fields)
         return {
             each.name: self.copy(each.name, each.is_up, read(each))
@@ -118,12 +121,18 @@ class Rule:
 
 
 def state_rule(fields: str) -> Callable[[StateCheck], Rule]:
-    """Declare an invariant that reads `fields`, which are separated by spaces."""
+    """Return a decorator that turns `check(servers)` into a `Rule`, an invariant of each state.
+
+    `fields` names the server fields that it reads, separated by spaces.
+    """
     return lambda check: Rule(check, tuple(fields.split()), is_of_steps=False)
 
 
 def step_rule(fields: str) -> Callable[[StepCheck], Rule]:
-    """Declare an invariant of steps that reads `fields`, which are separated by spaces."""
+    """Return a decorator that turns `check(before, after, servers)` into a `Rule` for each step.
+
+    `fields` names the server fields that it reads, separated by spaces.
+    """
     return lambda check: Rule(check, tuple(fields.split()), is_of_steps=True)
 
 

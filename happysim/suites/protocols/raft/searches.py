@@ -42,7 +42,10 @@ def linearizable(world: World) -> bool | str:
 
 
 def _proof(subject: Subject, scale: int) -> Case:
-    """Return a proof of election safety by z3, without a depth bound and for up to five servers."""
+    """Return a case that proves election safety with z3, for bounded terms but at any depth.
+
+    `subject` has the class and options under test, and `scale` multiplies the solver's limits.
+    """
     options = subject.options(**BASIC_OPTIONS, no_op=False, heartbeat_seconds=None)
     size = subject.nodes or (3 if subject.faults or options["pre_vote"] else 5)
     terms = 2 if scale > 1 or (size <= 3 and not options["pre_vote"]) else 1
@@ -59,7 +62,10 @@ def _proof(subject: Subject, scale: int) -> Case:
 
 
 def search_cases(subject: Subject, seed: int, scale: int) -> Iterator[Case]:
-    """Yield the cases for `subject`. `scale` multiplies the guided runs."""
+    """Yield the untimed cases for the Raft class and options in `subject`.
+
+    `scale` multiplies the number of guided runs. Above 1, it also deepens the exhaustive searches.
+    """
     size = subject.nodes or 3
     names = server_names(size)
 

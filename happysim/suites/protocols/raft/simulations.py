@@ -97,7 +97,10 @@ _RECOVERY = _PROGRESS | checks_of(eventually, liveness.followers_catch_up)
 
 
 def simulated_cases(subject: Subject, seed: int, scale: float) -> Iterator[Case]:
-    """Yield the cases that apply to `subject`. `scale` multiplies their runs."""
+    """Yield the simulated cases for the Raft class and options in `subject`.
+
+    `scale` multiplies their numbers of runs.
+    """
     faults, options = subject.faults or ALL_FAULTS, subject.defaults
     # Without heartbeats, a lost message is not sent again.
     has_heartbeats = options["heartbeat_seconds"] is not None
@@ -238,7 +241,7 @@ class _Churn:
 
 @dataclass(frozen=True)
 class _OneFaultyServer:
-    """Runs on a fast network, in which only the last voter and a learner have a fault.
+    """Simulations on a fast network, with faults on only a learner and the highest-named voter.
 
     Afterwards that voter may be removed, and leadership is transferred twice.
     """

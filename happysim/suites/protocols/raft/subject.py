@@ -91,7 +91,7 @@ class Subject:
         return float(self.defaults["election_seconds"][1])
 
     def options(self, **preferred: Any) -> dict[str, Any]:
-        """Return the options. Fixed ones override `preferred` ones, which override defaults."""
+        """Return all server options: the user's, or else `preferred`, or else the defaults."""
         options = {**self.defaults, **preferred, **self.fixed}
         if self.fixed.get("lease_reads"):
             needed = ("check_quorum", "heartbeat_seconds")
@@ -101,7 +101,10 @@ class Subject:
         return options
 
     def draw(self, random: Random, **preferred: Any) -> dict[str, Any]:
-        """Return the options of one run that differ from the defaults."""
+        """Draw random server options for one run, and return those that differ from the defaults.
+
+        The user's options override `preferred` ones, which override the drawn ones.
+        """
         drawn = {name: random.choice(values) for name, values in _DRAWN.items()}
         # Rare heartbeats leave more of the steps to elections and commands.
         drawn["heartbeat_seconds"] = round(0.6 * self.defaults["election_seconds"][0], 9)

@@ -33,9 +33,9 @@ Names = tuple[str, ...]
 
 @dataclass(frozen=True)
 class Writes(SequentialObject):
-    """The sequence of all writes. A command that starts with "read" only reads.
+    """A state machine whose state is the sequence of all writes.
 
-    The result of every command is the number of writes.
+    A command that starts with "read" only reads. Every command returns the number of writes so far.
     """
 
     initial: tuple[str, ...] = ()
@@ -47,7 +47,10 @@ class Writes(SequentialObject):
 
 
 class _Session:
-    """Chooses the server for each attempt. It often stays with one that has stopped responding."""
+    """A client's connection to the cluster, which picks a server for each attempt.
+
+    It follows redirects, and often stays with a server that has stopped responding.
+    """
 
     def __init__(self, name: str, seed: int, servers: Names, timeout: float) -> None:
         self.random = Random(seed, name)
@@ -70,7 +73,10 @@ class _Session:
     def ask(
         self, request: Any, kind: type, attempts: int | None = None
     ) -> Generator[Any, Any, Any]:
-        """Retry `request` until its result is a `kind`, or at most `attempts` times."""
+        """Send `request` until the response is an instance of `kind`, and return the last response.
+
+        It gives up after `attempts` tries, unless that is None.
+        """
         result = None
         for _ in count() if attempts is None else range(attempts):
             result = yield from self.attempt(request)
@@ -82,9 +88,10 @@ class _Session:
 def write(
     name: str, seed: int, servers: Names, timeout: float, pause: float, wait: float = 0.0
 ) -> Generator[Any, Any, None]:
-    """Write forever, after `wait` seconds. A retry keeps its serial, and some writes are abandoned.
+    """Write forever, after `wait` seconds. Some writes are retried, and some are abandoned.
 
-    It pauses only after a result, so a leader that is cut off collects uncommitted entries.
+    A retry keeps its serial number. The client sleeps (for `pause` on average) only after a result,
+    so a leader that is cut off collects uncommitted entries.
     """
     yield sleep(wait)
     session = _Session(name, seed, servers, timeout)
@@ -100,7 +107,7 @@ def write(
 def read(
     name: str, seed: int, servers: Names, timeout: float, pause: float
 ) -> Generator[Any, Any, None]:
-    """Read forever, without the log."""
+    """Send `ReadRequest`s, which bypass the log, forever and a mean of `pause` seconds apart."""
     session = _Session(name, seed, servers, timeout)
     for number in count(1):
         yield sleep((0.0, 2 * pause))
@@ -139,7 +146,7 @@ class Changes:
 def reconfigure(
     seed: int, servers: Names, timeout: float, pause: float, changes: Changes
 ) -> Generator[Any, Any, None]:
-    """Ask for membership changes, and then send `LAST_READ`."""
+    """Request random membership changes as set by `changes`, and then read to mark the end."""
     session = _Session(ADMIN, seed, servers, timeout)
     random = session.random
     known = base = Configuration(frozenset(servers[: changes.voters]))
@@ -184,7 +191,10 @@ def _next_configuration(
 def recover(
     seed: int, servers: Names, timeout: float, wait: float, census: bool
 ) -> Generator[Any, Any, None]:
-    """After `wait` seconds, write and read. With `census`, also get a response from each server."""
+    """Write and read after `wait` seconds, to show that the cluster has recovered from its faults.
+
+    If `census` is true, also get a response from each of `servers`.
+    """
     yield sleep(wait)
     session = _Session(LATE_CLIENT, seed, servers, timeout)
     yield from session.ask(ClientRequest(LATE_WRITE, 1), int)
@@ -199,9 +209,10 @@ def recover(
 def operate(
     seed: int, servers: Names, timeout: float, plan: tuple[tuple[float, Any], ...]
 ) -> Generator[Any, Any, None]:
-    """Send each `(pause, request)` of `plan` to a healthy cluster, and then `LAST_READ`.
+    """Send the membership changes and leadership transfers of `plan` to a healthy cluster.
 
-    A transfer must make its target the leader within `timeout`; otherwise the script ends early.
+    `plan` has (pause in seconds, request) pairs. A final read marks success. It is not sent if a
+    transfer fails to make its target the leader within `timeout`.
     """
     session = _Session(LATE_CLIENT, seed, servers, timeout)
     for pause, request in plan:

@@ -23,7 +23,7 @@ def active(world: World) -> list[Any]:
 
 
 def incarnation_ownership(world: World) -> bool | str:
-    """Only a member increments its incarnation, so no claim about it has a higher one."""
+    """Only a member increments its own incarnation, so no other member knows it by a higher one."""
     for member in members_of(world):
         for name, claim in member.claims.items():
             if name not in member.watched and claim.incarnation > world[name].incarnation:
@@ -37,7 +37,7 @@ def monotonic_incarnations(before: World, after: World) -> bool:
 
 
 def monotonic_claims(before: World, after: World) -> bool | str:
-    """A claim is only ever replaced by one that overrides it, until a restart clears them all."""
+    """A member's record of another's (incarnation, status) never goes back, until it restarts."""
     for member in members_of(before):
         now = after[member.name]
         for name, claim in member.claims.items() if member.is_up and now.is_up else ():
@@ -47,7 +47,7 @@ def monotonic_claims(before: World, after: World) -> bool | str:
 
 
 def self_knowledge(world: World) -> bool | str:
-    """A member's claim about itself has its incarnation, and is ALIVE until it leaves."""
+    """A member lists itself with its current incarnation, and as ALIVE until it leaves."""
     for member in members_of(world):
         own = Claim(member.incarnation, Status.LEFT if member.has_left else Status.ALIVE)
         if member.is_up and (claim := member.claims.get(member.name)) != own:
@@ -59,7 +59,7 @@ def self_knowledge(world: World) -> bool | str:
 
 
 def suspicion_timers(world: World) -> bool | str:
-    """Exactly the suspects have a running timeout, and the period timer is set."""
+    """A member has a timeout for exactly those that it suspects, and a timer for its next probe."""
     for member in active(world):
         timed = {name for name, periods in member.suspicions.items() if periods > 0}
         if set(member.suspected_members) != timed or "period" not in member.timers:
@@ -80,7 +80,7 @@ def round_robin(before: World, after: World) -> bool | str:
 
 
 def delegation(before: World, after: World) -> bool | str:
-    """An indirect probe has as many distinct delegates as are wanted and available."""
+    """An indirect probe uses the configured number of distinct helpers, or all that there are."""
     for member in active(before):
         probe, was = after[member.name].probe, member.probe
         if probe is not None and probe.is_indirect and was is not None and not was.is_indirect:
@@ -103,7 +103,10 @@ def bounded_health(world: World) -> bool | str:
 
 
 def dissemination(before: World, after: World) -> bool | str:
-    """A member piggybacks each new claim on enough messages before it stops."""
+    """A member piggybacks each membership update on enough messages before it stops.
+
+    Enough is `gossip_factor` times the logarithm of the group size.
+    """
     for member in active(before):
         now = after[member.name]
         if not now.is_up or now.has_left:
@@ -151,7 +154,10 @@ def piggybacking(before: World, after: World) -> bool | str:
 
 
 def _own_claims(before: World, after: World, status: Status) -> Iterator[tuple[Any, str, Claim]]:
-    """Yield (member, name, claim) for each new claim of `status` that a member made itself."""
+    """Yield (member, node name, new belief) if a member gives a node the `status` in this step.
+
+    Beliefs that it may have learned from gossip are left out.
+    """
     for member in members_of(before):
         for name, claim in after[member.name].claims.items():
             if claim.status is status and member.claims.get(name) != claim:
@@ -179,7 +185,10 @@ def probe_before_suspicion(before: World, after: World) -> bool | str:
 
 
 def indirect_probes(world: World) -> bool | str:
-    """Each delegate was asked to ping the target. It needs a `duplicating` network."""
+    """Each helper that an indirect probe lists was sent a request to ping the target.
+
+    This needs a `duplicating` network, on which sent messages stay in flight.
+    """
     for member in active(world):
         probe = member.probe
         for delegate in probe.delegates if probe is not None else ():
@@ -194,7 +203,10 @@ def indirect_probes(world: World) -> bool | str:
 
 
 def authentic_acks(world: World) -> bool | str:
-    """A delegate relays only acks that the target has sent. It needs a `duplicating` network."""
+    """A helper of an indirect probe relays only acks that the target has sent.
+
+    This needs a `duplicating` network, on which sent messages stay in flight.
+    """
     acks = [sent for sent in world.in_flight if isinstance(sent.message, Ack)]
     known = {(e.source, e.target, e.message.sequence, e.message.origin) for e in acks}
     for sent in acks:
@@ -209,7 +221,7 @@ def authentic_acks(world: World) -> bool | str:
 
 
 def wrong_views(world: World) -> str:
-    """Describe each claim that contradicts a node's real status, or return "" if none does."""
+    """Describe each member's wrong belief about whether a node is alive, or return "" if none."""
     members = active(world)
     alive = {each.name for each in members}
     alive |= {name for each in members for name in each.watched if world[name].is_up}
@@ -222,9 +234,10 @@ def wrong_views(world: World) -> str:
 
 
 def converges(world: World) -> bool | str:
-    """No member has a wrong claim, and the group is connected by members that know each other.
+    """No member is wrong about another's status, and the group is connected.
 
-    If the gossip about a newcomer was lost, two members may never hear of each other.
+    An edge is a member that lists another as alive. The graph need not be complete, because two
+    members may never hear of each other if the gossip about a newcomer was lost.
     """
     if wrong := wrong_views(world):
         return wrong
@@ -248,7 +261,7 @@ def full_membership(world: World) -> bool | str:
 
 
 def quiescence(world: World) -> bool | str:
-    """Gossip ends, and local health recovers, on each member that has a peer."""
+    """Each member that has a peer stops gossiping, and its Lifeguard health score returns to 0."""
     for member in active(world):
         if member.members_of(member.others()) and (member.gossip or member.health):
             return f"{member.name} still gossips {member.gossip}, with health {member.health}"

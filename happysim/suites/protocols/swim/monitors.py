@@ -12,10 +12,10 @@ from happysim.worlds.world import World
 
 
 def detection_periods(size: int, suspicion_factor: int) -> tuple[int, int]:
-    """Return the most periods until a crashed node of `size` is (suspected, declared dead).
+    """Return the most protocol periods until a crashed node is (suspected, declared dead).
 
-    Section 4.3: the node is probed within 2n - 1 periods. That probe, and the one that was under
-    way at the crash, take one each.
+    In a group of n = `size`, the node is probed within 2n - 1 periods (SWIM paper, section 4.3).
+    That probe, and the one that was under way at the crash, take one each.
     """
     suspected = 2 * size + 1
     return suspected, suspected + suspicion_factor * size.bit_length() + 1
@@ -34,9 +34,10 @@ class _Seen:
 
 
 class JustifiedVerdicts:
-    """A monitor that each new claim has evidence: failed probes, a full timeout, or a fresh ack.
+    """A monitor that a member changes another's status only with evidence.
 
-    Only the first member to hold a claim needs evidence. The others may have it from gossip.
+    Evidence is failed probes, a full suspicion timeout, or a fresh ack. Only the first member to
+    hold a belief needs it, because the others may have that belief from gossip.
     """
 
     def __init__(self) -> None:
@@ -69,7 +70,10 @@ class JustifiedVerdicts:
         return wrong is None or f"{name} {wrong}"
 
     def _publish_unfinished(self, before: _Seen) -> None:
-        """Accept the claims that a handler may have sent before it crashed."""
+        """Excuse the suspicions and deaths that a member may have gossiped just before it crashed.
+
+        `before` is its state after its last complete step.
+        """
         pending = [(name, Status.DEAD) for name in before.suspicions]
         if before.probe is not None:
             pending.append((before.probe.target, Status.SUSPECT))
@@ -107,7 +111,10 @@ class JustifiedVerdicts:
 
 
 def _least_suspicion(member: Any, before: _Seen) -> float:
-    """Return the seconds that a new suspicion lasts at least. Its first period may be ending."""
+    """Return the least time, in seconds, from a new suspicion by `member` to declaring the death.
+
+    One period is subtracted, because the first may be about to end. `before` is its previous state.
+    """
     stayed = [
         name
         for name, claim in before.claims.items()
@@ -118,7 +125,7 @@ def _least_suspicion(member: Any, before: _Seen) -> float:
 
 
 class Completeness:
-    """A monitor of time-bounded strong completeness: all members soon declare a crash.
+    """A monitor of time-bounded strong completeness: all members soon detect each crash.
 
     Each member must suspect the crashed node, and declare it dead, within `detection_periods`. This
     needs bounded delays, and members that do not restart.

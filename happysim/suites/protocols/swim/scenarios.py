@@ -56,7 +56,10 @@ class Bystander(Node):
 
 
 class Gossiper(Node):
-    """Pings `m1` up to `pings` times, each with any claim about `m1` or `m3`."""
+    """A fake member that pings the member under test, `m1`, up to `pings` times.
+
+    Each ping carries an arbitrary incarnation and status for `m1` or `m3`.
+    """
 
     pings: int
     told: tuple[Update, ...] = ()
@@ -71,7 +74,7 @@ class Gossiper(Node):
 
     @on(Ack)
     def take_ack(self, host: Host, sender: str, ack: Ack) -> None:
-        """Keep the response."""
+        """Record the ack of the latest ping, which allows the next ping."""
         self.ack = ack
 
     @on(Ping, PingRequest, News)
@@ -80,7 +83,10 @@ class Gossiper(Node):
 
 
 def override_rules(world: World) -> bool | str:
-    """Section 4.2: of the claims that a member has heard about another, it keeps the greatest."""
+    """Of the updates that a member has heard about another, it keeps the overriding one.
+
+    See section 4.2 of the SWIM paper.
+    """
     gossiper = world["m2"]
     heard = [each.claim for each in gossiper.told if each.member == "m3"]
     greatest = max(heard, default=None)
@@ -91,7 +97,7 @@ def override_rules(world: World) -> bool | str:
 
 
 def refutation(world: World) -> bool | str:
-    """A member refutes any claim against itself, old or new, with an overriding ALIVE claim."""
+    """A member that hears any report that it is not alive gossips an ALIVE that overrides it."""
     gossiper = world["m2"]
     if gossiper.ack is None:
         return True
@@ -112,12 +118,15 @@ class SwimScenarios:
     member: ClassUnderTest[MembershipProtocol]
 
     def make(self, name: str, profile: str, **more: Any) -> MembershipProtocol:
-        """Return a member with the options of `profile` that the caller has not fixed."""
+        """Return a member with the options `PROFILES[profile]`, overridden by the user's."""
         options = {key: self.member.option(key, value) for key, value in PROFILES[profile].items()}
         return self.member.make(name, **options, **more)
 
     def profiles(self) -> tuple[str, ...]:
-        """Return the names of the profiles that differ once the caller's options are applied."""
+        """Return the names of the option sets in `PROFILES`, without duplicates.
+
+        Two sets may become equal once the user's options override them.
+        """
         keys = sorted({key for each in PROFILES.values() for key in each})
         distinct: dict[tuple[int, ...], str] = {}
         for name in PROFILES:
@@ -131,7 +140,10 @@ class SwimScenarios:
         return float(self.member.option("period_seconds"))
 
     def detection_seconds(self, size: int, *profiles: str) -> float:
-        """Return the longest time for `size` nodes with `profiles` to declare a crash."""
+        """Return the longest time for a group of `size` to declare a crashed node dead.
+
+        It is the maximum over `profiles`, which name option sets in `PROFILES` (by default all).
+        """
         members = [self.make("m1", each) for each in profiles or self.profiles()]
         return self.period * max(
             detection_periods(size, each.suspicion_factor)[1] * (1 + each.health_max)
@@ -141,7 +153,10 @@ class SwimScenarios:
     def members(
         self, size: int, profile: str, joining: Joining = "static"
     ) -> list[MembershipProtocol]:
-        """Return `size` members."""
+        """Return `size` members with the option set `PROFILES[profile]`.
+
+        `joining` selects their seeds, which are earlier members. With "static" all know each other.
+        """
         names = member_names(size)
 
         def seeds(at: int) -> tuple[str, ...] | None:
@@ -153,7 +168,7 @@ class SwimScenarios:
         return [self.make(name, profile, seeds=seeds(at)) for at, name in enumerate(names)]
 
     def gossiped_to(self, pings: int) -> World:
-        """Return a world in which the member `m1` hears every sequence of `pings` claims."""
+        """Return a world where the member `m1` gets any sequence of `pings` membership updates."""
         member = self.make("m1", "defaults", peers=("m2", "m3"))
         return World.of(member, Gossiper("m2", pings), Gossiper("m3", 0))
 
@@ -165,7 +180,7 @@ class SwimScenarios:
         return World.of(*processes, faults=faults, network=lan(hop))
 
     def monitoring(self, size: int, profile: str) -> World:
-        """Return a timed world in which `size - 1` members also monitor the bystander `n1`."""
+        """Return a world to simulate, where `size - 1` members also probe the non-member `n1`."""
         bystander = Bystander("n1")
         members = [self.make(name, profile, nodes=[bystander]) for name in member_names(size - 1)]
         return self.timed(*members, bystander)
