@@ -126,10 +126,10 @@ from happysim.sim.faults.disk import (
 from happysim.sim.faults.network import Bridge, Clog, Degrade, Echo, Partition, Ring, Swizzle
 from happysim.sim.faults.node import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow, Upgrade
 from happysim.sim.nemesis import at, randomly
-from happysim.sim.policy import simulated
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulate import simulate
+from happysim.sim.simulated_strategy import simulated
 from happysim.sim.simulation import Simulation
 from happysim.sim.swarm import swarm
 from happysim.smt.induction import induction

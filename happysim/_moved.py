@@ -22,7 +22,8 @@ _MOVES = {
     ("content", "spec.coverage"): ("branches"),
     ("programs", "programs"): ("start>config"),
     ("programs", "programs.net"): (
-        "sockets>network wires>transports tls connections>connection_numbers network_loop exchange "
+        "sockets>network wires>transports tls connections>connection_numbers network_loop "
+        "exchange>request_bridge "
         "mail>node_messages"
     ),
     ("programs", "programs.net.asgi"): "asgi>server",
@@ -40,7 +41,7 @@ _MOVES = {
     ("programs", "programs.states.views"): "view>program_view",
     ("programs", "programs.schedulers"): "member members node",
     ("programs", "programs.schedulers.search"): (
-        "zone moment>global_state change>transition system>program_search "
+        "zone>clock_zones moment>global_state change>transition system>program_search "
         "unending>nontermination joint>with_nodes"
     ),
     ("programs", "programs.schedulers.simulation"): "timed>timed_program channel",
@@ -73,7 +74,9 @@ _MOVES = {
     ("trace", "trace.render"): (
         "captions program_captions diagram timeline time_axis picture>plot parting>diff"
     ),
-    ("histories", "histories.fields"): ("columns dates times numbers values>cell_values outcomes"),
+    ("histories", "histories.fields"): (
+        "columns dates times numbers values>cell_values outcomes>outcome_words"
+    ),
     ("histories", "histories.formats"): (
         "edn json_values log_lines>jepsen_log table>delimited workbook text>encoding "
         "rejoined>spreadsheet_repair"

@@ -11,7 +11,7 @@ import pytest
 
 from happysim import Node, World, action, always, check, explore, replay, shrink
 from happysim.model.raised import Raised
-from happysim.spec import stopped
+from happysim.spec import stop_reason as stopped
 from happysim.spec.verdict import Broken
 
 PACKAGE = Path(__file__).resolve().parents[1] / "happysim"

@@ -22,7 +22,7 @@ import pytest
 from happysim.front.commands.mutate.trial import status_of
 from happysim.front.plugin.property_items import PropertyItem
 from happysim.search.check import explore, group_by_scenario
-from happysim.sim.policy import Simulated
+from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.property import Property, Sort
 
 _MEMORY_MIB = 1500.0

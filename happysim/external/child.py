@@ -14,8 +14,8 @@ from itertools import zip_longest
 from typing import TypeAlias
 
 from happysim.errors import ExternalError
+from happysim.external.json_lines import Misbehaved, Object, Reply, encode, parse, shown
 from happysim.external.pipes import Launch, Pipes
-from happysim.external.protocol import Misbehaved, Object, Reply, encode, parse, shown
 from happysim.model.external_control import THIS_THREAD
 from happysim.model.program_control import RunsDiffer
 

@@ -12,8 +12,8 @@ from typing import Any, ClassVar
 
 from happysim.errors import ExternalError, ProtocolError, ScenarioError
 from happysim.external.child import ASKS_MAX, Exchange, answer
+from happysim.external.json_lines import VERSION, Object, body_of, encode, results_in
 from happysim.external.pipes import Launch
-from happysim.external.protocol import VERSION, Object, body_of, encode, results_in
 from happysim.external.step_cache import StepCache
 from happysim.model.external_control import THIS_THREAD
 from happysim.model.host import Host, picks_text

@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from happysim.external.protocol import Misbehaved
+from happysim.external.json_lines import Misbehaved
 from happysim.sandbox.debugger import PROMPT
 
 # Limits for the reply to one input.

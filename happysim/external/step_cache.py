@@ -17,8 +17,8 @@ from hashlib import blake2b
 from happysim.errors import ExternalError
 from happysim.external.audit import walks
 from happysim.external.child import Child, Exchange, history
+from happysim.external.json_lines import encode
 from happysim.external.pipes import Launch
-from happysim.external.protocol import encode
 from happysim.model.external_control import THIS_THREAD
 from happysim.sandbox.watchdog import end_if_late
 

@@ -20,7 +20,7 @@ from happysim.search.strategies.pct import pct  # noqa: F401
 from happysim.search.strategies.portfolio import portfolio  # noqa: F401
 from happysim.search.strategies.uniform import uniform  # noqa: F401
 from happysim.sim.nemesis import At, Randomly
-from happysim.sim.policy import simulated  # noqa: F401
+from happysim.sim.simulated_strategy import simulated  # noqa: F401
 from happysim.sim.swarm import swarm  # noqa: F401
 from happysim.smt.prove import smt  # noqa: F401
 from happysim.spec.policy import POLICIES, Policy, capabilities

@@ -32,7 +32,7 @@ from happysim.histories.fields.client_terms import (
 )
 from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.records import records_of
-from happysim.histories.fields.statuses import ignored_outcome, possible_outcomes
+from happysim.histories.fields.status_codes import ignored_outcome, possible_outcomes
 from happysim.histories.formats.detect import table_of
 from happysim.histories.formats.encoding import text_of
 from happysim.histories.formats.source import history_file, load

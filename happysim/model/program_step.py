@@ -11,7 +11,7 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
-from happysim.content.edits import Edit
+from happysim.content.value_diff import Edit
 from happysim.model.choice import Choice
 from happysim.model.raised import Line
 

@@ -11,9 +11,9 @@ Each entry imports only those before it:
 - `net/`: emulated sockets, transports and an ASGI server.
 - `shims/`: emulated clocks, randomness, files and other parts of the standard library.
 - `libraries/`: one file for each third-party library, with its shims and rules.
-- `compiled_drivers`: keeps compiled drivers away from the real network.
+- `compiled_code_guard`: keeps compiled drivers away from the real network.
 - `states/`: running instances of one program, and its cached transitions.
-- `engine`, `servers/`: real servers, such as Redis, as cached state machines.
+- `server_engine`, `servers/`: real servers, such as Redis, as cached state machines.
 - `schedulers/`: the search, the simulation and the single run.
 - `program`, `server`: the public entry points.
 """

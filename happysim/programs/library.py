@@ -61,7 +61,7 @@ class Library(NamedTuple):
     # Drivers may use it to reach their sockets, so it is skipped in the search for the caller.
     is_below_drivers: bool = False
     # By module: the functions, classes and methods that would reach the network from compiled
-    # code, separated by spaces. `compiled_drivers.py` rejects a program that calls one.
+    # code, separated by spaces. `compiled_code_guard.py` rejects a program that calls one.
     network_entry_points: Mapping[str, str] = _EMPTY
     # Called once, just before the entry points of the module `name` are guarded.
     install: Callable[[], None] | None = None

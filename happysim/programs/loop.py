@@ -20,12 +20,12 @@ from weakref import ref
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
+from happysim.programs.additional_loop import OtherLoop
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
 from happysim.programs.internal_errors import own_error, rejection
-from happysim.programs.other_loop import OtherLoop
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import PACES, STEPWISE
 from happysim.programs.tasks import Future, Task, eager_task
 from happysim.programs.threads.executor import TransientWorkers

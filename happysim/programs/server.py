@@ -11,10 +11,10 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError, HappysimError, ProtocolError, ScenarioError
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
-from happysim.programs.engine import Engine
 from happysim.programs.errors import StartAgain
 from happysim.programs.program import Program, program
 from happysim.programs.schedulers.runs.server_run import ServerRun
+from happysim.programs.server_engine import Engine
 from happysim.programs.servers.machine import Machine, State
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.setup_script import run_script

@@ -20,7 +20,7 @@ from happysim.programs.clock import ROUGHLY, Clock
 from happysim.programs.config import EVERYWHERE, ProgramConfig, seconds
 from happysim.programs.frames import own_caller, own_frame, package_of
 from happysim.programs.library import library_of
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 
 _SLEEP = asyncio.sleep.__code__

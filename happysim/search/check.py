@@ -40,7 +40,7 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort, check_property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, scenario_of
-from happysim.spec.stopped import INTERRUPTED, stop_in
+from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.worlds.confirmation import confirm

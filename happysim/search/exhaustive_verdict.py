@@ -10,7 +10,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch
 from happysim.spec.property import Property, Sort
-from happysim.spec.stopped import Stop
+from happysim.spec.stop_reason import Stop
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 INFINITE_SPACE_ADVICE = (

@@ -13,7 +13,7 @@ from happysim.model.note import unexplored
 from happysim.sandbox.watchdog import interruptible
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stopped import Stop
+from happysim.spec.stop_reason import Stop
 from happysim.spec.verdict import Unknown
 
 _KEYS = unexplored("assuming that the audited state keys are complete")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from happysim.kernel.contract import Numbers
 from happysim.model.choice import Choice
-from happysim.worlds.lookup import find
+from happysim.worlds.step_lookup import find
 from happysim.worlds.symmetry.symmetry import Symmetry
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from happysim.content.components import components
+from happysim.content.strong_components import components
 from happysim.kernel.contract import Model, Numbers
 from happysim.model.choice import Choice
 from happysim.worlds.tables.rows import FREE, IGNORED, Effect, Move

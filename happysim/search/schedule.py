@@ -13,7 +13,7 @@ from happysim.model.disk import budget_of
 from happysim.search.run_checker import RunChecker, checker_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.worlds.lookup import find, not_enabled
+from happysim.worlds.step_lookup import find, not_enabled
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.timed_world import at_time
 from happysim.worlds.world import World

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 
 from happysim.errors import HandlerRaised, NoClock
 from happysim.model.choice import Choice, Kind
-from happysim.worlds.lookup import find
+from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 

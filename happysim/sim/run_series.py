@@ -30,7 +30,7 @@ from happysim.spec.determinism.leaks import LeakCheck
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stopped import after_runs
+from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import in_runs

@@ -8,7 +8,7 @@ from typing import Any
 
 from happysim.model.external_control import children_stopped
 from happysim.sim.nemesis import At, Randomly, plans_of
-from happysim.sim.policy import check_time
+from happysim.sim.simulated_strategy import check_time
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, run_once, start_of
 from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped

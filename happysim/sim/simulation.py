@@ -46,7 +46,7 @@ from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.property import Property, Sort, check_property
 from happysim.step.local_step import NEW
 from happysim.worlds.program_forms import in_form
-from happysim.worlds.texts import message_text
+from happysim.worlds.state_texts import message_text
 from happysim.worlds.world import World
 
 # The garbage collector's threshold. Messages are short-lived and form no cycles.

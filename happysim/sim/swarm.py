@@ -29,9 +29,9 @@ from happysim.sim.faults.network import Clog, Echo, Partition
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
-from happysim.sim.policy import Simulated, check_count, check_time
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.runtime.event_queue import NS
+from happysim.sim.simulated_strategy import Simulated, check_count, check_time
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs
 from happysim.spec.policy import register_policy

@@ -24,9 +24,9 @@ from happysim.errors import ScenarioError
 from happysim.model.note import info
 from happysim.search.property_checker import bound
 from happysim.smt.induction_solver import InductionCounterexample, InductionSolver
-from happysim.smt.local.box import Box, merge_boxes
 from happysim.smt.local.closure import Closure, build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
+from happysim.smt.local.state_products import Box, merge_boxes
 from happysim.smt.local.violations import violating_boxes, violating_steps
 from happysim.smt.verdicts import proved_verdict, report_of
 from happysim.spec.property import Property, Sort

@@ -13,8 +13,8 @@ from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from happysim.smt.errors import TooLargeError
-from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure, Edge, counted_faults_max
+from happysim.smt.local.state_products import Box
 from happysim.smt.local.violations import ViolatingStep
 from happysim.smt.solver import Effort, fresh_z3
 

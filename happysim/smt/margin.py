@@ -25,10 +25,10 @@ from happysim.model.timer import name_of
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run, follow
 from happysim.smt.errors import NotCoveredError, TooLargeError
-from happysim.smt.local.box import merge_boxes
 from happysim.smt.local.closure import Closure, build_closure
 from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
 from happysim.smt.local.property_evaluator import PropertyEvaluator
+from happysim.smt.local.state_products import merge_boxes
 from happysim.smt.local.violations import violating_boxes
 from happysim.smt.runs.encoding import ModelStep
 from happysim.smt.runs.model_replay import SpuriousModel, schedule_of

@@ -19,7 +19,7 @@ from happysim.spec.determinism.hidden_state import check_hidden_state, record_hi
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.stopped import INTERRUPTED
+from happysim.spec.stop_reason import INTERRUPTED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 _COVERED = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.REACHABLE, Sort.NO_RAISE)

@@ -12,7 +12,7 @@ from happysim.spec.coverage import Coverage
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.spec.stopped import stop_in
+from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Unknown, Verdict
 
 

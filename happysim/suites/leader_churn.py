@@ -25,7 +25,7 @@ from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Degrade, Echo, Partition
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import at, randomly
-from happysim.sim.policy import Simulated, simulated
+from happysim.sim.simulated_strategy import Simulated, simulated
 from happysim.worlds.world import World
 
 SECONDS = 12.0

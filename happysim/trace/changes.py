@@ -18,7 +18,7 @@ from happysim.search.schedule import Run
 from happysim.step.local_step import NodeState
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.lookup import event_of, find
+from happysim.worlds.step_lookup import event_of, find
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from happysim.errors import HappysimError
 from happysim.search.check import explore
 from happysim.search.strategies.portfolio import Portfolio
-from happysim.sim.policy import Simulated
 from happysim.sim.runtime.event_queue import NS
+from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report

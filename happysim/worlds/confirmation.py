@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 from happysim.errors import NotReproduced
 from happysim.model.choice import OF_HANDLERS, Choice
-from happysim.worlds.lookup import find, find_uncached, run_again
+from happysim.worlds.step_lookup import find, find_uncached, run_again
 from happysim.worlds.world import World
 
 

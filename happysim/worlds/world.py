@@ -41,7 +41,7 @@ from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.assembly import tables_of
 from happysim.worlds.client_history.history import History
-from happysim.worlds.lookup import find, find_by_prefix, not_enabled
+from happysim.worlds.step_lookup import find, find_by_prefix, not_enabled
 from happysim.worlds.tables.rows import Cell, Envelope, FaultState, Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.views.nodes_by_name import NodesByName

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from happysim import ExternalError, ScenarioError, World, check, external, simulate
-from happysim.external.protocol import Misbehaved, parse
+from happysim.external.json_lines import Misbehaved, parse
 from properties.support.sizes import sized
 from tests.external.support import alone, is_quiet
 

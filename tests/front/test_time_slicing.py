@@ -12,7 +12,7 @@ from happysim import Node, Report, Unknown, World, action, always, bfs, portfoli
 from happysim.front import time_slicing
 from happysim.front.time_slicing import explore_for, interleave
 from happysim.spec.scenario import scenario_of
-from happysim.spec.stopped import Stop
+from happysim.spec.stop_reason import Stop
 
 
 def report(stopped: str | None) -> Report:

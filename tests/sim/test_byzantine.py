@@ -15,7 +15,7 @@ from happysim.model.node import Node, on
 from happysim.model.script import Script, call
 from happysim.search.check import check
 from happysim.search.schedule import follow
-from happysim.sim.policy import simulated
+from happysim.sim.simulated_strategy import simulated
 from happysim.sim.simulation import Simulation
 from happysim.spec.verdict import Broken
 from happysim.worlds.world import World

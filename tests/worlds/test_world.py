@@ -28,7 +28,7 @@ from happysim import (
     unlimited,
     unordered,
 )
-from happysim.worlds.lookup import find
+from happysim.worlds.step_lookup import find
 from tests.support.nodes import Counter, Ping, one_node
 
 NETWORKS = [unordered, ordered, duplicating]

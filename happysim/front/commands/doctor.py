@@ -12,8 +12,8 @@ from importlib.metadata import PackageNotFoundError, version
 
 from happysim.kernel.memory import available_mib, machine_mib
 from happysim.kernel.switch import VARIABLE, kernel, native
-from happysim.programs.engine import Engine
 from happysim.programs.server import ENGINES
+from happysim.programs.server_engine import Engine
 from happysim.programs.servers.virtual_clock import unsupported
 
 # What each package is needed for. The required ones are always installed with happysim.

@@ -22,7 +22,7 @@ from happysim.step.local_step import NEW, Event, ScriptState
 from happysim.step.process import NodeProcess
 from happysim.step.rerun_handler import repeat_guard, repeat_handler
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.lookup import event_of, take_again
+from happysim.worlds.step_lookup import event_of, take_again
 from happysim.worlds.world import World
 
 _RUN_CODE = (Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART, Kind.INVOKE)

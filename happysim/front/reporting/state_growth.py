@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, pairwise
 from typing import Any
 
-from happysim.content.components import components
+from happysim.content.strong_components import components
 from happysim.model.choice import Choice
 from happysim.model.timer import DataTimer
 from happysim.search.dict_order import dict_order_hint

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from happysim.content.edits import How
 from happysim.content.plain_text import plain
+from happysim.content.value_diff import How
 from happysim.front.options import UsageError
 from happysim.model.choice import Choice
 from happysim.model.program_node import members_of

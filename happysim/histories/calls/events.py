@@ -16,7 +16,7 @@ from happysim.histories.calls.faults import faults_of, is_fault
 from happysim.histories.calls.names import READS, arguments, clients_of, kinds_of
 from happysim.histories.fields.edn_types import MapValue
 from happysim.histories.fields.numbers import Numbers
-from happysim.histories.fields.outcomes import OUTCOMES, YES, outcomes_of, word_of
+from happysim.histories.fields.outcome_words import OUTCOMES, YES, outcomes_of, word_of
 from happysim.histories.fields.times import Clock, read_times
 from happysim.histories.recording import (
     INFO,

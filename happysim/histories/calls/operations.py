@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.freeze import freeze
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD, plain_operation
-from happysim.histories.fields.outcomes import NO, YES, word_of
+from happysim.histories.fields.outcome_words import NO, YES, word_of
 from happysim.histories.recording import (
     OK,
     FileError,

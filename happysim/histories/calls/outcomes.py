@@ -14,7 +14,7 @@ from typing import Any
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD
 from happysim.histories.fields.cell_values import pair_of
 from happysim.histories.fields.client_terms import says_absent
-from happysim.histories.fields.outcomes import (
+from happysim.histories.fields.outcome_words import (
     NO,
     OUTCOMES,
     UNCLEAR,
@@ -23,7 +23,7 @@ from happysim.histories.fields.outcomes import (
     outcome_of_result,
     word_of,
 )
-from happysim.histories.fields.statuses import ABSENT, CONFLICT, MISMATCH, are_http, statuses_of
+from happysim.histories.fields.status_codes import ABSENT, CONFLICT, MISMATCH, are_http, statuses_of
 from happysim.histories.recording import (
     FAIL,
     INFO,

@@ -14,7 +14,7 @@ from typing import Any
 from happysim.histories.calls.faults import is_fault
 from happysim.histories.calls.names import arguments, clients_of, kinds_of
 from happysim.histories.fields.numbers import Numbers
-from happysim.histories.fields.outcomes import YES, outcomes_of, word_of
+from happysim.histories.fields.outcome_words import YES, outcomes_of, word_of
 from happysim.histories.fields.times import read_times
 from happysim.histories.recording import (
     FAIL,

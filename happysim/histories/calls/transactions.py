@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 from happysim.histories.calls.cells import structure_of
-from happysim.histories.fields.outcomes import outcomes_of
+from happysim.histories.fields.outcome_words import outcomes_of
 from happysim.histories.recording import INVOKE, OK, RETURNED, FileError, Recording, Records, shown
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.transactions.transaction import (

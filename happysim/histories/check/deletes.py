@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.histories.fields.outcomes import NO, YES, word_of
+from happysim.histories.fields.outcome_words import NO, YES, word_of
 from happysim.histories.files import FileHistory
 from happysim.histories.recording import Recording
 from happysim.spec.objects import Delete, Get, KeyValue, Put, SequentialObject

@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from happysim.histories.fields.columns import plain_name
-from happysim.histories.fields.outcomes import (
+from happysim.histories.fields.outcome_words import (
     OUTCOMES,
     outcome_of_error,
     outcome_of_result,

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 
 from happysim.histories.fields.columns import FIELDS, field_of, fields_of, plain_name
-from happysim.histories.fields.outcomes import STATUSES, word_of
-from happysim.histories.fields.statuses import find_statuses
+from happysim.histories.fields.outcome_words import STATUSES, word_of
+from happysim.histories.fields.status_codes import find_statuses
 from happysim.histories.recording import FAIL, INFO, INVOKE, OK, FileError, Records, Table
 from happysim.spec.linearizability.limits import Limits
 

@@ -14,7 +14,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from happysim.content.painted_text import Span, clip, painted
+from happysim.content.styled_text import Span, clip, painted
 from happysim.histories.check.minimize import MinimalViolation
 from happysim.histories.files import FileHistory
 from happysim.histories.render.labels import brief, span_of, time_at

@@ -1,6 +1,7 @@
 """Compiled drivers that are not emulated. A program that calls one is rejected.
 
-They bypass the `socket` module, and would reach a real server. `compiled_drivers.py` enforces this.
+They bypass the `socket` module, and would reach a real server. `compiled_code_guard.py` enforces
+this.
 """
 
 from __future__ import annotations

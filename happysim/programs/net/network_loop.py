@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from happysim.programs.additional_loop import OtherLoop
 from happysim.programs.config import ProgramConfig
 from happysim.programs.fidelity.system import OPTION
 from happysim.programs.loop import Loop, settle
@@ -21,7 +22,6 @@ from happysim.programs.net.network import Network
 from happysim.programs.net.node_messages import Mail
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.transports import Clients, Datagrams, Wire
-from happysim.programs.other_loop import OtherLoop
 
 # The signatures are asyncio's, without the many options that make no difference here.
 # mypy: disable-error-code="override"

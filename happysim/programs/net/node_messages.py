@@ -19,7 +19,7 @@ from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Post, Request, Response, Sleep, TimedOut
 from happysim.model.service_messages import HttpRequest, TcpRequest
 from happysim.programs.loop import Pending, settle
-from happysim.programs.net.exchange import Exchange
+from happysim.programs.net.request_bridge import Exchange
 from happysim.programs.packets import LETTER, End, Packet
 
 # Calls after a restart get new numbers, because answers to earlier calls may still arrive.

@@ -18,13 +18,13 @@ from types import FrameType
 from typing import Any
 
 from happysim.programs import packets
-from happysim.programs.engine import Handshake, ServerError
 from happysim.programs.fidelity.behavior import Behavior
 from happysim.programs.frames import callers, frames_of, nearest_own, place
 from happysim.programs.heap.patches import change_variable
 from happysim.programs.net import tls
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.packets import End, Packet, Peers
+from happysim.programs.server_engine import Handshake, ServerError
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.intercept import sandboxed
 

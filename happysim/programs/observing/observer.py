@@ -16,7 +16,7 @@ from dis import opmap
 from types import FrameType, ModuleType
 from typing import Any
 
-from happysim.content.edits import Edit
+from happysim.content.value_diff import Edit
 from happysim.model.program_step import (
     Actor,
     Called,

@@ -27,8 +27,8 @@ from types import (
 from typing import Any, NamedTuple
 
 from happysim.content.describe import in_python
-from happysim.content.edits import UNSET, Edit, How, edits
 from happysim.content.freeze import freeze
+from happysim.content.value_diff import UNSET, Edit, How, edits
 from happysim.programs.heap.isolated_modules import is_tool
 from happysim.programs.library import library_of
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of

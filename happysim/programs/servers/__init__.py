@@ -1,4 +1,4 @@
-"""Real servers, such as Redis, as processes of a world. `programs/engine.py` is their interface.
+"""Real servers, such as Redis, as processes of a world. Each implements `server_engine.Engine`.
 
 - `private_server`, `virtual_clock`: a private server process, and its clock.
 - `machine`: its cached transitions. `server_cache`: the same, as a search of programs needs them.

@@ -16,9 +16,17 @@ from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from happysim.programs.engine import Effect, Engine, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.packets import End, Peers
 from happysim.programs.scheduler import UNSCHEDULED, Variant
+from happysim.programs.server_engine import (
+    Effect,
+    Engine,
+    Event,
+    Handshake,
+    Request,
+    ServerError,
+    Survey,
+)
 from happysim.sandbox.intercept import sandboxed
 
 

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from happysim.programs.engine import ServerError
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.virtual_clock import Code, VirtualClock, beyond_the_shell
 from happysim.sandbox.virtual_system import WALL_START
 

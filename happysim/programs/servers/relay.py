@@ -23,12 +23,12 @@ from itertools import count
 from typing import Any
 from weakref import WeakSet
 
-from happysim.programs import driver_guard
-from happysim.programs.compiled_drivers import GUARD
-from happysim.programs.engine import Engine, Handshake, ServerError
+from happysim.programs import driver_outside_program
+from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.frames import driver_calling, is_aside, own_caller, place
 from happysim.programs.net.addresses import HERE
 from happysim.programs.packets import End
+from happysim.programs.server_engine import Engine, Handshake, ServerError
 from happysim.programs.servers.machine import LOCK, Input, Machine, State, missing
 from happysim.programs.servers.private_server import PrivateServer
 from happysim.programs.shims.table import install_shims
@@ -229,9 +229,9 @@ def _relay_of_caller() -> Relay | None:
 
 def _check_caller() -> None:
     if not LOCK._is_owned():  # type: ignore[attr-defined]
-        package = driver_guard.driver_in_scenario() or driver_calling()
+        package = driver_outside_program.driver_in_scenario() or driver_calling()
         if not any(package in each.drivers for each in _ACTIVE):
-            driver_guard.check_driver(package)
+            driver_outside_program.check_driver(package)
 
 
 @cache
@@ -245,7 +245,7 @@ def guard_drivers(kind: type[Engine]) -> None:
     """Keep the drivers of `kind` from connecting to real servers in scenarios and properties."""
     sandboxed(None, patch_sockets)
     sandboxed(None, GUARD.guard_entries)
-    driver_guard.declare(kind)
+    driver_outside_program.declare(kind)
 
 
 def _connect(real: Any, sock: socket.socket, address: Any) -> Any:

@@ -16,9 +16,9 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any
 
-from happysim.programs import driver_guard
-from happysim.programs.compiled_drivers import GUARD
-from happysim.programs.engine import Engine
+from happysim.programs import driver_outside_program
+from happysim.programs.compiled_code_guard import GUARD
+from happysim.programs.server_engine import Engine
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.servers.relay import watch_sockets
@@ -30,20 +30,20 @@ _IMPORTED = re.compile(r"""\b(?:from\s+|import\s+|import_module\(["'])(\w+)""")
 
 
 @contextmanager
-def guarding(function: Callable[..., Any]) -> Iterator[driver_guard.ScenarioGuard]:
+def guarding(function: Callable[..., Any]) -> Iterator[driver_outside_program.ScenarioGuard]:
     """Guard the drivers while the scenario `function` runs, and those in the threads it starts.
 
     Raises `ServerError` if one was rejected, even if the scenario has caught that error.
     """
     is_named = cache(partial(_is_named, Ownership.of(function)))
-    guard = driver_guard.ScenarioGuard((Redis, Postgres), is_named)
+    guard = driver_outside_program.ScenarioGuard((Redis, Postgres), is_named)
     watch_sockets()
     GUARD.arm()
-    driver_guard.RUNNING.append(guard)
+    driver_outside_program.RUNNING.append(guard)
     try:
         yield guard
     finally:
-        driver_guard.RUNNING.remove(guard)
+        driver_outside_program.RUNNING.remove(guard)
         GUARD.disarm()
         if guard.error is not None:
             raise guard.error

@@ -8,11 +8,11 @@ from typing import Any
 from happysim.model.note import NoteKind, kind_of
 from happysim.programs import packets
 from happysim.programs.config import ProgramConfig, whole_milliseconds
-from happysim.programs.engine import Event
 from happysim.programs.net.server_link import unpacked
 from happysim.programs.packets import End, Packet
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import Scheduler
+from happysim.programs.server_engine import Event
 from happysim.programs.servers.machine import Input, Machine, Move, State
 from happysim.programs.shims.files.virtual_disk import Disk
 from happysim.programs.states.instance import BEGIN, DUE

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
-from happysim.programs.engine import ServerError
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.data_reader import data_of
 from happysim.programs.servers.server_cache import ServerCache, ServerLocal
 from happysim.programs.states.local_state import LocalState

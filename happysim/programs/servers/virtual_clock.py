@@ -16,7 +16,7 @@ import struct
 import sys
 from collections.abc import Callable, Mapping
 
-from happysim.programs.engine import ServerError
+from happysim.programs.server_engine import ServerError
 
 # Machine code, given the distance in bytes from its start to the data: a `struct timeval`, and
 # then the bytes of `VirtualClock.write`.

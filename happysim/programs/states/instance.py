@@ -19,14 +19,14 @@ from weakref import WeakValueDictionary
 
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.programs.clock import CLOCK_WORDS
-from happysim.programs.compiled_drivers import GUARD
+from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import name_of, own_frame, place
 from happysim.programs.loop import Task
 from happysim.programs.net import server_link
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.output import mute_streams
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import isolate_fixture

@@ -27,7 +27,7 @@ from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import callers, is_aside, nearest_own, own_caller, package_of, place
 from happysim.programs.heap.isolated_modules import is_isolated
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs

@@ -21,7 +21,7 @@ from happysim.spec.policy import LivenessSearch, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stopped import INTERRUPTED, STOPPED, after_runs
+from happysim.spec.stop_reason import INTERRUPTED, STOPPED, after_runs
 from happysim.spec.verdict import Unknown
 from happysim.spec.witness import in_runs
 

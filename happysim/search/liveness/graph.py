@@ -22,7 +22,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 
-from happysim.content.components import components
+from happysim.content.strong_components import components
 
 # Marks of a world.
 HOT, ASKED = 1, 2

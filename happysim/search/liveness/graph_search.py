@@ -16,7 +16,7 @@ from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.walk import Walk
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.sampler import HEAD_START, Sampler
-from happysim.spec.stopped import Stop
+from happysim.spec.stop_reason import Stop
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # States expanded between two checks of the limits.

@@ -21,7 +21,7 @@ from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
-from happysim.spec.stopped import INTERRUPTED
+from happysim.spec.stop_reason import INTERRUPTED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # Without a budget, sampling ends after this many samples, or after this many steps.

@@ -26,7 +26,7 @@ from happysim.spec.policy import LivenessSearch, announcer_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stopped import after_runs
+from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Unknown, Verdict
 
 _RUNS_PER_TICK = 16

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.search.schedule import Run, message_class, similar_choice
 from happysim.step.local_step import Event
-from happysim.worlds.lookup import find
+from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import NOWHERE, Cell, Effect, Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World

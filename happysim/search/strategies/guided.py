@@ -21,7 +21,7 @@ from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
-from happysim.spec.stopped import after_runs
+from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Unknown, Verdict
 from happysim.worlds.world import World
 

@@ -39,7 +39,7 @@ from happysim.spec.policy import LivenessSearch, announcer_of, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stopped import STOPPED, stop_in
+from happysim.spec.stop_reason import STOPPED, stop_in
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # A search with a state constraint is likely to end, so guided runs get less work during its first

@@ -38,7 +38,7 @@ from happysim.sim.simulation import LossRecordingSimulation
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.texts import message_text
+from happysim.worlds.state_texts import message_text
 from happysim.worlds.world import World
 
 _T = TypeVar("_T")

@@ -9,7 +9,7 @@ from happysim.sim.replay.scripted_node import Impossible
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.step.local_step import ScriptState
-from happysim.worlds.texts import message_text
+from happysim.worlds.state_texts import message_text
 
 
 class ScriptedClient(LiveClient):

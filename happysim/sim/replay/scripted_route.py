@@ -10,7 +10,7 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.model.script import Operation, Response
 from happysim.sim.runtime.route import Route
-from happysim.worlds.texts import message_text
+from happysim.worlds.state_texts import message_text
 
 
 @dataclass(slots=True)

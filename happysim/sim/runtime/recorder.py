@@ -17,7 +17,7 @@ from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.route import Route
 from happysim.step.local_step import NEW
-from happysim.worlds.texts import message_text
+from happysim.worlds.state_texts import message_text
 from happysim.worlds.world import World
 
 

@@ -27,8 +27,8 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import reject_causal
 from happysim.smt.errors import TooLargeError
-from happysim.smt.local.box import Box
 from happysim.smt.local.property_evaluator import PropertyEvaluator
+from happysim.smt.local.state_products import Box
 from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.tables.rows import COSTS, CRASHES, Cell, Effect, FaultState
 from happysim.worlds.tables.tables import Tables

@@ -19,7 +19,7 @@ from collections.abc import Callable
 
 from happysim.smt.errors import TooLargeError
 from happysim.smt.local.closure import RAISED, Closure, Graph, build_closure
-from happysim.smt.local.components import components
+from happysim.smt.local.strong_components import components
 from happysim.worlds.tables.rows import DUPLICATE
 from happysim.worlds.world import World
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from happysim.smt.errors import NotCoveredError, TooLargeError
-from happysim.smt.local.box import Box, with_states
+from happysim.smt.local.state_products import Box, with_states
 from happysim.spec.memoization.statelessness_check import StatelessnessCheck
 from happysim.spec.property import PropertyError
 from happysim.worlds.tables.rows import Cell

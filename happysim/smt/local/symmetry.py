@@ -14,8 +14,8 @@ from math import prod
 from typing import Any
 
 from happysim.model.timer import DataTimer
-from happysim.smt.local.box import Box, merge_boxes
 from happysim.smt.local.closure import RAISED, Closure, Vertex
+from happysim.smt.local.state_products import Box, merge_boxes
 from happysim.step.local_step import NodeState
 from happysim.step.process import NodeProcess
 

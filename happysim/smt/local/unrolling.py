@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from happysim.smt.local.closure import RAISED, Edge, Graph
-from happysim.smt.local.components import components
+from happysim.smt.local.strong_components import components
 
 # The layer for the vertices before a process's first restart.
 _BEFORE = -1

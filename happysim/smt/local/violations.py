@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure
 from happysim.smt.local.property_evaluator import BoxResult, PropertyEvaluator
+from happysim.smt.local.state_products import Box
 
 # The limit on evaluations before the solver is called. Beyond it, the two alternate.
 _EVALUATIONS_MAX = 100_000

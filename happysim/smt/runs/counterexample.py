@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure, Graph
-from happysim.smt.local.components import components
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.reduction import Predicates
+from happysim.smt.local.state_products import Box
+from happysim.smt.local.strong_components import components
 from happysim.smt.local.symmetry import representatives, swaps
 from happysim.smt.local.violations import ViolatingStep, violating_boxes, violating_steps
 from happysim.smt.runs.answer import Answer

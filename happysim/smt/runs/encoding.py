@@ -31,9 +31,9 @@ import math
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure, Edge
 from happysim.smt.local.copy_bounds import received_max
+from happysim.smt.local.state_products import Box
 from happysim.smt.local.unrolling import Arc, UnrolledGraph, unroll
 from happysim.smt.runs.run_bounds import bound_faults, step_counters
 from happysim.smt.solver import SPENT, Effort, fresh_z3

@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from happysim.smt.local.box import Box
 from happysim.smt.local.closure import RAISED, Closure
 from happysim.smt.local.reduction import Predicates
+from happysim.smt.local.state_products import Box
 from happysim.smt.local.step_bounds import EndVertices
 from happysim.smt.runs.bounded_search import BoundedSearch
 from happysim.smt.runs.encoding import Encoding

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from happysim.smt.local.box import Box
+from happysim.smt.local.state_products import Box
 from happysim.smt.runs.answer import Answer, steps_of
 from happysim.smt.runs.encoding import ModelStep
 from happysim.smt.runs.formulas import Formula, Formulas

@@ -21,7 +21,7 @@ from happysim.step.local_step import UP, NodeState, Outcome, ScriptState
 from happysim.step.local_step import Event as LocalEvent
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.lookup import event_of, find, not_enabled, readings_of
+from happysim.worlds.step_lookup import event_of, find, not_enabled, readings_of
 from happysim.worlds.tables.rows import Cell, Envelope, Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World

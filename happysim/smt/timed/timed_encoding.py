@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.smt.local.closure import RAISED, Closure, Edge
-from happysim.smt.local.components import components
+from happysim.smt.local.strong_components import components
 from happysim.smt.runs.encoding import Encoding, ModelStep, PossibleStep
 from happysim.smt.timed.schedule_steps import (
     ScheduleStart,
@@ -31,7 +31,7 @@ from happysim.smt.timed.schedule_steps import (
 )
 from happysim.smt.timed.timing_terms import TimingTerms
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.lookup import event_of
+from happysim.worlds.step_lookup import event_of
 
 Delays = dict[str, tuple[Any, Any]]
 

@@ -18,7 +18,7 @@ from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Cut, Degrade, Echo
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import At, Randomly, plans_of, randomly
-from happysim.sim.policy import Simulated
+from happysim.sim.simulated_strategy import Simulated
 from happysim.sim.single_run import Knobs
 from happysim.sim.swarm import Menu, swarm
 from happysim.spec.policy import Policy

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from happysim.model.choice import Choice
-from happysim.worlds.lookup import find
+from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 

@@ -16,7 +16,7 @@ from itertools import combinations
 from happysim.content.describe import digest
 from happysim.trace.file.format import DIGITS, Step, Trace
 from happysim.trace.file.initial_state import PRIME, Field, checksum, fields_of, is_of_engine
-from happysim.worlds.texts import state_texts
+from happysim.worlds.state_texts import state_texts
 from happysim.worlds.world import World
 
 # Meet in the middle: two subsets of this size find up to twice as many new fields. Larger ones

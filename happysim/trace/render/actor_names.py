@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate, groupby
 from pathlib import PurePath
 
-from happysim.content.painted_text import clip
+from happysim.content.styled_text import clip
 from happysim.model.program_step import Actor, Role, Site
 from happysim.model.raised import Line
 

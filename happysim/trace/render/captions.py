@@ -7,7 +7,7 @@ from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from happysim.content.painted_text import Span, cells
+from happysim.content.styled_text import Span, cells
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run

@@ -26,7 +26,7 @@ import shutil
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 
-from happysim.content.painted_text import Span, cells, clip, in_ascii, painted, wrapped
+from happysim.content.styled_text import Span, cells, clip, in_ascii, painted, wrapped
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from happysim.content.edits import Edit, edits
+from happysim.content.value_diff import Edit, edits
 from happysim.step.local_step import NodeState
 from happysim.trace.changes import changes, fields_of
 from happysim.worlds.tables.rows import DISK, STATUS, SYNCED

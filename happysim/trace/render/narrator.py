@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from itertools import dropwhile, groupby, islice
 from typing import NamedTuple
 
-from happysim.content.edits import common_length
-from happysim.content.painted_text import Span
+from happysim.content.styled_text import Span
+from happysim.content.value_diff import common_length
 from happysim.model.program_step import (
     Actor,
     Called,

@@ -13,7 +13,7 @@ from happysim.model.program_node import ProgramNode, members_of
 from happysim.model.program_step import Activity, ProgramStep
 from happysim.model.raised import Details, Stack
 from happysim.search.schedule import Run
-from happysim.worlds.lookup import take_again
+from happysim.worlds.step_lookup import take_again
 from happysim.worlds.world import World
 
 _RUN_CODE = (Kind.FIRE, Kind.DELIVER, Kind.RESTART, Kind.START)

@@ -6,8 +6,8 @@ import re
 from collections.abc import Hashable
 
 from happysim.content.describe import describe
-from happysim.content.edits import UNSET, Edit, How, edits
-from happysim.content.painted_text import clip
+from happysim.content.styled_text import clip
+from happysim.content.value_diff import UNSET, Edit, How, edits
 from happysim.trace.render.program_steps import local_of, servers_in
 from happysim.worlds.world import World
 

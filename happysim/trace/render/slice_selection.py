@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from happysim.content.edits import Edit, How
+from happysim.content.value_diff import Edit, How
 from happysim.model.program_step import Actor, Called, Ending, Role, Sent, Site, Slice, StepKind
 from happysim.trace.render.folding import Observed
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container
 from contextlib import suppress
 
-from happysim.content.painted_text import clip
+from happysim.content.styled_text import clip
 from happysim.model.program_control import ValuesRead
 from happysim.search.schedule import Run
 from happysim.spec.property import Property, PropertyError, Sort

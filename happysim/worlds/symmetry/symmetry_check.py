@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.errors import ScenarioError
 from happysim.step.process import NodeProcess
+from happysim.worlds.state_texts import state_texts
 from happysim.worlds.tables.rows import Effect
-from happysim.worlds.texts import state_texts
 
 if TYPE_CHECKING:
     from happysim.worlds.symmetry.symmetry import Symmetry

@@ -6,8 +6,8 @@ from happysim.content.freeze import Frozen
 from happysim.errors import ProtocolError
 from happysim.model.network import Stamp
 from happysim.model.script import Operation
+from happysim.worlds.state_texts import message_text
 from happysim.worlds.tables.rows import NOWHERE, Envelope, Numbering
-from happysim.worlds.texts import message_text
 
 
 class Envelopes(Numbering):

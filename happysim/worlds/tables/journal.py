@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.content.describe import describe
 from happysim.errors import CheckpointError
+from happysim.worlds.state_texts import state_texts
 from happysim.worlds.tables.rows import Effect, FaultState
-from happysim.worlds.texts import state_texts
 
 if TYPE_CHECKING:
     from happysim.worlds.tables.tables import Tables

@@ -23,6 +23,7 @@ from happysim.model.topology import Network
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.client_history.history_table import HistoryTable
+from happysim.worlds.state_texts import state_texts
 from happysim.worlds.symmetry.symmetry import Symmetry
 from happysim.worlds.symmetry.symmetry_check import SymmetryCheck
 from happysim.worlds.tables.fault_budgets import FaultBudgets
@@ -40,7 +41,6 @@ from happysim.worlds.tables.rows import (
     Move,
     Numbering,
 )
-from happysim.worlds.texts import state_texts
 
 
 class Tables(LocalSteps):

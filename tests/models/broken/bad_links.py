@@ -7,7 +7,7 @@ clock need not show the violation.
 from __future__ import annotations
 
 from happysim import Host, World, bounded, must_break, on, simulated
-from happysim.sim.policy import Simulated
+from happysim.sim.simulated_strategy import Simulated
 from tests.models import bad_links
 from tests.models.bad_links import (
     NAMES,

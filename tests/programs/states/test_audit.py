@@ -13,7 +13,7 @@ from happysim.programs.heap.fingerprint_rules import register_rules
 from happysim.programs.states.instance import Instance
 from happysim.sandbox import watchdog
 from happysim.search.programs.complete_runs import CompleteRuns
-from happysim.spec.stopped import stop_in
+from happysim.spec.stop_reason import stop_in
 from tests.support.programs import arrival, verdict_on
 
 

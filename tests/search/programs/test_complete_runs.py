@@ -42,7 +42,7 @@ from happysim.search.programs.live_walk import LiveWalker
 from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.until_raised import until_raised
 from happysim.spec.scenario import Bounds, scenario_of
-from happysim.spec.stopped import stop_in
+from happysim.spec.stop_reason import stop_in
 from tests.support.redis import connect, needs_redis
 
 

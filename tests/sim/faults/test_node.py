@@ -16,10 +16,10 @@ from happysim.sim.faults.disk import FillDisk, Wipe
 from happysim.sim.faults.network import Clog
 from happysim.sim.faults.node import Crash, Drift, FreezeClock, Jump, Pause, Skew, Slow
 from happysim.sim.nemesis import At, at, randomly
-from happysim.sim.policy import simulated
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulate import simulate
+from happysim.sim.simulated_strategy import simulated
 from happysim.sim.simulation import Simulation
 from happysim.sim.swarm import swarm
 from happysim.worlds.world import World

@@ -36,9 +36,9 @@ from happysim.sim.faults.disk import (
 )
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import at, randomly
-from happysim.sim.policy import simulated
 from happysim.sim.runtime.disk import Disk
 from happysim.sim.simulate import simulate
+from happysim.sim.simulated_strategy import simulated
 from happysim.sim.simulation import Simulation
 from happysim.spec.property_decorators import always
 from happysim.spec.verdict import Broken

@@ -20,9 +20,9 @@ from happysim.histories.check.deletes import delete_results
 from happysim.histories.check.fetch_and_add import has_add_results
 from happysim.histories.check.locks import OWNED_LOCK
 from happysim.histories.check.models import without_nil_reads
-from happysim.histories.fields.outcomes import NO, YES, word_of
+from happysim.histories.fields.outcome_words import NO, YES, word_of
 from happysim.histories.fields.records import ignored_headings, possible_keys
-from happysim.histories.fields.statuses import LOG_LEVEL, ignored_outcome, possible_outcomes
+from happysim.histories.fields.status_codes import LOG_LEVEL, ignored_outcome, possible_outcomes
 from happysim.histories.files import Contents, contents_of
 from happysim.histories.recording import (
     FAIL,

@@ -8,7 +8,7 @@ from happysim.front.commands.history.models import OwnModel
 from happysim.front.commands.history.workloads import COUNTERS
 from happysim.histories.calls.names import ATTEMPTS, READS, STANDARD, plain_operation
 from happysim.histories.check.deletes import delete_results
-from happysim.histories.fields.outcomes import OUTCOMES, word_of
+from happysim.histories.fields.outcome_words import OUTCOMES, word_of
 from happysim.histories.recording import OK, Recording, shown
 
 

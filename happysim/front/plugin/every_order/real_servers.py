@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from happysim.programs.engine import ServerError
 from happysim.programs.program import Program
 from happysim.programs.server import ENGINES, server_after_outside
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.relay import redirected
 
 _REDIRECTION = pytest.StashKey[ExitStack]()

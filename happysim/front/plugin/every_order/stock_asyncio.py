@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from happysim.front.plugin.every_order.inside_runs import ENDED, ON_STOCK
-from happysim.programs.compiled_drivers import COMPILED_DRIVERS
+from happysim.programs.compiled_code_guard import COMPILED_DRIVERS
 
 # A test that passes by chance seldom does so in each of these runs.
 _RUNS = 3

@@ -1,8 +1,8 @@
 """Emulates the socket calls of libpq, PostgreSQL's C client library, in a program.
 
-`compiled_drivers.py` redirects them here. Every address leads to the world's server, so it does not
-matter how libpq was configured. Hosts resolve to Unix sockets, on which libpq uses no encryption. A
-call that blocks pauses its thread inside libpq.
+`compiled_code_guard.py` redirects them here. Every address leads to the world's server, so it does
+not matter how libpq was configured. Hosts resolve to Unix sockets, on which libpq uses no
+encryption. A call that blocks pauses its thread inside libpq.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from happysim.programs.driver_guard import check_driver
+from happysim.programs.driver_outside_program import check_driver
 from happysim.programs.frames import callers, package_of
 from happysim.programs.internal_errors import rejection
 from happysim.programs.libraries.postgres.link import Link, server_at
-from happysim.programs.libraries.postgres.versions import check_version, has_tested_versions
+from happysim.programs.libraries.postgres.version_check import check_version, has_tested_versions
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.shims.time_and_random import ProgramSandbox

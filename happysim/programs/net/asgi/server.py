@@ -15,7 +15,7 @@ from happysim.programs.net.asgi.http import Connection, parser
 from happysim.programs.net.asgi.websocket import ASGI, Message
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.packets import ANY_PORT
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 
 __all__ = ["is_serving", "parser", "serve"]
 

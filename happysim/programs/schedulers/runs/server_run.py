@@ -8,11 +8,11 @@ from typing import Any
 
 from happysim.programs import packets
 from happysim.programs.config import ProgramConfig
-from happysim.programs.engine import Event
 from happysim.programs.net.server_link import peers_of
 from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.runs.random_run import RandomRun
+from happysim.programs.server_engine import Event
 from happysim.programs.servers.machine import Input, Move, State
 from happysim.programs.servers.server_cache import delay_of, input_of, replies_of, wall_start_us
 from happysim.programs.states.instance import Instance

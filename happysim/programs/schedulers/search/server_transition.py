@@ -16,11 +16,11 @@ from happysim.model.host import UNNAMED
 from happysim.model.note import assumption, unexplored
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, without_ticks
-from happysim.programs.engine import ServerError
 from happysim.programs.packets import End, Packet, Peers
 from happysim.programs.scheduler import Variant
 from happysim.programs.schedulers.search.pauses import PausingTransition
 from happysim.programs.schedulers.search.transition import Transition
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.server_cache import ServerCache
 
 # A program's delayed start is modelled as a datagram to this port, which no socket can have.

@@ -12,7 +12,7 @@ from happysim.model.program_step import ProgramStep, StepKind, picks_of
 from happysim.programs import packets
 from happysim.programs.observing.sites import commands_in
 from happysim.programs.packets import Packet
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import PACES
 from happysim.programs.schedulers.search.pauses import is_resume
 from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON, ProgramSearch

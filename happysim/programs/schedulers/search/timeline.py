@@ -1,4 +1,4 @@
-"""The pending events of all programs, with a clock zone (`zone.py`) that bounds their times.
+"""The pending events of all programs, with a zone (`clock_zones.py`) that bounds their times.
 
 `Timeline` is the native class if there is one, and otherwise `PlainTimeline`, which specifies it.
 """
@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
 from happysim.programs.packets import DATAGRAM, LETTER, Packet
-from happysim.programs.pending import Pending
-from happysim.programs.schedulers.search import zone
+from happysim.programs.pending_event import Pending
+from happysim.programs.schedulers.search import clock_zones as zone
 
 
 class Event(NamedTuple):

@@ -15,8 +15,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.private_server import PATIENCE_SECONDS
 
 # Seconds between two polls of a backend that has not answered: the first, and the longest.

@@ -12,8 +12,8 @@ from collections import defaultdict
 from contextlib import suppress
 from typing import NamedTuple
 
-from happysim.programs.engine import ServerError
 from happysim.programs.fidelity.postgres import CACHED_SEQUENCE, CONNECTIONS
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.postgres.backend import Backend, QueryError
 from happysim.programs.servers.postgres.fidelity import Features, features_of
 from happysim.programs.servers.postgres.sql_text import CLOCK, WORD, WRITES, literal

@@ -9,8 +9,8 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.postgres import bootstrap
 from happysim.programs.servers.postgres.backend import Backend, WaitState, rows_of
 from happysim.programs.servers.private_server import PATIENCE_SECONDS, PrivateServer

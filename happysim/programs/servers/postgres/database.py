@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from typing import Any, cast
 
 from happysim.model.note import assumption, sampled
-from happysim.programs.engine import Event, ServerError
 from happysim.programs.fidelity import postgres as rows
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.scheduler import Variant
+from happysim.programs.server_engine import Event, ServerError
 from happysim.programs.servers.postgres import bootstrap, late_commit
 from happysim.programs.servers.postgres.backend import WaitState
 from happysim.programs.servers.postgres.catalog import Catalog

@@ -12,10 +12,18 @@ from collections import Counter
 from typing import Any
 
 from happysim.model.note import assumption
-from happysim.programs.engine import Effect, Engine, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.fidelity.postgres import CONNECTIONS, JOINT_COMMIT, LATE_NOW, POLLING
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
+from happysim.programs.server_engine import (
+    Effect,
+    Engine,
+    Event,
+    Handshake,
+    Request,
+    ServerError,
+    Survey,
+)
 from happysim.programs.servers.postgres import bootstrap, captions, late_commit
 from happysim.programs.servers.postgres.backend import WaitState, rows_of
 from happysim.programs.servers.postgres.catalog import HOUR_US, Catalog, Contents, leases_in

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from itertools import groupby
 
-from happysim.programs.engine import ServerError
 from happysim.programs.net import postgres_wire as wire
+from happysim.programs.server_engine import ServerError
 
 _FIRST_USER_OID = 16384
 _NUMBERED = re.compile(rb"(transaction|pivot|relation|database|token) \d+|\(\d+,\d+\)")

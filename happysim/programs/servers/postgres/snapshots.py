@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 from hashlib import blake2b
 from typing import NamedTuple
 
-from happysim.programs.engine import Event
 from happysim.programs.packets import End
+from happysim.programs.server_engine import Event
 from happysim.programs.servers.postgres.catalog import Catalog, Contents
 from happysim.programs.servers.postgres.database import Database
 from happysim.programs.servers.postgres.late_commit import MARK

@@ -12,8 +12,8 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from happysim.programs.engine import ServerError
 from happysim.programs.fidelity.postgres import ALWAYS_REJECTED, REJECTED_IN_USE
+from happysim.programs.server_engine import ServerError
 
 TIMEOUTS = (
     *("deadlock_timeout", "lock_timeout", "statement_timeout"),

@@ -9,8 +9,8 @@ import re
 from collections.abc import Mapping, Sequence
 from zlib import crc32
 
-from happysim.programs.engine import Handshake
 from happysim.programs.packets import End, Peers
+from happysim.programs.server_engine import Handshake
 from happysim.programs.servers.redis import commands, resp
 from happysim.programs.servers.redis.resp import Command, Frame
 from happysim.programs.servers.redis.session import Session

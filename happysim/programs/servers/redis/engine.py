@@ -15,9 +15,9 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from happysim.model.note import assumption
-from happysim.programs.engine import Effect, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.fidelity import redis as rows
 from happysim.programs.packets import End, Peers
+from happysim.programs.server_engine import Effect, Event, Handshake, Request, ServerError, Survey
 from happysim.programs.servers.private_server import PrivateServer
 from happysim.programs.servers.redis import commands, fidelity, keyspace, resp
 from happysim.programs.servers.redis.clients import Clients

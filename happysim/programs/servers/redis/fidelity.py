@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from happysim.programs.engine import ServerError
 from happysim.programs.fidelity import redis as rows
 from happysim.programs.fidelity.behavior import Status
+from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.redis import commands
 from happysim.programs.servers.redis.resp import Command
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from functools import lru_cache
 
-from happysim.programs.engine import Engine, Handshake
+from happysim.programs.server_engine import Engine, Handshake
 from happysim.programs.servers.redis import commands, resp
 
 

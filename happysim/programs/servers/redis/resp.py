@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from happysim.programs.engine import ServerError
+from happysim.programs.server_engine import ServerError
 
 Command = tuple[bytes, ...]
 _BULK, _AGGREGATE = b"$=!", b"*~>%|"

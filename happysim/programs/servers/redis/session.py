@@ -6,7 +6,7 @@ import socket
 from contextlib import suppress
 from typing import Any
 
-from happysim.programs.engine import Handshake, ServerError
+from happysim.programs.server_engine import Handshake, ServerError
 from happysim.programs.servers.redis import commands, resp
 from happysim.programs.servers.redis.resp import Command, Frame
 

@@ -19,7 +19,7 @@ from happysim.protocols.election import (
 from happysim.search.strategies.bfs import bfs
 from happysim.sim.faults.node import Crash
 from happysim.sim.nemesis import at
-from happysim.sim.policy import simulated
+from happysim.sim.simulated_strategy import simulated
 from happysim.spec.property_decorators import always, eventually, step_always
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of

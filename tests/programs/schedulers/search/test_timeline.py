@@ -6,7 +6,7 @@ import random
 import pytest
 
 from happysim.programs.packets import DATA, DATAGRAM, End, Packet
-from happysim.programs.pending import Pending
+from happysim.programs.pending_event import Pending
 from happysim.programs.schedulers.search.timeline import (
     EPOCH,
     NOW,

@@ -167,7 +167,7 @@ def test_every_order_shares_a_private_server_with_fixtures(decoy, tmp_path):
 
 KILLED = """
 import os, signal
-from happysim.programs.engine import Request
+from happysim.programs.server_engine import Request
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.packets import End
 from happysim.programs.servers.postgres.engine import Postgres

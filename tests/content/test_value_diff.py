@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from happysim.content.edits import edits
 from happysim.content.freeze import freeze
-from happysim.content.painted_text import cells, wrapped
+from happysim.content.styled_text import cells, wrapped
+from happysim.content.value_diff import edits
 
 
 @dataclass(frozen=True)

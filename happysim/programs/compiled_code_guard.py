@@ -24,11 +24,11 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial, update_wrapper
 from typing import Any
 
-from happysim.programs.driver_guard import driver_in_scenario, scenario_guard
+from happysim.programs.driver_outside_program import driver_in_scenario, scenario_guard
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import servers_of
-from happysim.programs.libraries.postgres.versions import check_version, has_tested_versions
+from happysim.programs.libraries.postgres.version_check import check_version, has_tested_versions
 from happysim.programs.library import LIBRARIES, library_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import mutable

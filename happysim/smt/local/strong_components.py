@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.content import components as of_graph
+from happysim.content import strong_components as of_graph
 from happysim.smt.local.closure import RAISED, Graph
 
 

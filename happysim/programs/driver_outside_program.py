@@ -12,8 +12,8 @@ from types import FrameType
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from happysim.programs.engine import Engine, ServerError
 from happysim.programs.frames import callers, own_caller, package_of, place
+from happysim.programs.server_engine import Engine, ServerError
 from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Ownership
 

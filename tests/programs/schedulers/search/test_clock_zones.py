@@ -7,7 +7,7 @@ from itertools import permutations, product
 
 import pytest
 
-from happysim.programs.schedulers.search import zone
+from happysim.programs.schedulers.search import clock_zones as zone
 
 
 def by_zones(events, now=zone.NOW, waiting=(), done=(-1,)):

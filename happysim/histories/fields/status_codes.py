@@ -10,7 +10,7 @@ from collections.abc import Collection
 from typing import Any
 
 from happysim.histories.fields.columns import field_of, is_outcome_heading, plain_name
-from happysim.histories.fields.outcomes import (
+from happysim.histories.fields.outcome_words import (
     NO,
     OUTCOMES,
     UNCLEAR,

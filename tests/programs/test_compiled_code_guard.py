@@ -15,7 +15,7 @@ import pytest
 
 from happysim import program
 from happysim.errors import HappysimError
-from happysim.programs import compiled_drivers
+from happysim.programs import compiled_code_guard
 from happysim.sandbox.elf_imports import IS_SUPPORTED
 from tests.support.programs import verdict_on
 
@@ -110,7 +110,7 @@ def test_a_python_socket_that_was_open_before_carries_nothing(decoy) -> None:
 def test_a_known_driver_is_rejected_if_it_is_imported_late(tmp_path, monkeypatch) -> None:
     (tmp_path / "late_driver.py").write_text("class Client:\n    def __init__(self): 1 / 0\n")
     monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.setitem(compiled_drivers.GUARD._waiting, "late_driver", "Client")
+    monkeypatch.setitem(compiled_code_guard.GUARD._waiting, "late_driver", "Client")
 
     async def main():
         from late_driver import Client  # noqa: PLC0415
