@@ -82,7 +82,10 @@ class Clock:
         return self.precision and (self.precision, self._ticks, anchors, self._reads_max)
 
     def keep_time(self) -> None:
-        """Make later readings exact: the scheduler picks among possible times, not the earliest."""
+        """Make the time of later clock reads a choice of the search.
+
+        Events have a range of possible times. Without this call, a read returns the earliest.
+        """
         self.precision = EXACTLY
 
     def read_us(self, caller: FrameType) -> int:

@@ -310,8 +310,8 @@ def _confirm_all(scenario: Scenario, report: Report) -> None:
 def _with_merges_audited(scenario: Scenario, report: Report) -> Report:
     """Check that the program states that the search treated as equal behave alike.
 
-    Return `report`. If something kept similar states from being merged, each verdict that a limit
-    left `Unknown` also says what.
+    Raises `WrongMerge` if they do not. Returns `report`, in which each verdict that a limit left
+    `Unknown` also names the cause, if any, for which equal states could not be recognized.
     """
     programs = _tables(scenario).programs if "worlds" in vars(scenario) else None
     if programs is None or report.is_simulated:

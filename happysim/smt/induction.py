@@ -103,7 +103,7 @@ class _NotProvedError(Exception):
 
 
 class _InductionProver:
-    """Proves the properties of one scenario by induction, caching its local state graphs."""
+    """Proves the properties of one scenario by induction, caching each node's state graph."""
 
     def __init__(self, policy: Induction, scenario: Scenario, bounds: Bounds) -> None:
         self.policy, self.scenario = policy, scenario.afresh()

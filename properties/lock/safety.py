@@ -186,7 +186,10 @@ def two_clients(**kinds: Any) -> World:
 
 @bounded(by=bfs(), within=max_term(1))
 def three_clients(**kinds: Any) -> World:
-    """Two clients may wait at once. Only c1 releases; the others' leases expire."""
+    """Return a lock server with three clients. Only c1 releases; the others' leases expire.
+
+    So two clients may wait at once. `kinds` replaces node classes by buggy variants.
+    """
 
     def clients(lock: DistributedLock) -> list[Script]:
         waiting = [Script(name, acquire, lock, "n1") for name in ("c2", "c3")]

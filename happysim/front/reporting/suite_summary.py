@@ -44,7 +44,7 @@ class _Suite:
     scenarios: dict[str, _Explored] = field(default_factory=dict)
 
     def by_kind(self) -> list[tuple[str, str, _Explored]]:
-        """Return a row for each method of search: its name, "N scenarios", and the total size."""
+        """Return a row for each method of search: its name, "N scenarios", and its counts."""
         rows = []
         for how in sorted({each.how for each in self.scenarios.values()}):
             alike = [each for each in self.scenarios.values() if each.how == how]

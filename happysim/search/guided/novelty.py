@@ -68,7 +68,10 @@ class Step(NamedTuple):
 
 @dataclass
 class _Counts:
-    """How often one field has changed. Those with the lowest `score` are taken to show progress."""
+    """How often one field has changed; `score` also adds a penalty if a flag flips back.
+
+    Fields that change seldom, such as a commit index, are taken to show a protocol's progress.
+    """
 
     changes: int = 0
     score: int = 0

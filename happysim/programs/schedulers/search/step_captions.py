@@ -43,8 +43,9 @@ _OF_TIMED = {GO_ON: StepKind.CONTINUE, CANCEL: StepKind.CANCEL}
 def step_of(
     search: ProgramSearch, choice: Choice, node: Any, moved: Any, message: Any
 ) -> ProgramStep:
-    """Describe `choice` for a diagram. It turned the programs' node `node` into `moved`.
+    """Describe `choice` for a diagram.
 
+    `node` and `moved` are the node that runs the programs, before and after the step.
     `message` is the message that it concerns, if any. See `ProgramControl.step_of`.
     """
     picks = picks_of(choice, ())
