@@ -40,8 +40,8 @@ TOPICS = {
     "Errors": "errors cluster",
 }
 PROTOCOLS = (
-    "client cluster requests roll_call status machine raft paxos multi_paxos flexible_paxos "
-    "election lock primary_backup chain multi_leader crdt swim phi_accrual"
+    "client cluster_client cluster requests roll_call status machine raft paxos multi_paxos "
+    "flexible_paxos election lock primary_backup chain multi_leader crdt swim phi_accrual"
 )
 # Modules that are imported by their own path. Each gets a page.
 MODULES = [

@@ -61,8 +61,9 @@ from happysim.programs.program import program, recorded
 from happysim.programs.schedulers.runs.single_run import run_programs
 from happysim.programs.server import postgres_server, redis_server
 from happysim.protocols.chain import ChainMaster, ChainServer
-from happysim.protocols.client import ClientNode, ClusterClient
+from happysim.protocols.client import ClientNode
 from happysim.protocols.cluster import cluster_of
+from happysim.protocols.cluster_client import ClusterClient
 from happysim.protocols.crdt import (
     CRDTStore,
     GCounter,

@@ -22,7 +22,7 @@ def _of_main(name: str) -> property:
     )
 
 
-class OtherLoop(asyncio.BaseEventLoop):
+class AdditionalLoop(asyncio.BaseEventLoop):
     """An additional event loop of a program. It shares the task list of the first loop, `main`."""
 
     _ready: Any
@@ -99,4 +99,4 @@ class OtherLoop(asyncio.BaseEventLoop):
         """Do nothing: the loop's thread wakes as soon as a callback is ready."""
 
 
-register_rules({f"{__name__}.OtherLoop": OtherLoop.parts})
+register_rules({f"{__name__}.AdditionalLoop": AdditionalLoop.parts})

@@ -20,7 +20,7 @@ from weakref import ref
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
-from happysim.programs.additional_loop import OtherLoop
+from happysim.programs.additional_loop import AdditionalLoop
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
@@ -258,10 +258,11 @@ class Loop(TimedLoop):
     def lend(self) -> asyncio.AbstractEventLoop:
         """Emulate `asyncio.new_event_loop`.
 
-        The first call in a synchronous program gets this loop. Any other gets a new `OtherLoop`.
+        The first call in a synchronous program gets this loop. Any other gets a new
+        `AdditionalLoop`.
         """
         if self.is_lent or not self.config.is_plain:
-            return OtherLoop(self)
+            return AdditionalLoop(self)
         self.is_lent = True
         return self
 

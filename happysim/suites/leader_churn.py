@@ -19,7 +19,8 @@ from happysim.model.latency import exponential
 from happysim.model.link import Link
 from happysim.model.node import Node, durable, on
 from happysim.model.script import Script, call, sleep
-from happysim.protocols.client import ClientNode, ClusterClient
+from happysim.protocols.client import ClientNode
+from happysim.protocols.cluster_client import ClusterClient
 from happysim.protocols.raft import Log
 from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Degrade, Echo, Partition

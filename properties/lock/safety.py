@@ -186,9 +186,9 @@ def two_clients(**kinds: Any) -> World:
 
 @bounded(by=bfs(), within=max_term(1))
 def three_clients(**kinds: Any) -> World:
-    """Return a lock server with three clients. Only c1 releases; the others' leases expire.
+    """Return one Raft server with a lock, and three clients. Only c1 releases; leases expire.
 
-    So two clients may wait at once. `kinds` replaces node classes by buggy variants.
+    So two clients may wait at once. `kinds` are options of `searched`, such as a buggy class.
     """
 
     def clients(lock: DistributedLock) -> list[Script]:

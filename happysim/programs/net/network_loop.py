@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from happysim.programs.additional_loop import OtherLoop
+from happysim.programs.additional_loop import AdditionalLoop
 from happysim.programs.config import ProgramConfig
 from happysim.programs.fidelity.system import OPTION
 from happysim.programs.loop import Loop, settle
@@ -292,9 +292,9 @@ class ProgramLoop(SocketMethods, Loop):
         return self if super().lend() is self else _FurtherLoop(self)
 
 
-class _FurtherLoop(SocketMethods, OtherLoop):
+class _FurtherLoop(SocketMethods, AdditionalLoop):
     def __init__(self, main: ProgramLoop) -> None:
-        OtherLoop.__init__(self, main)
+        AdditionalLoop.__init__(self, main)
         self.network = main.network
 
 

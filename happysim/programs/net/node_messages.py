@@ -19,7 +19,7 @@ from happysim.model.message import freeze_message
 from happysim.model.script import Operation, Post, Request, Response, Sleep, TimedOut
 from happysim.model.service_messages import HttpRequest, TcpRequest
 from happysim.programs.loop import Pending, settle
-from happysim.programs.net.request_bridge import Exchange
+from happysim.programs.net.request_bridge import RequestBridge
 from happysim.programs.packets import LETTER, End, Packet
 
 # Calls after a restart get new numbers, because answers to earlier calls may still arrive.
@@ -102,7 +102,7 @@ class Mail:
         self.open: dict[int, asyncio.Future[Any]] = {}
         self.received = asyncio.Queue[Received]()
         self.is_read = False
-        self.exchanges: list[Exchange] = []
+        self.exchanges: list[RequestBridge] = []
         self.calls = self.clients = 0
         # The call that an answer has just sent, as in `grant.release()`. It may still be awaited.
         self.posted: tuple[Any, Operation] | None = None
@@ -184,7 +184,7 @@ class Mail:
                 settle(self.open[message.number], message.value)
         elif isinstance(message, HttpRequest | TcpRequest):
             network = self.loop.network
-            self.exchanges.append(Exchange(network, received.sender, message, received.reply))
+            self.exchanges.append(RequestBridge(network, received.sender, message, received.reply))
         else:
             if self.loop.config.is_app and operation is not None and not self.is_read:
                 self.loop.note(

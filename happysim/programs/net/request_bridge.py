@@ -14,7 +14,7 @@ from happysim.programs.net.network import Network
 from happysim.programs.packets import ANY_PORT, CLOSE, DATA
 
 
-class Exchange(Endpoint):
+class RequestBridge(Endpoint):
     """An emulated connection that carries one `request` from the node or script `sender`.
 
     The program accepts it as the server's end. Its reply is passed to `respond`, and the client

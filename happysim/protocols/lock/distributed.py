@@ -13,7 +13,7 @@ from typing import Any
 from happysim.errors import ProtocolError
 from happysim.model.script import Request, TimedOut, call
 from happysim.model.topology import Network
-from happysim.protocols.client import result_or_raise
+from happysim.protocols.cluster_client import result_or_raise
 from happysim.protocols.lock.commands import AcquireLock, TryLock, WithdrawLock
 from happysim.protocols.lock.messages import LockGrant
 from happysim.protocols.lock.table import LockTable

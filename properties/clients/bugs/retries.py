@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim import ClusterClient, CRDTStore, Host, World, bounded, must_break
-from happysim.protocols.client import next_server
+from happysim.protocols.cluster_client import next_server
 from happysim.protocols.requests import ClientRequest
 from properties.clients.retries import (
     RANDOM_FAULTS,

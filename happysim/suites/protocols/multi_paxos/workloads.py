@@ -10,7 +10,7 @@ from typing import Any
 from happysim.errors import ScenarioError
 from happysim.model.commands import CommandRejected, NoResult
 from happysim.model.script import TimedOut, call, sleep
-from happysim.protocols.client import ClusterClient
+from happysim.protocols.cluster_client import ClusterClient
 from happysim.protocols.machine import Journal, is_service
 from happysim.protocols.requests import ClientRequest
 from happysim.spec.objects import Cas, CasRegister, Read, Write
