@@ -28,8 +28,7 @@ from happysim.programs.driver_outside_program import driver_in_scenario, scenari
 from happysim.programs.errors import ProgramError, StartAgain
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import servers_of
-from happysim.programs.libraries.postgres.version_check import check_version, has_tested_versions
-from happysim.programs.library import LIBRARIES, library_of
+from happysim.programs.library import LIBRARIES, check_version, has_tested_versions, library_of
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import mutable
 from happysim.sandbox.elf_imports import Library, imports_of, loaded_libraries, writable_slot

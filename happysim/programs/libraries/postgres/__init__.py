@@ -3,5 +3,4 @@
 - `psycopg`, `psycopg2`, `asyncpg`, `psycopg_pool`: how each waits, and how its objects are hashed.
 - `libpq`: emulates the socket calls of the C library below both versions of psycopg.
 - `link`: the emulated connection. A hash of its traffic replaces a driver's hidden state in C.
-- `version_check`: rejects a version of a driver that the shims were not tested with.
 """

@@ -14,8 +14,7 @@ from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres.link import Link, install_postgres_shim, server_at
-from happysim.programs.libraries.postgres.version_check import check_version, is_tested_version
-from happysim.programs.library import Library
+from happysim.programs.library import Library, check_version, is_tested_version
 from happysim.programs.net.server_link import ServerEndpoint
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.sandbox.cpython import attributes_of

@@ -22,7 +22,7 @@ from happysim.programs.driver_outside_program import check_driver
 from happysim.programs.frames import callers, package_of
 from happysim.programs.internal_errors import rejection
 from happysim.programs.libraries.postgres.link import Link, server_at
-from happysim.programs.libraries.postgres.version_check import check_version, has_tested_versions
+from happysim.programs.library import check_version, has_tested_versions
 from happysim.programs.net import postgres_wire as wire
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.shims.time_and_random import ProgramSandbox

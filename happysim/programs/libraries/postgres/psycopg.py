@@ -16,8 +16,7 @@ from typing import Any
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import install_postgres_shim
-from happysim.programs.libraries.postgres.version_check import is_tested_version
-from happysim.programs.library import Library
+from happysim.programs.library import Library, is_tested_version
 from happysim.programs.loop import settle
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait

@@ -16,8 +16,7 @@ from typing import Any, cast
 from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import Link, install_postgres_shim, servers_of
-from happysim.programs.libraries.postgres.version_check import is_tested_version
-from happysim.programs.library import Library
+from happysim.programs.library import Library, is_tested_version
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import attributes_of, mutable
