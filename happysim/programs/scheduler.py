@@ -62,7 +62,11 @@ class Scheduler(Protocol):
 
     @abstractmethod
     def clock(self, is_exact: bool) -> int:
-        """Return the time in microseconds. Unless `is_exact`, the earliest possible will do."""
+        """Return the virtual time in microseconds.
+
+        An event has a range of possible times. With `is_exact`, the scheduler chooses one and keeps
+        later events consistent with it. Otherwise it may return the earliest.
+        """
 
     def stamp(self) -> int:
         """Return the exact time in microseconds. With real servers, also advance it by 1 µs."""

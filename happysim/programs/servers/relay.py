@@ -278,7 +278,7 @@ def _wrap(real: Any, context: Any, sock: socket.socket, *more: Any, **how: Any) 
 
 @cache
 def patch_sockets() -> None:
-    """Patch the socket functions permanently, on top of the sandbox's own patches."""
+    """Patch the socket functions permanently, so that drivers connect to a private server."""
     watch_sockets()
     install_shims()
     _patch(socket.socket, "connect", _connect)

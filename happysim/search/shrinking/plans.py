@@ -145,7 +145,7 @@ class PlanMatcher:
         return Step(self.new_id(), _DELIVERY, envelope.target, envelope.source, label, cause, rank)
 
     def fillers(self, run: PlanRun) -> set[int]:
-        """Return the ids of the deliveries in `run` that only clear a FIFO link.
+        """Return the ids of the deliveries in `run` that only unblock later messages on a link.
 
         They leave their receiver unchanged, and cause only other such deliveries.
         """

@@ -79,7 +79,7 @@ class ScriptedRoute(Route):
         return found[0] if found else None
 
     def deliver(self, pending: PendingMessage) -> None:
-        """Deliver `pending`."""
+        """Hand the message in flight `pending` to its receiver now, as the schedule says."""
         if not self.copies:
             self.drop(pending)
             self.arrived[pending.text] = pending

@@ -31,7 +31,10 @@ class HeldEffects:
         self._syncs: list[int] = []
 
     def add(self, sort: int, call: Callable[..., object], *arguments: Any) -> None:
-        """Buffer `call(*arguments)`, which is not a send. `sort` is `VISIBLE` or `TIMER`."""
+        """Hold `call(*arguments)`, which is not a send, until the handler returns.
+
+        `sort` is `TIMER`, or `VISIBLE` for an effect that others can see.
+        """
         self._calls.append((sort, call, arguments))
 
     def send(self, to: str, call: Callable[..., object], *arguments: Any) -> None:

@@ -114,7 +114,7 @@ class Environment:
         return duplicating() if self.faults is None else unordered()
 
     def allows(self, fault: Fault) -> bool:
-        """Return whether the user's fault budgets let a simulation inject `fault` unchanged."""
+        """Return whether the user's fault budgets permit all of `fault`, not just a weaker form."""
         return list(self.permitted(fault)) == [fault]
 
     def simulated(

@@ -105,7 +105,7 @@ def _safety() -> dict[str, Check]:
 
 
 def _search_checks(chains: ChainScenarios) -> dict[str, Check]:
-    """Return the checks of an untimed search, with those of CRAQ if reads may go to any server."""
+    """Return the properties for exhaustive searches, with CRAQ's if any server may be read."""
     checks = _safety() | checks_of(always, invariants.durability, linearizable)
     if chains.server.option("reads", Reads.ANY) == Reads.ANY:
         checks |= checks_of(always, clean_keys_are_committed=_clean_keys)

@@ -157,7 +157,7 @@ class Nemesis:
         ]
 
     def _unsynced_crashes(self) -> list[Plan]:
-        """Return crashes that soon hit any node which has not synced its writes."""
+        """Return frequent random crashes that hit only nodes with unsynced writes."""
         faults = self.faults
         if not self.may_crash:
             return []
