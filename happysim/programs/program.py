@@ -255,7 +255,8 @@ def _main_of(target: Any, arguments: tuple[Any, ...], where: str) -> Any:
             "method; pass it without calling it: program(name, function, *arguments)"
         )
     try:
-        inspect.signature(main, follow_wrapped=False).bind(*arguments)
+        with suppress(ValueError):  # Some functions in C have no signature.
+            inspect.signature(main, follow_wrapped=False).bind(*arguments)
     except TypeError as error:
         raise ProtocolError(
             f"{where}: {error}; write program(name, function, *arguments)"

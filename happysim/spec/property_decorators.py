@@ -9,7 +9,6 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.spec.declarations.call_sites import warn_if_dropped
-from happysim.spec.declarations.records import user_frame
 from happysim.spec.liveness.fairness import Liveness
 from happysim.spec.property import Answer, Property, PropertyError, Sort, check_property
 from happysim.spec.scenario import ScenarioLike, scenario_of
@@ -27,7 +26,8 @@ def _decorator(
         ours = given - inspect.signature(scenario_of(scenario).function).parameters.keys()
         liveness = Liveness.of(**{name: arguments.pop(name) for name in ours})
     made = scenario_of(scenario, arguments)
-    warn_if_dropped(user_frame(sys._getframe()), "this declares no property; is an `@` missing?")
+    # Only if the user calls the decorator: `no_deadlock` and others return a complete property.
+    warn_if_dropped(sys._getframe(2), "this declares no property; is an `@` missing?")
 
     def stated(function: Callable[..., Any]) -> Property:
         marks = getattr(function, "pytestmark", [])

@@ -367,7 +367,7 @@ def test_a_corrupted_file_with_a_valid_checksum_does_not_crash(tmp_path: Path, f
         damaged.write_bytes(with_checksum(bytes(data)))
         prop = two_phase.managers_agree.over(two_phase.messages, managers=5)
         try:
-            explore(prop.scenario, prop, by=bfs(resume=damaged), max_worlds=20_000)
+            _ = explore(prop.scenario, prop, by=bfs(resume=damaged), max_worlds=20_000)
         except (HappysimError, LookupError, OverflowError):
             refused += 1
     assert refused > flips / 3

@@ -16,7 +16,7 @@ import uuid
 
 import pytest
 
-from happysim import Broken, Faults, Holds, World, always, explore
+from happysim import Broken, Faults, Holds, World, always, explore, run_programs
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
 from happysim.programs import program
 from happysim.programs.errors import ProgramError
@@ -576,3 +576,7 @@ async def polls_for_jobs():
 @pytest.mark.parametrize("overlaps", [0, 1])
 def test_a_polling_loop_gets_the_data_in_flight(overlaps) -> None:
     assert judged(polls_for_jobs, overlaps=overlaps).holds
+
+
+def test_a_target_without_a_signature_is_accepted() -> None:
+    assert run_programs(program("p", max, 1, 2)) == {"p": 2}

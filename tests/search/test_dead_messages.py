@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
+from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, Phase, event, given, settings
@@ -129,7 +130,9 @@ def agrees(case: Case) -> None:
         if each.name != "messages_in_flight" and not (each.name == "steps" and may_lose(case))
     ]
     wanted = Sights(set(), set(), set())
-    full = explore(case.scenario, *observing_properties(case, wanted), **options)
+    # This vacuity check also calls a `quiescent` property on states that are not quiescent.
+    with mock.patch("happysim.search.vacuity.notes._reads_nothing", return_value=False):
+        full = explore(case.scenario, *observing_properties(case, wanted), **options)
     ends = of_ends(case, wanted.ends)
     broken = choices_found(explore(case.scenario, *judged, **options))
     for by in (bfs(reduce=True), dfs(reduce=True), dfs(reduce=True, deepening=True)):

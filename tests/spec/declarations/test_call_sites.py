@@ -4,7 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Node, World, action, always, check, explore, must_break, reachable, simulate
+from happysim import (
+    Node,
+    World,
+    action,
+    always,
+    check,
+    explore,
+    must_break,
+    no_deadlock,
+    reachable,
+    simulate,
+)
 from happysim.spec.suite import Suite
 
 
@@ -92,3 +103,8 @@ def test_a_property_that_a_function_declares_and_drops_warns():
         declare()
     with pytest.warns(UserWarning, match="`@` missing"):
         always(lamp)
+
+
+def test_a_complete_property_may_be_dropped(recwarn):
+    no_deadlock(lamp, done=lambda world: world["a"].lit)
+    assert not [each for each in recwarn if "`@` missing" in str(each.message)]
