@@ -64,4 +64,5 @@ def members_of(node: object) -> Mapping[str, str]:
 
     The result is empty for an ordinary node.
     """
-    return getattr(node, "happysim_members", {})
+    kind = node if isinstance(node, type) else type(node)
+    return kind.happysim_members if issubclass(kind, ProgramNode) else {}
