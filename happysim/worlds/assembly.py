@@ -60,7 +60,9 @@ def tables_of(
     for name in faults.droppable:
         if name not in names:
             raise ScenarioError(f"Faults(droppable=...): {name!r} is not a node of this world")
-    if joins := [join for each in processes if (join := getattr(each, "happysim_join", None))]:
+    if joins := [
+        join for each in processes if (join := getattr(type(each), "happysim_join", None))
+    ]:
         processes, faults = joins[0](processes, faults, _allowed(allows), form)
     sets = _symmetric_sets(symmetric, processes)
     if joins and form != ONE_NODE:
@@ -120,7 +122,7 @@ def _processes_of(
             made.append(ScriptProcess(_with_names(each, swapped), site))
         else:
             values = keep_names(freeze_fields(each, each.name, "World.of"), swapped)
-            process = JointProcess if hasattr(each, "happysim_step") else NodeProcess
+            process = JointProcess if hasattr(type(each), "happysim_step") else NodeProcess
             made.append(process(name, type(each), values, site, faults))
     return made
 
@@ -186,7 +188,7 @@ def _check_symmetric(
 
     That is so if the world has an external node, or if only some members may lose messages.
     """
-    if sets and any(getattr(each, "happysim_external", None) for each in given):
+    if sets and any(getattr(type(each), "happysim_external", None) for each in given):
         raise ScenarioError(
             "World.of(symmetric=...): names cannot be swapped inside an external node; leave "
             "symmetric out"
