@@ -94,7 +94,7 @@ def _writes_out(handler: logging.Handler) -> bool:
     """Return whether `handler` writes records out, rather than keeping them for the program."""
     if not isinstance(handler, logging.StreamHandler):
         is_known = type(handler).__module__ in ("logging.handlers", "rich.logging")
-        return is_known and not hasattr(handler, "queue")
+        return is_known and not (hasattr(handler, "queue") or hasattr(handler, "buffer"))
     is_private = type(handler.stream) is io.StringIO and "happysim_mutes" not in vars(
         handler.stream
     )

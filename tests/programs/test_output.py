@@ -6,12 +6,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import io
-import logging
+import logging.handlers
 import sys
 
 import pytest
 
-from happysim import World, always, check, program, run_programs, show, shrink, uniform
+from happysim import World, always, check, no_deadlock, program, run_programs, show, shrink, uniform
 
 LOG = logging.getLogger("test_output")
 
@@ -62,3 +62,12 @@ def test_a_program_still_reads_what_it_redirects():
 def test_a_single_run_prints(capfd):
     run_programs(program("app", worker, "ann", []))
     assert capfd.readouterr().out == "ann prints\n"
+
+
+def test_a_handler_that_buffers_records_gets_them_in_a_search() -> None:
+    def main():
+        kept = logging.handlers.BufferingHandler(9)
+        kept.handle(logging.makeLogRecord({"msg": "hello"}))
+        assert len(kept.buffer) == 1
+
+    assert check(no_deadlock(lambda: World.of(program("main", main)))).holds

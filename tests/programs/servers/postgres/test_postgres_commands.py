@@ -71,7 +71,7 @@ def test_a_counterexample_reads_as_sql_and_replays_in_a_new_process(tmp_path):
     code, output = python(tmp_path, "-m", "happysim", "check", "bills.py", "--save", "traces")
     assert code == 1, output
     assert "returning id [$1 = 'ann', $2 = 5]" in output, output
-    assert "(bills.py, line 11, in worker)" in output, output
+    assert "by worker (bills.py:11)" in output, output
     traces = [str(each) for each in tmp_path.rglob("*.trace")]
     code, replayed = python(tmp_path, "-m", "happysim", "replay", *traces)
     assert traces, output
