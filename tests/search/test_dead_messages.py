@@ -113,6 +113,8 @@ def bound(case: Case) -> Callable[[Any], bool] | None:
     return within if case.bound and within(case.scenario()) else None
 
 
+# This vacuity check calls each property on the initial state, which the properties would record.
+@mock.patch("happysim.search.vacuity.notes._reads_nothing", mock.Mock(return_value=False))
 def agrees(case: Case) -> None:
     """Assert that properties observe the same with and without dead messages."""
     if case.network == ordered():
@@ -130,9 +132,7 @@ def agrees(case: Case) -> None:
         if each.name != "messages_in_flight" and not (each.name == "steps" and may_lose(case))
     ]
     wanted = Sights(set(), set(), set())
-    # This vacuity check also calls a `quiescent` property on states that are not quiescent.
-    with mock.patch("happysim.search.vacuity.notes._reads_nothing", return_value=False):
-        full = explore(case.scenario, *observing_properties(case, wanted), **options)
+    full = explore(case.scenario, *observing_properties(case, wanted), **options)
     ends = of_ends(case, wanted.ends)
     broken = choices_found(explore(case.scenario, *judged, **options))
     for by in (bfs(reduce=True), dfs(reduce=True), dfs(reduce=True, deepening=True)):
