@@ -67,6 +67,7 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     assert ("2 failed as expected" in checked.out) == (not fails and not is_skipped)
 
 
+@pytest.mark.thinned
 @pytest.mark.parametrize(
     ("mark", "code", "said"),
     [
