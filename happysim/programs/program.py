@@ -79,8 +79,8 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
       or starting shows what it will hold once it has started.
     - `globals`: the module that defines the target.
     - `read(function)`: the result of `function()`, called with this program's globals.
-    - `is_up`, `is_done`, `result`: whether it is running, whether it has ended, and its return
-      value.
+    - `is_up`, `is_done`, `result`: whether it is up, whether it has ended, and its return value.
+      After a normal end `is_up` may be false too, so "has not crashed" is `is_up or is_done`.
     - `files`: the contents of the files in `folder`, by relative path.
     - `tasks`: where each task is waiting, as text.
 

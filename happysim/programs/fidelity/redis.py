@@ -66,7 +66,7 @@ TABLE.exact(
     "PUBLISH SUBSCRIBE UNSUBSCRIBE PSUBSCRIBE PUNSUBSCRIBE PUBSUB|NUMSUB PUBSUB|NUMPAT CONFIG|SET",
 )
 TABLE.exact(
-    "Unordered replies of up to two members, in both orders",
+    "Unordered replies of up to two members, in each order that Redis can give",
     "tests/programs/differential/test_redis.py::test_the_search_finds_the_reply_of_a_plain_server",
     "KEYS SMEMBERS SINTER SUNION SDIFF PUBSUB|CHANNELS SCAN SSCAN HSCAN ZSCAN",
 )
