@@ -93,6 +93,7 @@ small_transactions := 10000
 bench: $(addprefix bench-,$(BENCHMARKS)) ## Run each benchmark on small inputs; bench-NAME runs one
 
 bench-%: $(READY)
+	$(if $(filter small full,$(SIZE)),,$(error SIZE is "$(SIZE)"; give small or full))
 	@echo "== benchmarks/$*.py $($(SIZE)_$*)"
 	@PYTHONPATH=. $(RUN) benchmarks/$*.py $($(SIZE)_$*)
 
