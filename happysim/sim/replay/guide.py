@@ -110,6 +110,11 @@ class Guide:
         at = bisect_left(firings, now)
         return firings[at] if at < len(firings) else None
 
+    def last_step(self, now: int, end: int) -> int:
+        """Return the time of the last recorded step before `end`, or `now` if that is later."""
+        at = bisect_left(self.schedule, end, key=lambda choice: choice.at or 0)
+        return max(now, self.schedule[at - 1].at or 0) if at else now
+
     def picks(self, node: str, now: int) -> str:
         """Consume the `host.choose` results recorded for the next handler of `node` at time `now`.
 

@@ -111,15 +111,51 @@ class GuidedHost(LiveHost):
 
 
 class GuidedNode(LiveNode):
-    """A node that takes its actions at their recorded times."""
+    """A node that takes its actions at their recorded times.
 
-    __slots__ = ()
+    A schedule omits an action that a crash, a pause or its guard cancelled before it was due. So an
+    action that was not recorded within its second is drawn after that second's last recorded step.
+    """
+
+    timers: GuidedTimers
+
+    __slots__ = ("_due",)
+
+    def __init__(self, *args: Any) -> None:
+        super().__init__(*args)
+        # The time for which each action was last scheduled.
+        self._due: dict[str, int] = {}
 
     def _time_of(self, step: str) -> int:
-        now, timers = self.event_queue.now, self.timers
-        assert isinstance(timers, GuidedTimers)
-        then = timers.guide.next_firing(self.name, step, now + 1)
-        return super()._time_of(step) if then is None or then > now + NS else then
+        now, guide = self.event_queue.now, self.timers.guide
+        then = guide.next_firing(self.name, step, now + 1)
+        if then is None or then > now + NS:
+            after = guide.last_step(now, now + NS)
+            then = after + 1 + int(self.timers.draw() * (now + NS - after))
+        self._due[step] = then
+        return then
+
+    def _plan_actions(self) -> None:
+        self._cancel(self.actions.difference(self.enabled()))
+        super()._plan_actions()
+
+    def _drain_waiting(self) -> None:
+        self._cancel(self.actions)
+        super()._drain_waiting()
+
+    def _cancel(self, steps: Iterable[str]) -> None:
+        """Unschedule those of the blocked actions `steps` that the recorded run takes later.
+
+        They get a new time once they are possible again. The others keep theirs, or they might
+        never be taken.
+        """
+        now, next_firing = self.event_queue.now, self.timers.guide.next_firing
+        self.actions -= {step for step in steps if (next_firing(self.name, step, now) or 0) > now}
+
+    def act(self, step: str, life: int, _: None) -> None:
+        """Take the scheduled action `step`, unless it has been given another time since."""
+        if self._due[step] == self.event_queue.now:
+            super().act(step, life, None)
 
 
 class GuidedClient(LiveClient):

@@ -93,6 +93,10 @@ class Variation(Guide):
         """Return how often to duplicate the message that was last passed to `trip`."""
         return self._copies_due
 
+    def last_step(self, now: int, end: int) -> int:
+        """Return `now`, because a variation may take an unrecorded action at any time."""
+        return now
+
     def picks(self, node: str, now: int) -> str:
         """Return the next recorded random choices of `node`, or "" if there are none."""
         draws = self._draws.get(node)

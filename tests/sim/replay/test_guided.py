@@ -11,6 +11,7 @@ from happysim import (
     Crash,
     Drift,
     Echo,
+    Faults,
     FreezeClock,
     Host,
     Jump,
@@ -22,6 +23,7 @@ from happysim import (
     Skew,
     Slow,
     World,
+    action,
     at,
     lognormal,
     message,
@@ -130,3 +132,56 @@ def test_the_ends_of_active_faults_are_found() -> None:
 def test_a_run_that_exceeds_its_step_limit_raises() -> None:
     with pytest.raises(TooLong, match=r"101 steps by"):
         GuidedSimulation(talk(), Guide(()), steps_max=100).run(1000)
+
+
+class Worker(Node):
+    """Has one action, which a timer disables from 0.2 s to `opens` seconds after each start."""
+
+    opens: float = 0.2
+    is_open: bool = True
+    done: int = 0
+
+    def on_start(self, host: Host) -> None:
+        if self.opens > 0.2:
+            host.set_timer("close", 0.2)
+            host.set_timer("open", self.opens)
+
+    @on.timer("close")
+    def close(self, host: Host) -> None:
+        self.is_open = False
+
+    @on.timer("open")
+    def open(self, host: Host) -> None:
+        self.is_open = True
+
+    @action(when=lambda self: self.is_open and not self.done)
+    def work(self, host: Host) -> None:
+        self.done += 1
+
+
+@pytest.mark.parametrize(
+    ("opens", "faults"),
+    [
+        (0.2, [at(0.6, Crash("w"), lasting=1)]),
+        (0.2, [at(0.2, Pause("w"), lasting=0.6)]),
+        (0.8, []),
+    ],
+    ids=["crash", "pause", "guard"],
+)
+def test_an_action_that_was_cancelled_is_taken_only_at_its_recorded_time(
+    opens: float, faults: list[Any]
+) -> None:
+    world = World.of(Worker("w", opens=opens), faults=Faults(crashes=1))
+    for seed in range(40):
+        run = LossRecordingSimulation(world, seed=seed, faults=faults, trace=True).run(3)
+        again = GuidedSimulation(world, Guide(run.schedule), seed=seed + 1).run(3)
+        assert [(each.at, str(each)) for each in again.schedule] == [
+            (each.at, str(each)) for each in run.schedule
+        ]
+
+
+def test_an_action_that_was_never_recorded_is_taken_within_a_second() -> None:
+    pauses = [at(n / 10, Pause("w"), lasting=0.001) for n in range(1, 30)]
+    run = LossRecordingSimulation(World.of(Worker("w", done=1)), faults=pauses, trace=True).run(3)
+    again = GuidedSimulation(World.of(Worker("w")), Guide(run.schedule)).run(1.0)
+    assert again.world["w"].done == 1
