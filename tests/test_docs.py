@@ -7,7 +7,8 @@ its ```console blocks do not run. A comment on the line before a block changes t
 - `<!-- file: name.py -->`: a block, of any language, is written to that file instead;
 - `<!-- patch: name.py -->`: a diff block changes that file; a line `@@` separates its hunks;
 - `<!-- run -->`: in a console block each line `$ happysim ...`, `$ pytest ...` or `$ python ...`
-  runs, and must print what follows it, where `...` stands for any text.
+  runs, and must print what follows it, where `...` stands for any text. A `*` in an argument
+  matches files, as in a shell.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ from tests.support.commands import Command, commands
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+TUTORIAL = ROOT / "docs" / "tutorial.md"
 LINES_MAX = 300
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 
@@ -115,8 +117,12 @@ def blocks_of(page: Path) -> Iterator[Block]:
             yield Block(page, start + 1, language, token.content, above)
 
 
-def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> None:
-    """Run the blocks of `page` in `folder`, the working directory. Stop at the first failure."""
+def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> list[tuple[str, int]]:
+    """Run the blocks of `page` in `folder`, the working directory. Stop at the first failure.
+
+    Return each command that ran, with its exit status.
+    """
+    ran: list[tuple[str, int]] = []
     for block in blocks_of(page):
         match block.language, block.comment.partition(":")[::2]:
             case _, ("file", name):
@@ -128,7 +134,7 @@ def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> None:
             case "python", ("no-run", ""):
                 run_python(block, None)
             case "console", ("run", ""):
-                run_console(block, folder)
+                ran += run_console(block, folder)
             case "console", ("", ""):
                 pass
             case (("python" | "console" | "diff"), _):
@@ -138,6 +144,7 @@ def run_page(page: Path, folder: Path, namespace: dict[str, object]) -> None:
                     " a python block, `run` above a console block, `patch: name` above a diff, or"
                     " leave an empty line between",
                 )
+    return ran
 
 
 def write_file(block: Block, folder: Path, name: str) -> None:
@@ -178,12 +185,13 @@ def run_python(block: Block, namespace: dict[str, object] | None) -> None:
     fail(block, "failed\n" + "".join(lines))
 
 
-def run_console(block: Block, folder: Path) -> None:
+def run_console(block: Block, folder: Path) -> Iterator[tuple[str, int]]:
     head, *parts = re.split(r"^\$ (.*)\n", block.text, flags=re.MULTILINE)
     if head.strip() or not parts:
         fail(block, "has nothing to run; a console block begins with a line `$ happysim ...`")
     for command, wanted in zip(parts[::2], parts[1::2], strict=True):
-        program, *arguments = shlex.split(command)
+        program, *words = shlex.split(command)
+        arguments = [each for word in words for each in expanded(word, folder)]
         if program not in PROGRAMS:
             fail(block, f"cannot run {program!r}; only {', '.join(PROGRAMS)} may be run")
         code, output = PROGRAMS[program](folder, arguments)
@@ -195,6 +203,13 @@ def run_console(block: Block, folder: Path) -> None:
             remedy = "where the program is right, copy what it printed, with ... for what varies"
             said = f"`$ {command}` (exit status {code}) differs; {remedy}"
             fail(block, f"{said}\n{difference}")
+        yield command, code
+
+
+def expanded(word: str, folder: Path) -> list[str]:
+    """Return the files in `folder` that the pattern `word` matches, or else `word` itself."""
+    paths = folder.glob(word) if "*" in word else ()
+    return sorted(str(path.relative_to(folder)) for path in paths) or [word]
 
 
 def plain(output: str) -> str:
@@ -225,13 +240,37 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
             del sys.modules[name]
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
+@pytest.mark.parametrize(
+    "page",
+    [page for page in PAGES if page != TUTORIAL],
+    ids=lambda page: page.relative_to(ROOT).as_posix(),
+)
 def test_the_examples_of_a_page_run(
     page: Path, tmp_path: Path, namespace: dict[str, object]
 ) -> None:
     if page.name in SERVERS and (why := unsupported() or missing(SERVERS[page.name])):
         pytest.skip(why)
     run_page(page, tmp_path, namespace)
+
+
+def test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest(
+    tmp_path: Path, namespace: dict[str, object]
+) -> None:
+    ran = run_page(TUTORIAL, tmp_path, namespace)
+    assert ran[-1] == ("pytest", 0)
+    assert [code for command, code in ran if command.startswith("happysim replay")] == [1, 0]
+    last_edit = max(each.line for each in blocks_of(TUTORIAL) if each.comment.endswith(".py"))
+    assert last_edit < max(each.line for each in blocks_of(TUTORIAL) if each.comment == "run")
+
+
+def test_the_front_page_includes_the_example_of_the_readme() -> None:
+    (include,) = (
+        each for each in blocks_of(ROOT / "docs" / "index.md") if "include" in each.language
+    )
+    options = dict(re.findall(r'^:([\w-]+): "(.*)"$', include.text, re.MULTILINE))
+    _, rest = (ROOT / "README.md").read_text(encoding="utf-8").split(options["start-after"])
+    shown, _ = rest.split(options["end-before"])
+    assert "<!-- file: replicas.py -->" in shown
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
