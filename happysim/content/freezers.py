@@ -121,9 +121,13 @@ def _freeze_enum(value: enum.Enum, entered: set[int]) -> Hashable:
 
 
 def freeze_hooked(value: Any, entered: set[int]) -> Hashable:
-    """Freeze a `value` whose class defines `__freeze__` and `__thaw__`."""
+    """Freeze a `value` whose class defines `__freeze__` and `__thaw__`.
+
+    A generated class names the class that stands for it in `happysim_frozen_as`.
+    """
     _enter(value, entered)
-    return (type(value), freeze_in_python(value.__freeze__(), set()))
+    kind = getattr(type(value), "happysim_frozen_as", type(value))
+    return (kind, freeze_in_python(value.__freeze__(), set()))
 
 
 def _dataclass_freezer(kind: type) -> Callable[[Any, set[int]], Hashable]:
@@ -225,7 +229,7 @@ def category_of(kind: type) -> str:
     if freezer is _freeze_sequence:
         return "named tuple"
     if freezer is freeze_hooked:
-        return "hooked"
+        return "unknown" if hasattr(kind, "happysim_frozen_as") else "hooked"
     if freezer in (reject, keep_as_atom) or kind in _FREEZERS_BUILT_IN or standard_name(kind):
         return "unknown"
     return "dataclass"

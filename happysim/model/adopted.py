@@ -7,31 +7,34 @@ calls, so all calls are recorded.
 
 from __future__ import annotations
 
+import enum
 import inspect
 import math
-import operator
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from contextlib import suppress
-from functools import partial
+from functools import cache, cached_property, partial
+from types import GeneratorType
 from typing import Any, NamedTuple, TypeVar, overload
 
 from happysim.content.freeze import Frozen, thaw
+from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
+from happysim.model.adopted_operators import forwarding, proxy_class
 from happysim.model.adopted_outside import RANDOMNESS_ASSUMED, AdoptedSandbox, Outside
+from happysim.model.adopted_sharing import Sharing, parts_of
 from happysim.model.latency import NS_PER_S
 from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import sandboxed, watch
+from happysim.sandbox.type_calls import View
 
 _T = TypeVar("_T")
 _ABSENT: Any = object()
-_BY_CALL = (
-    "use its methods, or adopt.call(object, function). A generator that a method returns must be "
-    "consumed inside such a call: adopt.call(object, lambda each: list(each.method()))"
-)
+# Code compares these with `is`, which a proxy cannot answer. Fields can hold them as they are.
+_SINGLETONS = (enum.Enum, bool, type(None))
 
 
 class _Call(NamedTuple):
@@ -50,8 +53,24 @@ class _Call(NamedTuple):
         assert self.given is not None
         function, arguments, keywords = self.given.copy()
         sandbox = AdoptedSandbox(self.outside, repeated=self.drawn)
-        with suppress(*[Exception] * self.has_raised):
+        with suppress(*[Exception, GeneratorExit] * self.has_raised):
             return sandboxed(sandbox, partial(function, *target, *arguments, **keywords))
+
+
+class _Resumption(NamedTuple):
+    """A recorded `call` on a generator, which was the result of the call `back` places earlier."""
+
+    call: _Call
+    back: int
+
+
+def _repeat(calls: list[Any], made: Any) -> None:
+    """Replay the recorded `calls` on the object `made`."""
+    generators: list[Any] = []
+    for each in calls:
+        is_resumed = type(each) is _Resumption
+        result = each.call.repeat(generators[-each.back]) if is_resumed else each.repeat(made)
+        generators.append(result if type(result) is GeneratorType else None)
 
 
 class _AdoptedState:
@@ -59,8 +78,14 @@ class _AdoptedState:
 
     def __init__(self, snapshot: Snapshot, outside: Outside) -> None:
         self.snapshot, self.outside = snapshot, outside
-        self.calls: list[_Call] = []
+        self.calls: list[Any] = []
+        # The objects in the arguments of the last call, or None if they could not be inspected.
+        self.arguments: list[Any] | None = None
         self._object = _ABSENT
+
+    @cached_property
+    def sharing(self) -> Sharing:
+        return Sharing(self.snapshot.shared)
 
     @property
     def object(self) -> Any:
@@ -68,18 +93,31 @@ class _AdoptedState:
             self._object = self._replayed() if self.snapshot.uncopied else self.snapshot.copy()
         return self._object
 
+    @property
+    def is_live(self) -> bool:
+        return self._object is not _ABSENT
+
+    @property
+    def may_share(self) -> bool:
+        """Whether the object may hold a copy of a value in a field of its node."""
+        return bool(self.snapshot.shared) or ("sharing" in vars(self) and self.sharing.is_active)
+
+    def parts(self) -> list[Any]:
+        """Return the objects in the live copy, if there is one."""
+        return parts_of(self._object) if self.is_live else []
+
     def _replayed(self) -> Any:
         origin, *calls = self.snapshot.history
         made = origin.repeat() if isinstance(origin, _Call) else origin.copy()
-        for each in calls:
-            each.repeat(made)
+        _repeat(calls, made)
         found = Snapshot.of(made, is_own=True).tree
         if found != self.snapshot.tree:
             was, now = Texts(self.snapshot.tree).by_path, Texts(found).by_path
             path = next((each for each in was if was[each] != now.get(each)), "")
             raise DeterminismError(
                 f"{_why_replayed(made, self.snapshot)}; but after the replay self{path} is "
-                f"{now.get(path, 'unset'):.60}, not {was[path]:.60}. To change it, {_BY_CALL}"
+                f"{now.get(path, 'unset'):.60}, not {was[path]:.60}. To change it, use its "
+                "methods, or adopt.call(object, function)"
             )
         return made
 
@@ -88,9 +126,10 @@ class _AdoptedState:
 
         `target` holds the object, as the first argument. It is empty if the call creates it.
         """
-        given = None
+        given, parts = None, list[Any]()
         with suppress(FreezeError):  # `now` reports this if the call has to be replayed.
-            given = Snapshot.of((function, arguments, keywords), leaves=(Snapshot,))
+            given = Snapshot.of((function, arguments, keywords), leaves=(Snapshot,), parts=parts)
+        self.arguments = None if given is None else [it for it in parts if it is not keywords]
         given = None if given is None or given.uncopied else given
         around, has_raised = AdoptedSandbox(self.outside, "" if target else given), True
         try:
@@ -101,14 +140,32 @@ class _AdoptedState:
             self.outside = around.outside
         return result
 
+    def current(self) -> Any:
+        """Return the live copy, with the current values of the fields that it shares."""
+        made = self.object
+        self.sharing.attach(made)
+        self.sharing.refresh(made, bool(self.snapshot.uncopied))
+        return made
+
+    def use(self, function: Any, arguments: Any, keywords: Any) -> Any:
+        """Run `function` on the object for user code, and watch what it shares with its node."""
+        try:
+            result = self.run((self.current(),), function, arguments, keywords)
+        finally:
+            self.sharing.receive(self.arguments)
+        self.sharing.check(self._object)
+        return result
+
     def call(self, function: Any, /, *arguments: Any, **keywords: Any) -> Any:
-        return self.checked_result(self.run((self.object,), function, arguments, keywords))
+        return self.checked_result(self.use(function, arguments, keywords))
 
     def checked_result(self, value: Any) -> Any:
         """Return `value`, a result that the adopted object hands to a handler.
 
         Raises `ProtocolError` if it is opaque, because changes to it could not be recorded.
         """
+        if type(value) is GeneratorType:
+            return _ReturnedGenerator(self, value)
         may_be_opaque = self.snapshot.is_opaque or self.calls
         if may_be_opaque and _is_opaque(value) and (now := self.now()).is_opaque:
             raise ProtocolError(
@@ -118,16 +175,51 @@ class _AdoptedState:
             )
         return value
 
-    def now(self) -> Snapshot:
-        """Return a snapshot of the object's current state."""
+    def now(self, parts: list[Any] | None = None) -> Snapshot:
+        """Return a snapshot of the object's current state, and append its objects to `parts`."""
         if self._object is _ABSENT:
-            return self.snapshot
-        return _snapshot(self._object, (*(self.snapshot.history or [self.snapshot]), *self.calls))
+            return self.snapshot.sharing(())
+        history = (*(self.snapshot.history or [self.snapshot.sharing(())]), *self.calls)
+        return _snapshot(self._object, history, parts)
+
+    def saved(self) -> Snapshot:
+        """Return a snapshot that also says which parts are shared with the node."""
+        if not self.may_share:
+            return self.now()
+        parts: list[Any] | None = None
+        if self.is_live:
+            parts = []
+            self.sharing.attach(self._object)
+        return self.now(parts).sharing(self.sharing.shared(self._object, parts))
 
     def settle(self) -> None:
-        self.snapshot, self.calls = self.now(), []
+        self.snapshot, self.calls, self.arguments = self.saved(), [], None
+        vars(self).pop("sharing", None)
         if not self.snapshot.uncopied:
             self._object = _ABSENT
+
+
+class _ReturnedGenerator(Generator[Any, Any, Any]):
+    """The `generator` that the last call on the object `held` has returned. Each step is a call."""
+
+    def __init__(self, held: _AdoptedState, generator: Any) -> None:
+        self._held, self._generator, self._made_by = held, generator, len(held.calls) - 1
+
+    def send(self, value: Any, /) -> Any:
+        return self._step("send", value)
+
+    def throw(self, error: Any, /, *rest: Any) -> Any:
+        return self._step("throw", error, *rest)
+
+    def _step(self, *call: Any) -> Any:
+        held = self._held
+        try:
+            item = held.run((self._generator,), _method, call, {})
+        finally:
+            held.calls[-1] = _Resumption(held.calls[-1], len(held.calls) - 1 - self._made_by)
+        held.sharing.receive(held.arguments)
+        held.sharing.check(held.object)
+        return held.checked_result(item)
 
 
 def _is_opaque(value: Any) -> bool:
@@ -136,14 +228,15 @@ def _is_opaque(value: Any) -> bool:
     return False
 
 
-def _snapshot(made: Any, history: tuple[Any, ...]) -> Snapshot:
-    found = Snapshot.of(made, history, is_own=True)
+def _snapshot(made: Any, history: tuple[Any, ...], parts: list[Any] | None) -> Snapshot:
+    found = Snapshot.of(made, history, is_own=True, parts=parts)
     if found.uncopied and not history:
         raise FreezeError(
             f"{_why_replayed(made, found)}, including its constructor: write "
             f"adopt({type(made).__name__}, *arguments), or adopt(function) with a factory function"
         )
-    if found.uncopied and any(type(each) is _Call and each.given is None for each in history):
+    calls = (each.call if type(each) is _Resumption else each for each in history)
+    if found.uncopied and any(type(each) is _Call and each.given is None for each in calls):
         raise FreezeError(
             f"{_why_replayed(made, found)}; but one call had an argument that cannot be saved, "
             "such as the host or the node. Pass plain data, and send what the call returns"
@@ -162,75 +255,78 @@ def _method(target: Any, name: str, /, *arguments: Any, **keywords: Any) -> Any:
     return getattr(target, name)(*arguments, **keywords)
 
 
-def _forwarding(function: Callable[..., Any]) -> Any:
-    return lambda self, /, *given, **named: self._happysim.call(function, *given, **named)
+class Adopted(View):
+    """A proxy for an adopted object, which forwards its class, attributes, methods and operators.
 
-
-class Adopted:
-    """A proxy for an adopted object, which forwards attributes, methods and items."""
+    Each instance is of a subclass that `proxy_class` has made for the class of its object.
+    """
 
     __slots__ = ("_happysim",)
     __hash__ = None  # type: ignore[assignment]
     _happysim: _AdoptedState
+    happysim_class: type
+
+    def __new__(cls, snapshot: Snapshot, *outside: Any) -> Adopted:
+        return object.__new__(_proxy_class(Adopted, class_of(snapshot.tree)))  # type: ignore[no-any-return]
 
     def __init__(self, snapshot: Snapshot, *outside: Any) -> None:
         object.__setattr__(self, "_happysim", _AdoptedState(snapshot, Outside(*outside)))
 
-    def __getattr__(self, name: str) -> Any:
-        if name.startswith("__") and name.endswith("__"):
-            raise AttributeError(name)
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
         held = self._happysim
-        found = inspect.getattr_static(held.object, name, _ABSENT)
+        return type(held.object) if held.is_live else self.happysim_class
+
+    def __getattr__(self, name: str) -> Any:
+        held = self._happysim
+        made = held.current()
+        found = inspect.getattr_static(made, name, _ABSENT)
+        if found is _ABSENT and name.startswith("__") and name.endswith("__"):
+            raise AttributeError(name)
         is_computed = found is _ABSENT or hasattr(type(found), "__get__")
         if is_computed and not callable(found) and not inspect.ismemberdescriptor(found):
-            found = held.run((held.object,), getattr, (name,), {})
-        else:
-            found = getattr(held.object, name)
-        is_method = inspect.isroutine(found)
+            found = held.use(getattr, (name,), {})
+        elif type(found := getattr(made, name)) is GeneratorType:
+            found = held.use(getattr, (name,), {})  # A replay must find it too.
+        is_method = inspect.isroutine(found) or type(found) is partial
         return partial(held.call, _method, name) if is_method else held.checked_result(found)
 
-    __setattr__ = _forwarding(setattr)
-    __delattr__ = _forwarding(delattr)
-    __call__ = _forwarding(operator.call)
-    __getitem__ = _forwarding(operator.getitem)
-    __setitem__ = _forwarding(operator.setitem)
-    __delitem__ = _forwarding(operator.delitem)
-    __contains__ = _forwarding(operator.contains)
-    __len__ = _forwarding(len)
-    __bool__ = _forwarding(bool)
-    __next__ = _forwarding(next)
+    __setattr__ = forwarding(setattr)
+    __delattr__ = forwarding(delattr)
 
-    def __iter__(self) -> Any:
-        held = self._happysim
-        return self if isinstance(held.object, Iterator) else iter(held.call(list))
+    def __dir__(self) -> list[str]:
+        return dir(self._happysim.object)
 
     def __eq__(self, other: object) -> bool:
         """Compare by the object's own `__eq__` if it has one, and otherwise by value."""
-        mine = self._happysim
-        if not isinstance(other, Adopted):
-            return bool(mine.object == other)
-        if type(mine.object).__eq__ is object.__eq__:  # type: ignore[comparison-overlap]
-            return mine.now() == other._happysim.now()
-        return bool(mine.object == other._happysim.object)
+        held = self._happysim
+        mine = held.current()
+        theirs = other._happysim.current() if isinstance(other, Adopted) else other
+        if type(mine).__eq__ is not object.__eq__ or type(mine) is not type(theirs):  # type: ignore[comparison-overlap]
+            return bool(mine == theirs)
+        if isinstance(other, Adopted):
+            return held.now() == other._happysim.now()
+        return mine is other or held.now() == Snapshot.of(other, is_own=True)
 
     def __repr__(self) -> str:
+        """Show the object's state, because its class has no `__repr__` or one with an address."""
         return repr(self._happysim.now())
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Adopted, (self._happysim.now(), *self._happysim.outside)
+        return Adopted, (self._happysim.saved(), *self._happysim.outside)
 
     def __deepcopy__(self, memo: object) -> Adopted:
-        return self.__thaw__(self.__freeze__())
+        return Adopted(self._happysim.now(), *self._happysim.outside)
 
     def __freeze__(self) -> Any:
         held = self._happysim
         # Defaults are omitted: saved traces and data folders hold the shorter forms.
         outside = held.outside if held.outside.seeded else held.outside[:2]
-        return (held.now(), *outside) if any(outside) else held.now()
+        return (held.saved(), *outside) if any(outside) else held.saved()
 
     @classmethod
     def __thaw__(cls, content: Any) -> Adopted:
-        return cls(*content) if type(content) is tuple else cls(content)
+        return Adopted(*content) if type(content) is tuple else Adopted(content)
 
     @classmethod
     def happysim_parts(cls, frozen: Frozen) -> dict[str, str]:
@@ -245,6 +341,17 @@ class Adopted:
         return self
 
 
+_proxy_class = cache(proxy_class)
+
+
+class Called(NamedTuple):
+    """An object `after` a call, the call's `result`, and whether that `is_itself` the object."""
+
+    after: Saved
+    result: Any
+    is_itself: bool = False
+
+
 class Saved(NamedTuple):
     """An adopted object as an immutable, hashable value. Each call works on a copy of its own."""
 
@@ -255,6 +362,11 @@ class Saved(NamedTuple):
     def of(cls, adopted: Adopted) -> Saved:
         """Return the current state of `adopted`."""
         return cls(adopted._happysim.now(), adopted._happysim.outside)
+
+    @classmethod
+    def made_by(cls, function: Callable[..., Any], *given: Any) -> Saved:
+        """Return the object that `function(*given)` creates."""
+        return cls.of(_constructed(function, given, {})[1])
 
     def adopted(self) -> Adopted:
         """Return a proxy for a copy, to store in a field."""
@@ -269,14 +381,15 @@ class Saved(NamedTuple):
         held = _AdoptedState(*self)
         return held.run((held.object,), function, (), {})  # type: ignore[no-any-return]
 
-    def after(self, seconds: int, function: Callable[..., _T], *given: Any) -> tuple[Saved, _T]:
+    def after(self, seconds: int, function: Callable[..., Any], *given: Any) -> Called:
         """Call `function(object, *given)` on a copy, and return the new state and the result.
 
         The object's clock shows `seconds` during the call, and is then set back.
         """
         held = _AdoptedState(self.snapshot, self.outside._replace(now_ns=seconds * NS_PER_S))
         result = held.run((held.object,), function, given, {})
-        return Saved(held.now(), held.outside._replace(now_ns=self.outside.now_ns)), result
+        after = Saved(held.now(), held.outside._replace(now_ns=self.outside.now_ns))
+        return Called(after, result, result is held.object)
 
 
 def assumed_of(frozen: Frozen) -> Iterator[str]:
@@ -294,12 +407,12 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
 class _Adopt:
     """Wrap any object so that a node can store it in a field, such as a sans-I/O state machine.
 
-    - `adopt(object)` returns a proxy for a copy of the object. Use its attributes, methods and
-      items as usual.
+    - `adopt(object)` returns a proxy for a copy of the object. Use it as you would the object,
+      except with `is` and `hash`. An enum member, a bool or None is returned as it is.
     - `adopt(Class, *arguments)` constructs the object. Use this form if `__init__` reads a clock,
       uses randomness or starts a generator. A factory function works too.
     - `adopt.call(field, function, *arguments)` returns `function(object, *arguments)`. Use it for
-      `isinstance`, and for calls on parts of the object that need its clock.
+      calls on parts of the object that need its clock.
     - `adopt.advance(field, seconds)` advances the object's own clock, which otherwise stands still.
 
     Two adopted objects are the same state if everything that they hold is equal. A crash restores
@@ -310,6 +423,8 @@ class _Adopt:
     Raises:
         FreezeError: If the object holds a socket, a file, a thread, the host, a node or another
             adopted object.
+        ProtocolError: If the object has kept a mutable value from a field of its node, and later
+            changes it. It holds a copy, so the field would miss the write.
     """
 
     @overload
@@ -321,23 +436,26 @@ class _Adopt:
     def __call__(self, target: Any, /, *arguments: Any, **keywords: Any) -> Any:
         """Return a proxy for a copy of `target`, or for its result if it is a class or function."""
         watch()
+        if isinstance(target, Adopted) and not (arguments or keywords):
+            return target.__deepcopy__(None)
         if isinstance(target, type | partial) or inspect.isroutine(target):
-            rebind_from(target)
-            maker = _AdoptedState(Snapshot(None), Outside())
-            made = maker.run((), target, arguments, keywords)
-            return _adopted(_snapshot(made, tuple(maker.calls)), maker.outside)
+            made, proxy = _constructed(target, arguments, keywords)
+            return made if isinstance(made, _SINGLETONS) else proxy
         if arguments or keywords:
             name = type(target).__name__
             raise ProtocolError(
                 f"adopt: an existing {name} takes no arguments; write adopt(object), or "
                 f"adopt({name}, *arguments)"
             )
-        if isinstance(target, Adopted):
-            return target.__deepcopy__(None)
-        return _adopted(_snapshot(target, ()), Outside())
+        if isinstance(target, _SINGLETONS):
+            return target
+        parts: list[Any] = []
+        return _adopted(_snapshot(target, (), parts), Outside(), parts, parts, target)
 
     def call(self, adopted: Any, function: Callable[..., _T], /, *given: Any, **named: Any) -> _T:
         """Return `function(object, ...)` for the object in `adopted`, run like its own methods."""
+        if issubclass(type(adopted), enum.Enum):
+            return function(adopted, *given, **named)
         return _held(adopted, "call").call(function, *given, **named)  # type: ignore[no-any-return]
 
     def advance(self, adopted: Any, seconds: float) -> None:
@@ -348,10 +466,28 @@ class _Adopt:
         held.outside = held.outside._replace(now_ns=held.outside.now_ns + round(seconds * NS_PER_S))
 
 
-def _adopted(snapshot: Snapshot, outside: Outside) -> Adopted:
+def _constructed(function: Any, arguments: Any, keywords: Any) -> tuple[Any, Adopted]:
+    """Return the object that `function` creates, and a proxy for a copy of it."""
+    rebind_from(function)
+    maker, parts = _AdoptedState(Snapshot(None), Outside()), list[Any]()
+    made = maker.run((), function, arguments, keywords)
+    snapshot = _snapshot(made, tuple(maker.calls), parts)
+    return made, _adopted(snapshot, maker.outside, parts, maker.arguments)
+
+
+def _adopted(
+    snapshot: Snapshot, outside: Outside, parts: list[Any], given: Any, source: Any = None
+) -> Adopted:
+    """Return the proxy for a new object. Those of its `parts` that were `given` may be shared.
+
+    `source` is the object itself, if it was passed to `adopt`.
+    """
     for code in constants_in(snapshot.tree):
         rebind_from(code)
-    return Adopted(snapshot, *outside)
+    made = Adopted(snapshot, *outside)
+    made._happysim.sharing = Sharing((), source)
+    made._happysim.sharing.copied_from(parts, given)
+    return made
 
 
 def _held(adopted: Any, function: str) -> _AdoptedState:

@@ -94,8 +94,8 @@ def optional() -> Any:
 
 
 def _is_mutable(default: Any) -> bool:
-    """Return whether a dataclass would reject `default`, as it does a list, a dict or a set."""
-    return type(default).__hash__ is None
+    """Return whether `default` is adopted, or unhashable like a list, a dict or a set."""
+    return type(default).__hash__ is None or hasattr(type(default), "happysim_settled")
 
 
 def _copier(default: Any) -> Callable[[], Any]:

@@ -106,6 +106,8 @@ class Node:
     happysim_hidden: ClassVar[frozenset[str]] = frozenset()
     # Whether its steps are so expensive that a random run computes only the one that it takes.
     happysim_is_costly: ClassVar[bool] = False
+    # Whether its nodes are known to hold adopted objects.
+    happysim_adopts: ClassVar[bool] = False
     happysim_external: ClassVar[ExternalControl | None] = None
 
     if TYPE_CHECKING:

@@ -10,6 +10,7 @@ from typing import Any
 
 from happysim.content.names import Name, keep_names
 from happysim.errors import ScenarioError
+from happysim.model.adopting_nodes import prepare_node
 from happysim.model.choice import Faults
 from happysim.model.network import Delivery, causal, is_delivery, unordered
 from happysim.model.node import ONE_NODE, SEARCHED, Node
@@ -121,6 +122,7 @@ def _processes_of(
         if isinstance(each, Script):
             made.append(ScriptProcess(_with_names(each, swapped), site))
         else:
+            prepare_node(each)
             values = keep_names(freeze_fields(each, each.name, "World.of"), swapped)
             process = JointProcess if hasattr(type(each), "happysim_step") else NodeProcess
             made.append(process(name, type(each), values, site, faults))

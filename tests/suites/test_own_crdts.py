@@ -270,3 +270,82 @@ def test_drawn_replicas_are_separate_objects_from_one_run(pair):
 def test_a_drawn_replica_may_have_merged():
     quick = settings(max_examples=200, database=None, derandomize=True, phases=["generate"])
     assert len(find(COUNTERS.states(), lambda it: len(it.counts) > 1, settings=quick).counts) > 1
+
+
+class Bag:
+    """A grow-only set, whose methods follow several conventions."""
+
+    def __init__(self, name, items=()):
+        self.name, self.value, self.calls = name, set(items), 0
+
+    def add(self):
+        self.value.add("x")
+
+    def add_and_copy(self):
+        self.add()
+        return Bag(self.name, self.value)
+
+    def emptied(self):
+        return Bag(self.name)
+
+    def add_or_empty(self):
+        return self.emptied() if self.value else self.add()
+
+    def count_and_replace(self):
+        self.calls += 1
+        return Bag(self.name, {"y"})
+
+    def merge(self, other):
+        self.value |= other.value
+
+
+@pytest.mark.parametrize(
+    "updates",
+    [
+        [Bag.add, Bag.emptied],
+        [Bag.add_and_copy, Bag.emptied],
+        [Bag.add_or_empty],
+        [Bag.add, Bag.count_and_replace],
+        lambda bag, choose: choose([Bag.add, Bag.emptied])(bag),
+    ],
+    ids=["by_update", "with_a_copy", "by_state", "both_at_once", "by_choice"],
+)
+def test_each_call_of_an_update_may_change_the_replica_or_return_one(updates):
+    # Each list can drop "x", which a merge with the earlier state brings back.
+    assert check(suites.state_crdt(Bag, updates=updates, **SMALL).inflationary).broken
+
+
+def test_each_call_of_a_merge_may_change_the_replica_or_return_one():
+    def merge(bag, other):
+        return Bag(bag.name, bag.value | other.value) if bag.value else bag.merge(other)
+
+    def apply(bag, item):
+        return Bag(bag.name, {*bag.value, item}) if bag.value else bag.value.add(item)
+
+    add = [lambda bag: bag.value.add(bag.name)]
+    assert check(suites.state_crdt(Bag, updates=add, merge=merge, **SMALL).converges).holds
+    prepared = {"updates": [lambda bag: bag.name], "apply_locally": True, **SMALL}
+    assert check(suites.op_crdt(Bag, apply=apply, **prepared).converges).holds
+
+
+def test_a_new_replica_is_told_from_a_delta():
+    def replaced(it):
+        return own.DeltaSet("", {2})
+
+    suite = suites.state_crdt(own.DeltaSet, updates=[lambda it: it.add(1), replaced], **SMALL)
+    assert "has {2} after an update" in check(suite.inflationary).reason
+
+
+def test_an_update_that_never_changes_a_replica_gets_a_warning():
+    def warnings(make, kind, *updates):
+        (member,) = make(kind, updates=updates, **SMALL).converges
+        return " ".join(explore(member.scenario, member).warnings)
+
+    def answer(bag):
+        if bag.value - {bag.name}:  # only after a merge
+            bag.value.add("answer")
+
+    never = "updates[1] never changed a replica"
+    assert never in warnings(suites.state_crdt, Bag, Bag.add, lambda bag: bag.value | {"y"})
+    assert never in warnings(suites.op_crdt, own.OpCounter, own.OpCounter.add, lambda it: None)
+    assert not warnings(suites.state_crdt, Bag, lambda bag: bag.value.add(bag.name), answer)

@@ -25,6 +25,13 @@ def restored(root: Tree) -> Any:
     return made
 
 
+def class_of(root: Tree) -> type:
+    """Return the class of the object that the tree `root` stands for, without building it."""
+    if type(root) is not tuple:
+        return type(root.value if type(root) is Constant else root)
+    return _CLASSES.get(root[0]) or root[1].value
+
+
 def lock(is_locked: bool) -> Any:
     """Return a new lock, which is held if `is_locked`."""
     made = threading.Lock()
@@ -147,6 +154,21 @@ def _numbered_in(part: Tree) -> int:
     return (part[0] in tree.NUMBERED) + sum(map(_numbered_in, part))
 
 
+# The other kinds of tree begin with their class.
+_CLASSES: dict[str, type] = {
+    tree.BOOL: bool,
+    tree.FLOAT: float,
+    tree.ADDRESS: int,
+    tree.FROZENSET: StableFrozenSet,
+    tree.METHOD: types.MethodType,
+    tree.WEAK: weakref.ref,
+    tree.LIST: list,
+    tree.DICT: dict,
+    tree.SET: StableSet,
+    tree.FUNCTION: types.FunctionType,
+    tree.CELL: types.CellType,
+    tree.SUSPENDED: types.GeneratorType,
+}
 _RULES: dict[str, Callable[..., Any]] = {
     tree.AGAIN: lambda walk, number: walk.numbered[number],
     tree.BOOL: lambda _, value: bool(value),

@@ -18,6 +18,8 @@ from happysim.sandbox.intercept import sandboxed
 
 # A longer text is shown as its beginning and a digest.
 _TEXT_MAX = 240
+# A part that is a copy of a value in a node's field: its number, the field, and the value's path.
+SharedPart = tuple[int, str, str]
 
 
 class Snapshot:
@@ -25,15 +27,21 @@ class Snapshot:
 
     If a part cannot be copied, `uncopied` names its class and `history` records how the object was
     produced. If that part cannot even be inspected (`is_opaque`), snapshots with different
-    histories are unequal.
+    histories are unequal. `shared` lists the parts that an adopted object shares with its node.
     """
 
     def __init__(
-        self, tree: Tree, uncopied: str = "", is_opaque: bool = False, history: Hashable = None
+        self,
+        tree: Tree,
+        uncopied: str = "",
+        is_opaque: bool = False,
+        history: Hashable = None,
+        shared: tuple[SharedPart, ...] = (),
     ) -> None:
         self.tree, self.uncopied, self.is_opaque = tree, uncopied, is_opaque
         self.history: Any = history if uncopied else None
-        self._key = tree, history if is_opaque else None
+        self.shared = shared
+        self._key = tree, history if is_opaque else None, shared
         self._hash = hash(self._key)
 
     @classmethod
@@ -44,12 +52,14 @@ class Snapshot:
         *,
         is_own: bool = False,
         leaves: tuple[type, ...] = (),
+        parts: list[Any] | None = None,
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
         `history` records how `value` was produced, in case a part cannot be copied. `leaves` are
-        immutable classes that compare by value; copies share their instances. Raises `FreezeError`
-        if `value` holds an external resource, such as a socket.
+        immutable classes that compare by value; copies share their instances. The objects that have
+        a number in the tree are appended to `parts`, in order. Raises `FreezeError` if `value`
+        holds an external resource, such as a socket.
         """
         walk, name = TreeBuilder(value if is_own else None, leaves), type(value).__name__
         try:
@@ -61,8 +71,16 @@ class Snapshot:
             ) from None
         except RecursionError:
             raise FreezeError(f"{name} is nested too deeply; use a flatter structure") from None
+        if parts is not None:
+            parts += walk.numbered()
         uncopied = walk.uncopied[0][1].__name__ if walk.uncopied else ""
         return cls(tree, uncopied, any(tag == OPAQUE for tag, _ in walk.uncopied), history)
+
+    def sharing(self, shared: tuple[SharedPart, ...]) -> Snapshot:
+        """Return the same state with the `shared` parts."""
+        if shared == self.shared:
+            return self
+        return Snapshot(self.tree, self.uncopied, self.is_opaque, self.history, shared)
 
     def copy(self) -> Any:
         """Return a new object with this state. Raises `FreezeError` if a class prevents that."""
@@ -81,7 +99,7 @@ class Snapshot:
         return self._hash
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Snapshot, (self.tree, self.uncopied, self.is_opaque, self.history)
+        return Snapshot, (self.tree, self.uncopied, self.is_opaque, self.history, self.shared)
 
     def __repr__(self) -> str:
         return self._text

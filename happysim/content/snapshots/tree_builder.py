@@ -110,6 +110,10 @@ class TreeBuilder:
         self._seen.clear()
         return self.take(value)
 
+    def numbered(self) -> list[Any]:
+        """Return the objects that have a number in the tree, in the order of their numbers."""
+        return [each for _, each in self._seen.values()]
+
     def take(self, value: Any) -> Tree:
         kind: type = type(value)
         if kind in EXACT_ATOMS:

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import cache
-from typing import Any, NamedTuple
+from functools import cache, partial
+from typing import Any, NamedTuple, TypeVar
 
+from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
-from happysim.model.adopted import Saved, adopt
+from happysim.model.adopted import Called, Saved
 from happysim.sandbox.cpython import EXACT_ATOMS
 
+_T = TypeVar("_T")
 # Picks one of several labels, as `Host.choose` does.
 Pick = Callable[[Sequence[Any]], Any]
 
@@ -60,14 +62,14 @@ class Conventions:
     """The calling conventions of a user's CRDT, which `probe.py` finds by trial calls.
 
     Attributes:
-        updates_return: Updates return a new replica, instead of changing their argument.
-        receive_returns: `merge` or `apply` returns a new replica.
+        update_deltas: Some update changes its replica, and returns that change as another one.
+        receive_deltas: `merge` or `apply` does so.
         merges_states: `merge` takes the result of `state`, instead of a replica.
         preconditions: Pairs of an update's index and an exception with which it rejects a call.
     """
 
-    updates_return: bool = False
-    receive_returns: bool = False
+    update_deltas: bool = False
+    receive_deltas: bool = False
     merges_states: bool = False
     preconditions: frozenset[tuple[int, type]] = frozenset()
 
@@ -85,17 +87,16 @@ class DataType:
         self.merged = cache(self._merged)
         self.applied = cache(self._applied)
         self.difference = cache(self._difference)
+        self.can_change = cache(self._can_change)
         self._observed = cache(self._observe)
 
     def new(self, replica_id: Any) -> Saved:
         """Return a new replica."""
-        return Saved.of(adopt(_construct, self.definition.kind, replica_id))
+        return Saved.made_by(_construct, self.definition.kind, replica_id)
 
     # -- updates ---------------------------------------------------------------------------------
 
-    def call_update(
-        self, replica: Saved, index: int, seconds: int, pick: Pick
-    ) -> tuple[Saved, Any]:
+    def call_update(self, replica: Saved, index: int, seconds: int, pick: Pick) -> Called:
         """Call the user's update function number `index` on a copy of `replica`, at time `seconds`.
 
         Returns the copy and the function's result. `pick` selects an option for each call of
@@ -110,7 +111,7 @@ class DataType:
             except _Undecided as undecided:
                 labels = undecided.labels
             if not labels:
-                return replica, None
+                return Called(replica, None)
             picks += (labels.index(pick(labels)),)
 
     def update(self, replica: Saved, index: int, seconds: int, pick: Pick) -> Updated | None:
@@ -120,14 +121,15 @@ class DataType:
         precondition fails. `pick` selects an option for each call of `choose`.
         """
         try:
-            after, result = self.call_update(replica, index, seconds, pick)
+            called = self.call_update(replica, index, seconds, pick)
         except Exception as error:
             if (index, type(error)) in self.conventions.preconditions:
                 return None
             raise
         if self.definition.is_state_based:
-            after = _replaced(after, result) if self.conventions.updates_return else after
+            after = self._updated(replica, called, seconds)
             return None if after.snapshot == replica.snapshot else Updated(after)
+        after, result, _ = called
         if result is None:
             if self.has_changed(replica, after):
                 raise ProtocolError(
@@ -139,6 +141,36 @@ class DataType:
         if self.definition.apply_locally:
             after = self.receive(after, operation, seconds)
         return Updated(after, operation)
+
+    def _updated(self, before: Saved, called: Called, seconds: int) -> Saved:
+        """Return the replica after an update of `before`: the changed or the returned one.
+
+        A returned replica may also be a delta. That is part of the changed replica, so merging it
+        in shows nothing new.
+        """
+        after, has_deltas = called.after, self.conventions.update_deltas
+        if not returns_replica(called) or self.looks_changed(before, after):
+            return after
+        if not has_deltas and not self.has_changed(before, after):
+            return _returned(called)
+        if has_deltas and after.snapshot.uncopied:
+            return after
+        new = _returned(called)
+        merged = self.receive(after, self.payload(new), seconds)
+        return new if self.looks_changed(after, merged) else after
+
+    def _can_change(self, replica: Saved, index: int, seconds: int) -> bool:
+        """Return whether the update number `index` changes `replica` for some choice."""
+        found = outcomes(partial(self.update, replica, index, seconds))
+        return any(
+            isinstance(each, Exception)
+            or (each is not None and self.has_changed(replica, each.replica))
+            for each in found
+        )
+
+    def looks_changed(self, before: Saved, after: Saved) -> bool:
+        """Return whether the value or state of the replica `after` differs from that `before`."""
+        return after.snapshot != before.snapshot and self.difference(before, after) is not None
 
     def has_changed(self, before: Saved, after: Saved) -> bool:
         """Return whether the replica `after` a call differs from the one `before` it."""
@@ -156,7 +188,7 @@ class DataType:
             return replica.snapshot
         return self._saved(replica.read(state), "the result of state=")
 
-    def call_receive(self, replica: Saved, payload: Snapshot, seconds: int) -> tuple[Saved, Any]:
+    def call_receive(self, replica: Saved, payload: Snapshot, seconds: int) -> Called:
         """Call the user's `merge` or `apply` with a copy of `replica` and a peer's `payload`.
 
         Returns the copy and the function's result. `seconds` is the time on the replica's clock.
@@ -165,8 +197,10 @@ class DataType:
 
     def receive(self, replica: Saved, payload: Snapshot, seconds: int) -> Saved:
         """Return `replica` after it has merged a state or applied an operation."""
-        after, result = self.call_receive(replica, payload, seconds)
-        return _replaced(after, result) if self.conventions.receive_returns else after
+        called = self.call_receive(replica, payload, seconds)
+        if self.conventions.receive_deltas or not returns_replica(called):
+            return called.after
+        return called.after if self.looks_changed(replica, called.after) else _returned(called)
 
     def _applied(self, replica: Saved, payload: Snapshot) -> Saved:
         return self.receive(replica, payload, self.definition.operations)
@@ -222,6 +256,26 @@ class DataType:
         )
 
 
+def outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
+    """Yield the result or exception of `call(pick)` for every sequence of options from `pick`."""
+    pending: list[list[int]] = [[]]
+
+    def pick(given: list[int], used: list[int], labels: Sequence[Any]) -> Any:
+        if len(used) == len(given):
+            pending.extend([*used, other] for other in range(1, len(labels)))
+            given.append(0)
+        used.append(given[len(used)])
+        return labels[used[-1]]
+
+    while pending:
+        try:
+            yield call(partial(pick, pending.pop(), []))
+        except HappysimError:
+            raise
+        except Exception as error:
+            yield error
+
+
 def text_of(value: Any) -> str:
     """Return `value` as one short line that does not depend on the hash seed."""
     return repr(Snapshot.of(value))
@@ -261,18 +315,23 @@ def _receive(replica: Any, function: Callable[[Any, Any], Any], payload: Snapsho
     return function(replica, Saved(payload).copy())
 
 
-def _replaced(replica: Saved, result: Any) -> Saved:
-    """Return the replica after a user's function has returned `result`.
+def returns_replica(called: Called) -> bool:
+    """Return whether a user's function has returned a replica other than the one it was given.
 
-    That is `result` if it has the class of `replica`, and otherwise `replica` itself.
+    Its class is a subclass or a base of that one's, or has the same base from the same module.
     """
-    mine, theirs = type(replica.copy()), type(result)
-    if not (issubclass(mine, theirs) or issubclass(theirs, mine)):
-        return replica
-    snapshot = Snapshot.of(result, is_own=True)
+    mine, theirs = class_of(called.after.snapshot.tree), type(called.result)
+    if called.is_itself or called.result is None:
+        return False
+    bases = [each for each in mine.__mro__[:-1] if each.__module__ == mine.__module__]
+    return issubclass(mine, theirs) or issubclass(theirs, (mine, *bases))
+
+
+def _returned(called: Called) -> Saved:
+    snapshot = Snapshot.of(called.result, is_own=True)
     if snapshot.uncopied:
         raise FreezeError(
-            f"the new {theirs.__name__} holds a {snapshot.uncopied}, which cannot be copied; wrap "
-            "it in a class whose methods change the replica in place"
+            f"the new {type(called.result).__name__} holds a {snapshot.uncopied}, which cannot be "
+            "copied; wrap it in a class whose methods change the replica in place"
         )
-    return Saved(snapshot, replica.outside)
+    return Saved(snapshot, called.after.outside)

@@ -1,27 +1,38 @@
 """Infers the calling conventions of a user's CRDT from a few trial calls, before the search.
 
-The calls show whether its functions change a replica or return a new one. They also turn wrong
-arguments into errors, which would otherwise be false alarms or vacuous passes.
+Whether a function changes its replica or returns a new one is decided at each call. The trials show
+what one call cannot: whether a returned replica may be a delta. They also turn wrong arguments into
+errors, which would otherwise be false alarms or vacuous passes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from itertools import islice
-from typing import Any, TypeVar
+from typing import TypeVar
 
+from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import HappysimError, ScenarioError
-from happysim.model.adopted import Saved
+from happysim.model.adopted import Called, Saved
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
-from happysim.suites.crdts.data_type import Conventions, DataType, Definition, Pick, Updated
+from happysim.suites.crdts.data_type import (
+    Conventions,
+    DataType,
+    Definition,
+    Updated,
+    outcomes,
+    returns_replica,
+)
 
 _T = TypeVar("_T")
 # The exceptions with which an update may reject a call, as `set.remove` does.
 _PRECONDITIONS = (LookupError, ValueError, AssertionError)
 _TRIALS_MAX = 1000
+# The index of an update, the replica that it was tried on, and the outcome.
+_Trial = tuple[int, Saved, Called | Exception]
 
 
 def probed(definition: Definition) -> DataType:
@@ -34,8 +45,17 @@ def probed(definition: Definition) -> DataType:
         rebind_from(each)
     data_type = DataType(definition, Conventions())
     first, second = _new_replicas(data_type)
-    data_type = DataType(definition, _conventions_of_updates(data_type, first))
-    return DataType(definition, _conventions_of_receive(data_type, first, second))
+    trials = [*islice(_trials(data_type, first), _TRIALS_MAX)]
+    conventions = _conventions_of_updates(data_type, first, trials)
+    # What `merge` takes comes first, because the updates that return a replica may need a merge.
+    if definition.is_state_based and definition.state is not None:
+        updated = (replica for _, replica, _ in trials)
+        changed = (each for each in updated if data_type.looks_changed(first, each))
+        sender = _checked(definition, "value=", lambda: next(changed, first))
+        conventions = replace(conventions, merges_states=_merges_states(definition, sender, second))
+    data_type = DataType(definition, conventions)
+    deltas = _receives_deltas(data_type, _effective_run(data_type, first, second), second)
+    return DataType(definition, replace(conventions, receive_deltas=deltas))
 
 
 def _new_replicas(data_type: DataType) -> tuple[Saved, Saved]:
@@ -70,77 +90,93 @@ def _text(error: Exception) -> str:
     return f"{type(error).__name__}: {error}"
 
 
-def _outcomes(call: Callable[[Pick], _T]) -> Iterator[_T | Exception]:
-    """Yield the result or exception of `call(pick)` for every sequence of options from `pick`."""
-    pending: list[list[int]] = [[]]
+def _trials(data_type: DataType, new: Saved) -> Iterator[_Trial]:
+    """Try sequences of updates on the initial replica `new`, breadth first.
 
-    def pick(given: list[int], used: list[int], labels: Sequence[Any]) -> Any:
-        if len(used) == len(given):
-            pending.extend([*used, other] for other in range(1, len(labels)))
-            given.append(0)
-        used.append(given[len(used)])
-        return labels[used[-1]]
-
-    while pending:
-        try:
-            yield call(partial(pick, pending.pop(), []))
-        except HappysimError:
-            raise
-        except Exception as error:
-            yield error
-
-
-def _conventions_of_updates(data_type: DataType, new: Saved) -> Conventions:
-    """Infer whether updates mutate a replica, and which exceptions mean a failed precondition.
-
-    It tries each update on `new`, a replica in its initial state.
+    The updates of an operation-based CRDT return no replica, so they are only tried on `new`.
     """
-    preconditions, mutates = set[tuple[int, type]](), False
-    for index in range(len(data_type.definition.updates)):
-        for outcome in islice(
-            _outcomes(partial(data_type.call_update, new, index, 1)), _TRIALS_MAX
-        ):
-            if isinstance(outcome, _PRECONDITIONS):
-                preconditions.add((index, type(outcome)))
-            elif not isinstance(outcome, Exception):
-                mutates |= outcome[0].snapshot != new.snapshot
-    return Conventions(updates_return=not mutates, preconditions=frozenset(preconditions))
+    replicas, seen = [(new, 1)], {new}
+    longest = data_type.definition.operations if data_type.definition.is_state_based else 1
+    for replica, seconds in replicas:
+        for index in range(len(data_type.definition.updates)):
+            for outcome in outcomes(partial(data_type.call_update, replica, index, seconds)):
+                yield index, replica, outcome
+                if isinstance(outcome, Called) and seconds < longest:
+                    is_pure = outcome.after.snapshot == replica.snapshot
+                    after = _plainly_after(outcome) if is_pure else outcome.after
+                    replicas += [(after, seconds + 1)] * (after not in seen)
+                    seen.add(after)
 
 
-def _conventions_of_receive(data_type: DataType, first: Saved, second: Saved) -> Conventions:
-    """Infer whether `merge` or `apply` mutates a replica or returns a new one, and what it takes.
+def _plainly_after(called: Called) -> Saved:
+    """Return the replica that a call has returned if it can be saved, or else its argument."""
+    if returns_replica(called) and not (new := Snapshot.of(called.result, is_own=True)).uncopied:
+        return Saved(new, called.after.outside)
+    return called.after
 
-    It updates the replica `first`, and sends the state or the operations to the replica `second`.
+
+def _conventions_of_updates(data_type: DataType, new: Saved, trials: list[_Trial]) -> Conventions:
+    """Infer whether updates return deltas, and which exceptions mean a failed precondition.
+
+    The latter are those that the `trials` have raised on `new`, a replica in its initial state.
     """
-    definition = data_type.definition
-    run = _effective_run(data_type, first, second)
-    conventions = data_type.conventions
+    rejected = [(at, each) for at, replica, each in trials if replica is new]
+    preconditions = {(at, type(each)) for at, each in rejected if isinstance(each, _PRECONDITIONS)}
+    calls: dict[int, list[tuple[Saved, Called]]] = {}
+    for index, replica, outcome in trials if data_type.definition.is_state_based else ():
+        if isinstance(outcome, Called):
+            calls.setdefault(index, []).append((replica, outcome))
+    deltas = any(_returns_deltas(data_type, each) for each in calls.values())
+    return Conventions(update_deltas=deltas, preconditions=frozenset(preconditions))
+
+
+def _returns_deltas(data_type: DataType, calls: Iterable[tuple[Saved, Called]]) -> bool:
+    """Return whether one function changes its replica and also returns one that is not a copy.
+
+    Each of its `calls` comes with the replica before it.
+    """
+    returning = [(before, each) for before, each in calls if returns_replica(each)]
+    changes = (partial(data_type.looks_changed, before, each.after) for before, each in returning)
+    return any(_checked(data_type.definition, "value=", each) for each in changes) and any(
+        each.after.snapshot.uncopied or _plainly_after(each) != each.after for _, each in returning
+    )
+
+
+def _receives_deltas(data_type: DataType, run: list[Updated], receiver: Saved) -> bool:
+    """Return whether `merge` or `apply` returns deltas, by sending it the updates of `run`."""
+    definition, calls = data_type.definition, list[tuple[Saved, Called]]()
     if definition.is_state_based:
-        if definition.state is not None:
-            conventions = replace(conventions, merges_states=_merges_states(data_type, run, second))
-        payloads = [DataType(definition, conventions).payload(run[-1].replica)]
+        # The second merge changes nothing, so its delta differs from the replica.
+        name, payloads = "merge=", [data_type.payload(run[-1].replica)] * 2
     else:
-        payloads = [each.operation for each in run if each.operation is not None]
-    name, replica = "merge=" if definition.is_state_based else "apply=", second
-    returning = replace(conventions, receive_returns=True)
+        name, payloads = "apply=", [each.operation for each in run if each.operation is not None]
     for payload in payloads:
-        call = partial(data_type.call_receive, replica, payload, len(run))
-        if _checked(definition, name, call)[0].snapshot != replica.snapshot:
-            return conventions
-        replica = DataType(definition, returning).receive(replica, payload, len(run))
-    return returning
+        call = partial(data_type.call_receive, receiver, payload, len(run))
+        try:
+            calls.append((receiver, _checked(definition, name, call)))
+        except ScenarioError:
+            if definition.is_state_based and calls:
+                break  # A merge that rejects a duplicate is a violation, which the search reports.
+            raise
+        receiver = data_type.receive(receiver, payload, len(run))
+    if not definition.is_state_based:
+        # An operation cannot be applied twice, so any result of a changing call counts as a delta.
+        return any(
+            returns_replica(it) and data_type.looks_changed(was, it.after) for was, it in calls
+        )
+    return _returns_deltas(data_type, calls)
 
 
-def _merges_states(data_type: DataType, run: list[Updated], receiver: Saved) -> bool:
+def _merges_states(definition: Definition, sender: Saved, receiver: Saved) -> bool:
     """Return whether the user's `merge` takes the result of `state`, instead of a whole replica.
 
-    It tries to merge the last replica of the update sequence `run` into `receiver`.
+    It tries to merge the replica `sender` into `receiver`.
     """
-    definition, errors = data_type.definition, []
+    errors = []
     for merges_states in (True, False):
         trial = DataType(definition, Conventions(merges_states=merges_states))
         try:
-            trial.call_receive(receiver, trial.payload(run[-1].replica), len(run))
+            trial.call_receive(receiver, trial.payload(sender), 1)
         except Exception as error:
             errors.append(error)
         else:
@@ -158,10 +194,8 @@ def _effective_run(data_type: DataType, new: Saved, other: Saved) -> list[Update
     `other` is a second initial replica, used only to suggest `apply_locally=True` in that error.
     """
     definition = data_type.definition
-    # Turn preconditions off, so that their exceptions are seen here. `receive_returns` is safe to
-    # assume, because an `apply` that mutates its replica is unlikely to return another one.
-    conventions = replace(data_type.conventions, preconditions=frozenset(), receive_returns=True)
-    trial = DataType(definition, conventions)
+    # Turn preconditions off, so that their exceptions are seen here.
+    trial = DataType(definition, replace(data_type.conventions, preconditions=frozenset()))
     errors, has_worked, found = dict[int, Exception](), set[int](), list[Updated]()
     unapplied = False
     for index, run, outcome in islice(_runs(trial, new), _TRIALS_MAX):
@@ -205,7 +239,7 @@ def _runs(
     for run in runs:
         replica = run[-1].replica if run else new
         for index in range(len(data_type.definition.updates)):
-            for outcome in _outcomes(partial(data_type.update, replica, index, len(run) + 1)):
+            for outcome in outcomes(partial(data_type.update, replica, index, len(run) + 1)):
                 yield index, run, outcome
                 if isinstance(outcome, Updated) and len(run) + 1 < data_type.definition.operations:
                     runs.append([*run, outcome])

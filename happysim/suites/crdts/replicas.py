@@ -146,5 +146,14 @@ def few_operations(world: World) -> bool:
     return sum(each.repeats for each in replicas) <= 1
 
 
+def can_update(index: int, world: World) -> bool:
+    """Return whether the update number `index` can be made in `world`, and changes a replica."""
+    replicas = world.nodes(Replica)
+    crdt = replicas[0].data_type
+    return sum(each.updates for each in replicas) < crdt.definition.operations and any(
+        crdt.can_change(Saved.of(each.crdt), index, len(each.seen) + 1) for each in replicas
+    )
+
+
 def _union(one: Iterable[str], other: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted({*one, *other}))

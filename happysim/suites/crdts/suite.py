@@ -2,32 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial, wraps
 from typing import Any, Literal
 
 from happysim.errors import ScenarioError
 from happysim.model.adopted import Saved
 from happysim.search.strategies.bfs import bfs
 from happysim.spec.property_decorators import always, step_always
+from happysim.spec.witness import Witness
 from happysim.suites.crdts import arguments, laws
 from happysim.suites.crdts.arguments import Accessor, Updates
 from happysim.suites.crdts.data_type import Definition
 from happysim.suites.crdts.probe import probed
-from happysim.suites.crdts.replicas import DELIVERIES, few_operations, replicas_world
+from happysim.suites.crdts.replicas import DELIVERIES, can_update, few_operations, replicas_world
 from happysim.suites.suite import Case, Check, Suite
 from happysim.worlds.world import World
+
+_Law = Callable[..., bool | str]
+_CONSISTENCY = laws.strong_eventual_consistency, laws.converges
 
 
 class CrdtSuite(Suite):
     """The `Suite` of `state_crdt` or `op_crdt`, which can also generate reachable replicas."""
 
-    def __init__(self, definition: Definition, delivery: str, checks: Mapping[str, Check]) -> None:
+    def __init__(self, definition: Definition, delivery: str, checked: Sequence[_Law]) -> None:
         def replicas() -> World:
             return replicas_world(probed(definition), delivery)
 
         name = f"{len(definition.ids)}_replicas_{definition.operations}_operations"
         self._definition = definition
+        checks = {law.__name__: _check(law, definition) for law in checked}
         self._case = Case(name, replicas, checks, bfs(), within=few_operations)
         super().__init__(definition.title, [self._case])
 
@@ -77,7 +83,8 @@ def state_crdt(
 
         or_set = suites.state_crdt(MySet, updates=[lambda s: s.add("x"), lambda s: s.remove("x")])
 
-    Updates and `merge` may change the replica, or return a new one. `merge`, `value` and `state`
+    Updates and `merge` may change the replica, or return a new one; each call decides. A verdict
+    warns of an update that never changes a replica. `merge`, `value` and `state`
     may be functions or the names of methods, and the last two also properties or attributes.
 
     Args:
@@ -97,13 +104,8 @@ def state_crdt(
             called are raised when the suite is checked.
     """
     definition = _definition(kind, updates, ("merge", merge), value, state, replicas, operations)
-    checks = {
-        "commutative": _always(laws.commutative),
-        "associative": _always(laws.associative),
-        "idempotent": _always(laws.idempotent),
-        "inflationary": lambda scenario: step_always(scenario)(laws.inflationary),
-    }
-    return CrdtSuite(definition, "at_least_once", checks | _CONSISTENCY)
+    of_merge = laws.commutative, laws.associative, laws.idempotent, laws.inflationary
+    return CrdtSuite(definition, "at_least_once", [*of_merge, *_CONSISTENCY])
 
 
 def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
@@ -153,11 +155,10 @@ def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
         known = ", ".join(map(repr, DELIVERIES))
         raise ScenarioError(f"op_crdt: delivery={delivery!r}; choose from {known}")
     definition = _definition(kind, updates, ("apply", apply), value, state, replicas, operations)
-    checks = dict(_CONSISTENCY)
+    checked = list(_CONSISTENCY)
     if len(definition.ids) > 2 or delivery not in ("causal", "fifo"):
-        commute = _always(laws.concurrent_operations_commute)
-        checks = {"concurrent_operations_commute": commute, **checks}
-    return CrdtSuite(replace(definition, apply_locally=apply_locally), delivery, checks)
+        checked.insert(0, laws.concurrent_operations_commute)
+    return CrdtSuite(replace(definition, apply_locally=apply_locally), delivery, checked)
 
 
 def _definition(
@@ -183,11 +184,17 @@ def _definition(
     )
 
 
-def _always(law: Callable[[World], bool | str]) -> Check:
-    return lambda scenario: always(scenario)(law)
+def _check(law: _Law, definition: Definition) -> Check:
+    """Return the check of `law`, which warns of each update that never changes a replica."""
 
+    @wraps(law)
+    def checked(*worlds: World) -> bool | str:
+        return law(*worlds)
 
-_CONSISTENCY = {
-    "strong_eventual_consistency": _always(laws.strong_eventual_consistency),
-    "converges": _always(laws.converges),
-}
+    advice = "it must change its replica" + " or return the new one" * definition.is_state_based
+    vars(checked)["happysim_witnesses"] = tuple(
+        Witness(partial(can_update, index), f"{each.label} never changed a replica; {advice}")
+        for index, each in enumerate(definition.updates)
+    )
+    state = step_always if law is laws.inflationary else always
+    return lambda scenario: state(scenario)(checked)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.content.freeze import reject_class
 from happysim.errors import ProtocolError
+from happysim.model.adopting_nodes import with_current_fields
 from happysim.model.node import Node
 from happysim.sandbox.type_calls import View, redirect_type_calls
 
@@ -125,7 +126,8 @@ def view_class(
     namespace = {
         **_adapted(base, kind, members),
         **own,
-        **fields,
+        **with_current_fields(kind, fields),
+        "happysim_is_view": True,
         "__slots__": slots,
         "__module__": kind.__module__,
         "__qualname__": kind.__qualname__,

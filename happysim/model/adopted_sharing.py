@@ -1,0 +1,335 @@
+"""Detects that an adopted object has kept a mutable value that is also in a field of its node.
+
+Fields are saved one by one, so after the handler the object holds a copy of that value. Its
+snapshot records which parts are such copies. A write to one would not reach the field, so it is
+rejected. If the node changes the field instead, the copy is updated before the object's next use.
+"""
+
+from __future__ import annotations
+
+import dis
+import sys
+import weakref
+from collections import deque
+from collections.abc import Callable, Container, Iterable, Iterator
+from dataclasses import dataclass
+from functools import lru_cache
+from types import CellType, FrameType, FunctionType
+from typing import Any
+
+from happysim.content.freeze import freeze, thaw
+from happysim.content.snapshots.snapshot import SharedPart, Snapshot
+from happysim.errors import ProtocolError
+from happysim.model.host import Host
+from happysim.model.node import Node
+from happysim.model.note import unexplored
+from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
+from happysim.sandbox.reachable_code import ReachableCode
+
+# Bound early, because the determinism check replaces the built-in.
+_address = id
+# The fields that are loaded. `vars` would load all fields of a node that logs its reads.
+_loaded_fields = vars(Node)["__dict__"].__get__
+_CONTAINERS = (list, set, deque, bytearray, dict)
+# The `__hash__` of a class whose instances may change.
+_BY_IDENTITY = (None, object.__hash__)
+
+
+@dataclass
+class _Copy:
+    """A `part` of an adopted object that stands for the value at `path` in the node's `field`.
+
+    `path` is "" if that value is inside another adopted object. `before` is the part's state when
+    it was last equal to that value.
+    """
+
+    part: Any
+    field: str
+    path: str
+    before: Snapshot
+
+
+class Sharing:
+    """The values that one adopted object shares with its node, during one handler.
+
+    Args:
+        recorded: The shared parts in the object's snapshot.
+        source: The argument of `adopt(object)`. It is meant to be copied, so it is not shared.
+    """
+
+    def __init__(self, recorded: Iterable[SharedPart], source: Any = None) -> None:
+        self._recorded, self._source = list(recorded), source
+        # For a new object: the values that its parts were copied from, by their number.
+        self._originals: dict[int, Any] = {}
+        self._node: Callable[[], Node | None] = lambda: None
+        self._copies: list[_Copy] = []
+        # Pairs of a part and its original, which was not in a field when the part was made.
+        self._unplaced: list[tuple[Any, Any]] = []
+        # The mutable arguments of calls, by address.
+        self._received: dict[int, Any] = {}
+
+    @property
+    def node(self) -> Node | None:
+        """The node that holds the object, if it is known."""
+        return self._node()
+
+    @property
+    def is_active(self) -> bool:
+        """Whether the object shares a value, or has been given one that it may share."""
+        return any((self._recorded, self._originals, self._copies, self._unplaced, self._received))
+
+    def belongs_to(self, node: Node | None = None) -> None:
+        """Set the node that holds the object. The default is the node whose method is running."""
+        if node is None and self.node is None:
+            node = _on_stack(Node)
+        if node is not None:
+            # A node holds its adopted objects, but a read-only view does not.
+            self._node = (lambda: node) if _is_view(node) else weakref.ref(node)
+
+    def _mutable_among(self, arguments: list[Any] | None) -> dict[int, Any]:
+        """Return the mutable ones of a call's `arguments` and their parts, by address.
+
+        None stands for arguments that may reach any field, such as a closure over the node.
+        """
+        if arguments is None:
+            self.belongs_to()
+            arguments = [value for _, _, value in self._in_fields()]
+        return {_address(each): each for each in arguments if _is_mutable(each)}
+
+    def copied_from(self, parts: list[Any], arguments: list[Any] | None) -> None:
+        """Note the `parts` of a new object before it was copied, and its maker's `arguments`."""
+        given = self._mutable_among(arguments)
+        self._originals = {at: each for at, each in enumerate(parts) if _address(each) in given}
+        if self._originals:
+            self.belongs_to()
+
+    def receive(self, arguments: list[Any] | None) -> None:
+        """Note the `arguments` of a call, as for `_mutable_among`, which the object may keep."""
+        if found := self._mutable_among(arguments):
+            self._received |= found
+            self.belongs_to()
+
+    def attach(self, made: Any) -> None:
+        """Find the shared parts in `made`, the live object."""
+        if self._recorded or self._originals:
+            parts = parts_of(made)
+            self._copies = [_copy(parts[number], *place) for number, *place in self._recorded]
+            self._unplaced = [(parts[number], each) for number, each in self._originals.items()]
+            self._recorded, self._originals = [], {}
+            self.belongs_to()
+            self._place(is_unused=True)
+
+    def _place(self, is_unused: bool = False) -> None:
+        """Start to watch each part of a new object whose original is now in a field.
+
+        Unless the object `is_unused`, the part may have changed, so it is compared to the original.
+        """
+        places = self._places(each for _, each in self._unplaced)
+        self._copies += [
+            _Copy(part, *places[_address(each)], Snapshot.of(part if is_unused else each))
+            for part, each in self._unplaced
+            if _address(each) in places
+        ]
+        self._unplaced = [each for each in self._unplaced if _address(each[1]) not in places]
+
+    def refresh(self, owner: Any, is_replayed: bool) -> None:
+        """Update the copies of whole fields in the adopted object `owner`, before it is used.
+
+        A field that the node assigns somewhere may hold another value by now, and an object that
+        `is_replayed` changes only by calls. These keep their copy, and the verdict says so.
+        """
+        if self._copies:
+            self.belongs_to()
+        if not self._copies or (node := self.node) is None:
+            return
+        for each in self._copies:
+            value = getattr(node, each.field, None)
+            if each.path != each.field or value is each.part or Snapshot.of(value) == each.before:
+                continue
+            if Snapshot.of(each.part) != each.before:
+                continue  # `check` decides.
+            is_same = each.field not in _assigned_by(node.__class__) and not is_replayed
+            if is_same and _overwrite(each.part, value):
+                each.before = Snapshot.of(each.part)
+            elif (host := _on_stack(Host)) is not None:
+                host._site.assumed.add(
+                    unexplored(
+                        f"an adopted {type(owner).__name__} kept its copy of the field "
+                        f"`{each.field}` after that had changed; pass the field to each call, or "
+                        "pass a copy if that is intended"
+                    )
+                )
+
+    def check(self, owner: Any, is_final: bool = False) -> None:
+        """Raise `ProtocolError` if the adopted object `owner` has made a write that a field misses.
+
+        Until the check `is_final`, a node that assigns the field may still store the new value.
+        """
+        if not self._copies or (node := self.node) is None:
+            return
+        for each in self._copies:
+            is_assigned = bool(each.path) and each.field in _assigned_by(node.__class__)
+            if (is_assigned and not is_final) or (now := Snapshot.of(each.part)) == each.before:
+                continue
+            if each.path:
+                held = values_in(getattr(node, each.field, None), each.field)
+                stored = next((Snapshot.of(it) for at, it in held if at == each.path), None)
+                if stored in (None, now) or (is_assigned and stored != each.before):
+                    each.before = now  # The field has the write, or no longer holds this value.
+                    continue
+            raise ProtocolError(_lost_write(type(owner).__name__, node, each))
+
+    def shared(self, owner: Any, parts: list[Any] | None) -> tuple[SharedPart, ...]:
+        """Return the shared parts of the adopted object `owner`, after a final `check`.
+
+        `parts` are its parts in the order of its snapshot, or None if it has not been used.
+        """
+        kept, found = self._originals, self._recorded
+        if parts is not None:
+            numbers = {_address(each): number for number, each in enumerate(parts)}
+            self._copies = [each for each in self._copies if _address(each.part) in numbers]
+            self._place()
+            self.check(owner, is_final=True)
+            found = [(numbers[_address(e.part)], e.field, e.path) for e in self._copies]
+            kept = {numbers[at]: each for at, each in self._received.items() if at in numbers}
+        places = self._places(kept.values())
+        new = [
+            (number, *places[_address(e)]) for number, e in kept.items() if _address(e) in places
+        ]
+        return tuple(sorted({*found, *new}))
+
+    def _places(self, values: Iterable[Any]) -> dict[int, tuple[str, str]]:
+        """Return the field and path of each outermost one of `values` that the node holds."""
+        wanted = set(map(_address, values))
+        found = self._in_fields(wanted) if wanted else ()
+        places = [(_address(it), (field, path)) for field, path, it in found]
+        # A place in a plain field wins over one in another adopted object.
+        places.sort(key=lambda each: bool(each[1][1]))
+        return {at: place for at, place in places if at in wanted}
+
+    def _in_fields(self, closed: Container[int] = ()) -> Iterator[tuple[str, str, Any]]:
+        """Yield (field, path, value) for the node's values, except inside the `closed` ones."""
+        fields = {} if self.node is None else _loaded_fields(self.node)
+        for field, whole in list(fields.items()):
+            for path, value in values_in(whole, field, closed, self._source):
+                if not hasattr(type(value), "happysim_settled"):
+                    yield field, path, value
+                elif (other := value._happysim.sharing) is not self and (
+                    self._source is None or other._source is not self._source
+                ):
+                    originals = [*other._originals.values(), *(it for _, it in other._unplaced)]
+                    yield from ((field, "", it) for it in (*originals, *value._happysim.parts()))
+
+
+def parts_of(value: Any) -> list[Any]:
+    """Return the objects in `value` that have an identity, in the order of its snapshot."""
+    parts: list[Any] = []
+    Snapshot.of(value, is_own=True, parts=parts)
+    return parts
+
+
+def _copy(part: Any, field: str, path: str) -> _Copy:
+    return _Copy(part, field, path, Snapshot.of(part))
+
+
+def _is_mutable(value: Any) -> bool:
+    kind = type(value)
+    is_frozen = getattr(getattr(kind, "__dataclass_params__", None), "frozen", False)
+    return not (is_frozen or kind in (FunctionType, CellType) or kind.__hash__ not in _BY_IDENTITY)
+
+
+def values_in(
+    value: Any, path: str, closed: Container[int] = (), skipped: Any = None
+) -> Iterator[tuple[str, Any]]:
+    """Yield the path and value of `value` and its parts, except atoms and `skipped`.
+
+    It does not look inside adopted objects, or the values whose addresses are `closed`.
+    """
+    waiting, seen = [(path, value)], set[int]()
+    while waiting:
+        path, value = waiting.pop()
+        kind = type(value)
+        if kind in FIELD_ATOMS or value is skipped or _address(value) in seen:
+            continue
+        seen.add(_address(value))
+        yield path, value
+        if _address(value) in closed or hasattr(kind, "happysim_settled"):
+            continue
+        if issubclass(kind, dict | list | tuple | deque):
+            items = value.items() if issubclass(kind, dict) else enumerate(value)
+            waiting += [(f"{path}[{at!r}]", it) for at, it in items if type(it) not in FIELD_ATOMS]
+        elif hasattr(kind, "__dataclass_fields__") or hasattr(kind, "__freeze__"):
+            waiting += [(f"{path}.{name}", it) for name, it in attributes_of(value).items()]
+
+
+def _overwrite(part: Any, value: Any) -> bool:
+    """Make `part` equal to `value` in place, and return whether that was possible."""
+    new = thaw(freeze(value))
+    if type(new) is not type(part):
+        return False
+    if isinstance(part, _CONTAINERS):
+        target: Any = part
+        target.clear()
+        (target.update if isinstance(part, dict | set) else target.extend)(new)
+    else:
+        for name, held in attributes_of(new).items():
+            object.__setattr__(part, name, held)
+    return True
+
+
+@lru_cache(maxsize=256)
+def _assigned_by(kind: type[Node]) -> frozenset[str]:
+    """Return the attributes that the methods of the node class `kind` and their helpers assign."""
+    members = {name: each for base in kind.__mro__[-2::-1] for name, each in vars(base).items()}
+    roots = [each for name, each in members.items() if not name.startswith("__")]
+    # A library's own `self.log = ...` says nothing about the node's field `log`.
+    functions = {each for each in roots if type(each) is FunctionType}
+    functions |= {f for f in ReachableCode(roots).functions if _is_of_node(f, kind)}
+    codes = [code for each in functions for code in nested_code(each.__code__)]
+    steps = (step for code in codes for step in dis.get_instructions(code))
+    return frozenset(step.argval for step in steps if step.opname == "STORE_ATTR")
+
+
+def _is_of_node(function: FunctionType, kind: type) -> bool:
+    """Return whether `function` is a method of `kind` or a base, or belongs to no class.
+
+    A constructor does not count, because it runs before any handler.
+    """
+    owner = function.__qualname__.rpartition(".")[0].rpartition(".")[2]
+    if function.__name__ in ("__init__", "__post_init__"):
+        return False
+    return owner in ("", "<locals>") or any(base.__name__ == owner for base in kind.__mro__)
+
+
+def _is_view(value: Any) -> bool:
+    return hasattr(type(value), "happysim_is_view")
+
+
+def _on_stack(kind: type) -> Any:
+    """Return the innermost `kind` that is a running function's first or second argument.
+
+    Handlers get their node and their host there, so steps that share nothing pay nothing.
+    """
+    frame: FrameType | None = sys._getframe(2)
+    while frame is not None:
+        for name in frame.f_code.co_varnames[: min(frame.f_code.co_argcount, 2)]:
+            if issubclass(type(value := frame.f_locals.get(name)), kind) and not _is_view(value):
+                return value
+        frame = frame.f_back
+    return None
+
+
+def _lost_write(owner: str, node: Node, copy: _Copy) -> str:
+    where = f"{node.__class__.__name__}.{copy.path or copy.field}"
+    if not copy.path:
+        return (
+            f"an adopted {owner} changed a value that it shares with the adopted object in "
+            f"{where}, but each holds its own copy; adopt one object that holds both, or give "
+            "each a copy"
+        )
+    return (
+        f"an adopted {owner} changed the value that it was given from {where}, but it holds a "
+        f"copy, so the write would not reach the field; pass it a copy, and after each call store "
+        f"its data with `self.{copy.field} = ...`, or keep the data in the adopted object alone "
+        "(in a `durable` field, if it must survive a crash)"
+    )

@@ -1,0 +1,260 @@
+"""An adopted object that keeps a value from a field of its node never loses a write silently."""
+
+import hashlib
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+
+import happysim
+from happysim import (
+    Node,
+    ProtocolError,
+    World,
+    action,
+    adopt,
+    always,
+    check,
+    durable,
+    explore,
+    simulate,
+)
+from happysim.invariants import monotonic
+
+
+@dataclass
+class Cell:
+    count: int = 0
+
+
+class Library:
+    def __init__(self, storage=None):
+        self.storage = storage
+
+    def keep(self, storage):
+        self.storage = storage
+
+    def write(self):
+        write(self.storage)
+
+    def read(self):
+        return self.storage.count if isinstance(self.storage, Cell) else len(self.storage)
+
+
+class Replayed(Library):
+    def __init__(self, storage):
+        self.storage, self.hasher = storage, hashlib.sha256()
+
+
+def write(storage):
+    match storage:
+        case dict():
+            storage[len(storage)] = 1
+        case list():
+            storage.append(1)
+        case set():
+            storage.add(len(storage))
+        case Cell():
+            storage.count += 1
+
+
+class Server(Node):
+    disk: Any = durable(None)
+    library: Any = None
+    other: Any = None
+    steps: int = 0
+
+    @action(when=lambda self: self.steps < 2)
+    def step(self, host):
+        self.steps += 1
+        self.work()
+
+    def work(self):
+        self.library.write()
+
+
+def server(disk, start, work=Server.work):
+    def on_start(self, host):
+        start(self)
+
+    return type("Server", (Server,), {"on_start": on_start, "work": work})("a", disk)
+
+
+def searched(node):
+    world = World.of(node)
+    while world.choices():
+        world = world.step(world.choices()[0])
+    assert check(always(lambda: World.of(node))(lambda world: True)).holds
+    return world["a"]
+
+
+def simulated(node):
+    return simulate(lambda: World.of(node), until=5).world["a"]
+
+
+def by_position(node):
+    node.library = adopt(Library, node.disk)
+
+
+def by_keyword(node):
+    node.library = adopt(Library, storage=node.disk)
+
+
+def in_an_object(node):
+    node.library = adopt(Library(node.disk))
+
+
+def in_a_closure(node):
+    node.library = adopt(lambda: Library(node.disk))
+
+
+def by_a_method(node):
+    node.library = adopt(Library)
+    node.library.keep(node.disk)
+
+
+def by_assignment(node):
+    node.library = adopt(Library)
+    node.library.storage = node.disk
+
+
+def replayed(node):
+    node.library = adopt(Replayed, node.disk)
+
+
+def to_two_objects(node):
+    node.other, node.library = adopt(Library, node.disk), adopt(Library, node.disk)
+
+
+def and_written_at_once(node):
+    by_position(node)
+    node.library.write()
+
+
+def before_it_is_stored(node):
+    storage = {}
+    node.library = adopt(Library, storage)
+    node.disk = storage
+
+
+WAYS = by_position, by_keyword, in_an_object, in_a_closure, by_a_method, by_assignment
+WAYS += replayed, to_two_objects, before_it_is_stored
+both = pytest.mark.parametrize("run", [searched, simulated])
+
+
+@both
+@pytest.mark.parametrize("give", [*WAYS, and_written_at_once])
+def test_a_write_that_would_miss_the_field_is_rejected(run, give):
+    with pytest.raises(ProtocolError, match=r"given from Server\.disk.*`self\.disk = \.\.\.`"):
+        run(server({}, give))
+
+
+@both
+@pytest.mark.parametrize("disk", [[], set(), Cell()], ids=["list", "set", "dataclass"])
+def test_so_is_a_write_to_any_other_mutable_value(run, disk):
+    with pytest.raises(ProtocolError, match=r"given from Server\.disk"):
+        run(server(disk, by_position))
+
+
+@both
+def test_the_error_names_a_nested_value(run):
+    def give(node):
+        node.library = adopt(Library, node.disk["logs"][0])
+
+    with pytest.raises(ProtocolError, match=r"Server\.disk\['logs'\]\[0\]"):
+        run(server({"logs": [[]]}, give))
+
+
+@both
+def test_a_write_through_an_attribute_is_rejected(run):
+    with pytest.raises(ProtocolError, match=r"Server\.disk"):
+        run(server([[]], by_position, lambda node: node.library.storage[0].append(1)))
+
+
+@both
+def test_a_value_may_be_shared_in_the_scenario(run):
+    disk = {}
+    with pytest.raises(ProtocolError, match=r"Server\.disk"):
+        run(Server("a", disk, adopt(Library, disk)))
+
+
+@both
+def test_two_objects_cannot_share_a_value_that_is_in_no_field(run):
+    def give(node):
+        storage = []
+        node.library, node.other = adopt(Library, storage), adopt(Library, storage)
+
+    with pytest.raises(ProtocolError, match=r"Server\.other.*adopt one object that holds both"):
+        run(server(None, give))
+
+
+@both
+@pytest.mark.parametrize("give", WAYS)
+def test_an_object_may_read_the_value(run, give):
+    assert run(server({}, give, lambda node: node.library.read())).steps == 2
+
+
+@both
+@pytest.mark.parametrize("disk", [{}, [], set(), Cell()], ids=["dict", "list", "set", "dataclass"])
+def test_it_reads_what_the_node_has_written(run, disk):
+    def work(node):
+        write(node.disk)
+        node.other = node.library.read()
+
+    assert run(server(disk, by_position, work)).other == 2
+
+
+@pytest.mark.parametrize("by", [None, happysim.simulated(until=5, runs=1)], ids=["search", "timed"])
+def test_so_does_a_property(by):
+    def cluster():
+        return World.of(server([], by_position, lambda node: write(node.disk)))
+
+    def size(node):
+        return node.library.read() if node.library else 0
+
+    assert check(always(cluster)(lambda world: size(world["a"]) < 2), by=by).broken
+    assert check(monotonic(cluster, lambda node: -size(node)), by=by).broken
+
+
+def test_a_verdict_says_that_a_copy_has_missed_a_change():
+    def work(node):
+        node.disk = [*node.disk, 1]
+        node.other = node.library.read()
+
+    node = server([], by_position, work)
+    unchanged = always(lambda: World.of(node))(lambda world: not world["a"].other)
+    report = explore(unchanged.scenario, unchanged)
+    assert report[unchanged].holds
+    assert any("copy of the field `disk`" in each for each in report.warnings)
+
+
+@both
+def test_a_node_may_store_each_write_itself(run):
+    def work(node):
+        node.library.write()
+        node.disk = list(node.library.storage)
+
+    assert run(server([], by_position, work)).disk == [1, 1]
+
+
+@both
+def test_a_value_that_the_node_gives_away_or_copies_is_not_shared(run):
+    def given_away(node):
+        node.library, node.disk = adopt(Library, node.disk), []
+
+    def copied(node):
+        node.library, node.other = adopt(node.disk), adopt(node.disk)
+
+    assert run(server([], given_away)).library.storage == [1, 1]
+    assert run(server([[]], copied, lambda node: node.library[0].append(1))).disk == [[]]
+
+
+@both
+def test_a_method_may_change_an_argument_that_it_does_not_keep(run):
+    def work(node):
+        adopt.call(node.library, lambda _, storage: write(storage), node.disk)
+
+    assert run(server([], lambda node: setattr(node, "library", adopt(Library)), work)).disk == [
+        1,
+        1,
+    ]
