@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum
-from inspect import ismethod, signature
+from inspect import signature
+from types import CoroutineType
 from typing import Any
 
 from happysim.content.describe import describe
@@ -13,6 +14,8 @@ from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.shipped import default_accessor
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
+from happysim.sandbox.cpython import EXACT_ATOMS
+from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
@@ -36,6 +39,7 @@ class Accessors:
             raise ScenarioError(f"{invariant}(of={of!r}): pass a subclass of Node")
         for role, accessor in given.items():
             check_accessor(invariant, role, accessor)
+        self._is_prepared = False
 
     def covers(self, kind: type[Node]) -> bool:
         """Return whether the invariant applies to nodes of the class `kind`."""
@@ -54,6 +58,9 @@ class Accessors:
 
     def read(self, role: str, node: Any) -> Any:
         """Return the value of `role`, such as "term", on `node`, or raise `ScenarioError`."""
+        if not self._is_prepared:  # Only now, because a helper may be defined after the invariant.
+            redirect_type_calls(self._given.values())
+            self._is_prepared = True
         kind = node.__class__
         accessor = self._accessor(kind, role)
         if accessor is None or not self._has(kind, role):
@@ -70,11 +77,7 @@ class Accessors:
                 f"{self.invariant}: {role}= raised {type(error).__name__} on {node.name}: "
                 f"{problem}; {_fields_text([kind])}{advice}"
             ) from error
-        if advice := _type_advice(role, value):
-            kind_of_value = "a method" if ismethod(value) else shown(value)
-            raise ScenarioError(
-                f"{self.invariant}: {role}= gave {kind_of_value} for {node.name}; {advice}"
-            )
+        check_value(self.invariant, role, value, node.name)
         return value
 
     def _accessor(self, kind: Any, role: str) -> Accessor | None:
@@ -107,17 +110,41 @@ class Accessors:
         return ScenarioError(f"{self.invariant}{problem}; {_fields_text(classes)}")
 
 
-def _type_advice(role: str, value: Any) -> str:
-    """Return how to fix an accessor that gave a `value` of the wrong type, or "" if it is right.
+def check_value(invariant: str, role: str, value: Any, source: str) -> None:
+    """Raise `ScenarioError` if an accessor gave a `value` that would make a verdict wrong.
 
-    `role` is the invariant's parameter that holds the accessor, such as "leads". An uncalled
-    method, for example, is always truthy and would give a wrong verdict.
+    An uncalled method, for example, is always truthy. `role` is the `invariant`'s parameter that
+    holds the accessor, such as "leads", and `source` names the node or result that it has read.
     """
-    if ismethod(value):
-        return "call it"
-    if role in ("leads", "holds") and isinstance(value, str | Enum):
-        return 'give True or False, as in `lambda node: node.role == "leader"`'
-    return "give the term's number" if role == "term" and isinstance(value, bool) else ""
+    if type(value) in EXACT_ATOMS and type(value) is not str:
+        return
+    is_truth, kind = role in ("leads", "holds"), type(value)
+    if _is_uncalled(value) or (is_truth and callable(value)):
+        problem = "a method", "call it"
+    elif kind is CoroutineType:
+        value.close()
+        problem = "a coroutine", "read a field, or call a function that is not async"
+    elif role != "committed" and isinstance(value, Iterator):
+        problem = "an iterator", "give any(...), all(...) or list(...) of it"
+    elif kind in (tuple, list, dict) and role != "committed" and _holds_uncalled(value):
+        problem = f"a {kind.__name__} with a method in it", "call that method"
+    elif is_truth and isinstance(value, str | Enum):
+        problem = shown(value), 'give True or False, as in `lambda node: node.role == "leader"`'
+    elif role == "term" and kind is bool:
+        problem = shown(value), "give the term's number"
+    else:
+        return
+    raise ScenarioError(f"{invariant}: {role}= gave {problem[0]} for {source}; {problem[1]}")
+
+
+def _is_uncalled(value: Any) -> bool:
+    """Return whether `value` is callable, and is not data such as a command with `__call__`."""
+    return callable(value) and not _has_content(value)
+
+
+def _holds_uncalled(container: Any) -> bool:
+    items = container.values() if type(container) is dict else container
+    return any(map(_is_uncalled, filter(callable, items)))
 
 
 def check_accessor(invariant: str, role: str, accessor: object) -> None:
@@ -133,10 +160,19 @@ def check_accessor(invariant: str, role: str, accessor: object) -> None:
 
 
 def follow(path: str, value: Any) -> Any:
-    """Return the attribute or key of `value` at a dotted `path`. A method at its end is called."""
+    """Return the attribute or key of `value` at a dotted `path`. Each method on it is called."""
     for name in path.split("."):
-        value = value[name] if isinstance(value, Mapping) else getattr(value, name)
-    return value() if ismethod(value) else value
+        value = value[name] if _is_key(name, value) else getattr(value, name)
+        if callable(value) and not isinstance(value, type) and _is_uncalled(value):
+            value = value()
+    return value
+
+
+def _is_key(name: str, value: Any) -> bool:
+    """Return whether `name` is a key in `value`. A user's own mapping may have attributes too."""
+    if not isinstance(value, Mapping):
+        return False
+    return name in value or hasattr(dict, name) or not hasattr(value, name)
 
 
 def _fields_text(classes: Iterable[type[Node]]) -> str:

@@ -8,7 +8,14 @@ from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError, ScenarioError
-from happysim.invariants.accessors import Accessor, check_accessor, follow, make_property, shown
+from happysim.invariants.accessors import (
+    Accessor,
+    check_accessor,
+    check_value,
+    follow,
+    make_property,
+    shown,
+)
 from happysim.invariants.shipped import is_shipped_grant
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -112,7 +119,7 @@ def _read(role: str, accessor: str | Callable[[Any], Any], result: Any) -> Any:
                 )
             return None
     try:
-        return follow(accessor, result) if isinstance(accessor, str) else accessor(result)
+        value = follow(accessor, result) if isinstance(accessor, str) else accessor(result)
     except HappysimError:
         raise
     except Exception as error:
@@ -120,6 +127,8 @@ def _read(role: str, accessor: str | Callable[[Any], Any], result: Any) -> Any:
             f"fencing_monotonic: {role}= raised {type(error).__name__} on {shown(result)}: "
             f"{error}; {_fields_text(result)}; return None if a result is not a grant"
         ) from error
+    check_value("fencing_monotonic", role, value, f"a {type(result).__name__}")
+    return value
 
 
 def _fields_text(result: Any) -> str:
