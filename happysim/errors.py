@@ -78,3 +78,17 @@ class HandlerRaised(HappysimError):
 
     A search reports the exception as a `Broken` verdict instead.
     """
+
+
+def memory_error_in(error: BaseException | None) -> MemoryError | None:
+    """Return the `MemoryError` that `error` is, contains or was raised for, or None."""
+    pending, seen = [error], set()
+    while pending:
+        each = pending.pop()
+        if isinstance(each, MemoryError):
+            return each
+        if each is not None and id(each) not in seen:
+            seen.add(id(each))
+            pending += (each.__cause__, each.__context__)
+            pending += each.exceptions if isinstance(each, BaseExceptionGroup) else ()
+    return None

@@ -4,7 +4,7 @@ from happysim.errors import HappysimError
 
 
 class ClusterError(HappysimError):
-    """The workers of an `executor` are unreachable, run different code, or keep dying.
+    """The workers of an `executor` are unreachable, or run different code.
 
     Workers need the same versions of happysim and Python as the calling process, the libraries and
     data files that the scenario uses, and for `bfs` access to `disk` under the same path. Your own

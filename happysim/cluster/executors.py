@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import logging
-import os
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -20,6 +19,8 @@ from typing import Any
 
 from happysim.cluster.errors import ClusterError
 from happysim.errors import ScenarioError
+from happysim.kernel.processes import usable_cpus
+from happysim.sandbox.watchdog import end_with
 
 _LOG = logging.getLogger("happysim")
 _POLL_SECONDS = 0.4
@@ -97,7 +98,7 @@ class Workers:
 
     def count(self) -> int:
         """Return how many tasks can run at once, or an estimate."""
-        return getattr(self._executor, "_max_workers", None) or os.cpu_count() or 1
+        return getattr(self._executor, "_max_workers", None) or usable_cpus()
 
     def memory_mib(self) -> float | None:
         """Return the memory limit of a worker, or None if it has none."""
@@ -199,9 +200,7 @@ class _DaskWorkers(Workers):
                 raise ClusterError("lost the connection to the Dask scheduler")
             self.count()
             self._start(task)
-        raise ClusterError(
-            "several workers died on the same task, possibly out of memory; see their logs"
-        )
+        end_with("worker", "it ran a task that others died on too, possibly out of memory")
 
 
 def run_task(version: str, function: Callable[..., Any], *arguments: Any) -> Any:

@@ -5,10 +5,9 @@ and so on, and results are read in order of number. So the first failure does no
 worker is faster. A worker blocks while its pipe is full, and is killed when no more results are
 needed.
 
-Workers are forked, because a new interpreter would import modules from their files and miss changes
-such as a global that a test has patched. But a fork copies the locks of other threads without the
-threads that would release them. So if there are other threads, this process makes all runs. It also
-does so under a debugger or coverage.py, which would not see a worker's code.
+Workers are forked if that is safe, because a fork starts at once and needs no pickling. Otherwise
+they are new interpreters; see `spawned_workers.py`. This process makes all runs if the job cannot
+be sent to those, and under a debugger or coverage.py, which would not see a worker's code.
 """
 
 from __future__ import annotations
@@ -19,58 +18,78 @@ import os
 import signal
 import sys
 import threading
-import warnings
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import time
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from itertools import cycle
 from multiprocessing.connection import Connection, wait
-from multiprocessing.process import BaseProcess
-from typing import TypeVar
+from operator import eq
+from typing import Any, Protocol, TypeVar
 
-from happysim.errors import HappysimError
-from happysim.sandbox.debugger import DebuggerQuit
-from happysim.sandbox.watchdog import forget_watchdog, without_thread
+from happysim.cluster.errors import ClusterError
+from happysim.cluster.worker import PATIENCE, Ended, Raised, work
+from happysim.kernel.processes import can_fork, processors
+from happysim.sandbox.watchdog import (
+    Budget,
+    budget_left,
+    end_with,
+    forget_watchdog,
+    interruptible,
+    warn_once,
+    without_thread,
+)
 
 _T = TypeVar("_T")
 # Fewer runs than this are not worth starting a process for.
 _WORTHWHILE = 4
-_RAISED = "raised"
+# By default, new interpreters start only after this many seconds of runs, if as many are left.
+_SECONDS_BEFORE_SPAWNING = 2.0
+# The wait for a result is this short, so that the watchdog can interrupt it in any thread.
+_POLL_SECONDS = 0.2
 
 
-def processors() -> int:
-    """Return the number of CPUs available to this process, which `taskset` may restrict."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+class LocalWorker(Protocol):
+    """A process that runs `work`."""
+
+    def receive(self, seconds: float) -> Any:
+        """Return its next message. Raises `TimeoutError`, or `EOFError` if the process has died."""
+
+    def stop(self) -> int | None:
+        """Kill the process if it is alive, wait for it, and return its exit code."""
 
 
 @contextmanager
 def results(
-    job: Callable[[int], _T], count: int, workers: int | None = None, worthwhile: int = _WORTHWHILE
+    job: Callable[[int], _T],
+    count: int,
+    workers: int | None = None,
+    worthwhile: int = _WORTHWHILE,
+    *,
+    portable: Callable[[int], _T] | None = None,
+    agree: Callable[[_T, _T], bool] = eq,
 ) -> Iterator[Iterator[_T]]:
-    """Yield an iterator over `job(0)` to `job(count - 1)`, computed in forked processes.
+    """Yield an iterator over `job(0)` to `job(count - 1)`, computed in other processes.
 
-    `workers` is the number of processes, by default one per CPU. Leaving the context kills them.
-    This process does all the work if it has other threads, cannot fork, or has fewer than
-    `worthwhile` jobs. A job's exception is raised in place of its result.
+    `workers` is the number of processes, by default `processors()`. Leaving the context kills them.
+    This process does all the work if there are fewer than `worthwhile` jobs. A job's exception is
+    raised in place of its result. Workers obey the budgets of this thread's watchdog. If one is
+    stopped by them or dies, the search ends as if the watchdog had stopped it.
+
+    New interpreters get `portable`, if `job` itself cannot be pickled. They are used only if
+    `agree` accepts their first result as equal to that of this process.
     """
-    workers = min(count, workers or processors())
-    can_fork = "fork" in multiprocessing.get_all_start_methods()
-    started = []
-    if workers > 1 and count >= worthwhile and can_fork and not multiprocessing.parent_process():
-        with without_thread():
-            if threading.active_count() == 1 and not _is_traced():
-                started = [
-                    _start_worker(job, range(first, count, workers)) for first in range(workers)
-                ]
-    if not started:
+    size = min(count, workers or processors()) if count >= worthwhile else 1
+    if size < 2 or multiprocessing.parent_process() or _is_traced():
         yield map(job, range(count))
         return
-    try:
-        yield _in_order(job, count, [pipe for _, pipe in started])
-    finally:
-        for process, pipe in started:
-            process.kill()  # it needs no cleanup, and may be in an infinite loop
-            pipe.close()
-        for process, _ in started:
-            process.join()
+    with ExitStack() as stack:
+        with without_thread():
+            forked = can_fork() and _fork_all(stack, job, range(count), size)
+        if forked:
+            yield _in_order(job, range(count), forked)
+        else:
+            made = _without_fork(job, portable or job, agree, count, size, workers is not None)
+            yield stack.enter_context(closing(made))
 
 
 def _is_traced() -> bool:
@@ -80,36 +99,134 @@ def _is_traced() -> bool:
     return sys.gettrace() is not None or any(monitoring and monitoring.get_tool(t) for t in tools)
 
 
-def _start_worker(job: Callable[[int], _T], numbers: range) -> tuple[BaseProcess, Connection]:
-    """Fork a process that calls `job` on each of `numbers`. Return it and its pipe of results.
-
-    Because of the fork, `job` needs no pickling.
-    """
-    fork = multiprocessing.get_context("fork")
-    here, there = fork.Pipe(duplex=False)
-    process = fork.Process(target=_work, args=(job, numbers, there), daemon=True)
-    with warnings.catch_warnings():
-        # The warning is about threads of C libraries, which `threading` does not count.
-        warnings.filterwarnings("ignore", ".*multi-threaded", DeprecationWarning)
-        process.start()
-    there.close()
-    return process, here
+def _started(
+    stack: ExitStack, start: Callable[[range], LocalWorker], numbers: range, size: int
+) -> list[LocalWorker]:
+    """Share `numbers` among at most `size` new workers, which are stopped when `stack` closes."""
+    workers = []
+    with ExitStack() as started:
+        for first in range(min(size, len(numbers))):
+            workers.append(start(numbers[first::size]))
+            started.callback(workers[-1].stop)
+        stack.enter_context(started.pop_all())
+    return workers
 
 
-def _work(job: Callable[[int], _T], numbers: range, pipe: Connection) -> None:
+def _fork_all(
+    stack: ExitStack, job: Callable[[int], Any], numbers: range, size: int
+) -> list[LocalWorker]:
+    try:
+        return _started(stack, lambda some: _ForkedWorker(job, some), numbers, size)
+    except OSError:  # A limit on processes, open files or memory.
+        return []
+
+
+def _without_fork(
+    job: Callable[[int], _T],
+    portable: Callable[[int], _T],
+    agree: Callable[[_T, _T], bool],
+    count: int,
+    size: int,
+    is_asked: bool,
+) -> Generator[_T, None, None]:
+    """Make the first runs here, and the others in new interpreters if that is possible."""
+    began, done = time.perf_counter(), 0
+    while True:
+        yield (last := job(done))
+        done, lasted = done + 1, time.perf_counter() - began
+        if done == count:
+            return
+        is_due = is_asked or lasted * min(1, (count - done) / done) >= _SECONDS_BEFORE_SPAWNING
+        if is_due and budget_left().seconds != 0:
+            break
+    from happysim.cluster.spawned_workers import SpawnedWorker, sendable  # noqa: PLC0415 - seldom
+
+    try:
+        with ExitStack() as stack:
+            data, numbers = sendable(portable), range(done - 1, count)
+            workers = _started(stack, lambda some: SpawnedWorker(data, some), numbers, size)
+            made = _until_raised(numbers, workers)
+            if not all(agree(last, each) for _, each in zip([last], made, strict=False)):
+                raise ClusterError("a run behaves differently in a new interpreter")
+            for each in made:
+                done += 1
+                yield each
+    except (ClusterError, OSError) as error:
+        if is_asked:
+            warn_once(f"using one process, because this one cannot fork safely, and {error}")
+    yield from map(job, range(done, count))
+
+
+def _in_order(job: Callable[[int], _T], numbers: range, workers: list[LocalWorker]) -> Iterator[_T]:
+    done = 0
+    for made in _until_raised(numbers, workers):
+        done += 1
+        yield made
+    # Runs are deterministic, so a local repeat raises the same error as the worker, with a
+    # traceback, or stops at the same breakpoint.
+    yield from map(job, numbers[done:])
+
+
+def _until_raised(numbers: range, workers: list[LocalWorker]) -> Iterator[Any]:
+    """Yield the results of `workers` in order, until a job has raised an exception."""
+    for _, worker in zip(numbers, cycle(workers)):
+        made = _next_of(worker)
+        if isinstance(made, Ended):
+            end_with(*made)
+        if isinstance(made, Raised):
+            for each in workers:
+                each.stop()
+            return
+        yield made
+
+
+def _next_of(worker: LocalWorker) -> Any:
+    with interruptible(PATIENCE):
+        try:
+            while True:
+                with suppress(TimeoutError):
+                    return worker.receive(_POLL_SECONDS)
+        except (EOFError, OSError):  # The latter if it died in the middle of a message.
+            code = worker.stop() or 0
+    how = f"signal {-code}, possibly out of memory" if code < 0 else f"exit code {code}"
+    return Ended("worker", f"it made a run ({how})")
+
+
+class _ForkedWorker:
+    """A forked process that calls `job` on each of `numbers`; see `LocalWorker`."""
+
+    def __init__(self, job: Callable[[int], Any], numbers: range) -> None:
+        fork = multiprocessing.get_context("fork")
+        self._pipe, there = fork.Pipe(duplex=False)
+        arguments = job, numbers, budget_left(), there
+        self._process = fork.Process(target=_work, args=arguments, daemon=True)
+        with there:
+            self._process.start()
+
+    def receive(self, seconds: float) -> Any:
+        if not self._pipe.poll(seconds):
+            raise TimeoutError
+        return self._pipe.recv()
+
+    def stop(self) -> int | None:
+        self._process.kill()  # it needs no cleanup, and may be in an infinite loop
+        self._process.join()
+        self._pipe.close()
+        return self._process.exitcode
+
+
+def _work(job: Callable[[int], Any], numbers: range, budget: Budget, pipe: Connection) -> None:
     # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     forget_watchdog()
     gc.freeze()  # a collection would copy all pages shared with the parent
-    threading.Thread(target=_end_with_parent, daemon=True).start()
-    for number in numbers:
-        try:
-            made = job(number)
-        except (Exception, DebuggerQuit):  # Only the parent can show a debugger's prompt.
-            pipe.send((_RAISED, None))
-            return
-        pipe.send(("", made))
+    try:
+        threading.Thread(target=_end_with_parent, daemon=True).start()
+    except RuntimeError as error:  # A limit on threads or memory. The parent makes the runs.
+        pipe.send(Raised(repr(error)))
+    else:
+        work(job, numbers, budget, pipe.send)
 
 
 def _end_with_parent() -> None:
@@ -118,20 +235,3 @@ def _end_with_parent() -> None:
     if parent is not None:
         wait([parent.sentinel])
         os._exit(1)
-
-
-def _in_order(job: Callable[[int], _T], count: int, pipes: list[Connection]) -> Iterator[_T]:
-    for number in range(count):
-        try:
-            said, made = pipes[number % len(pipes)].recv()
-        except EOFError:
-            raise HappysimError(
-                f"the process that makes run {number} was killed, possibly out of memory; "
-                "make shorter runs, or give workers=1"
-            ) from None
-        if said == _RAISED:
-            # The worker has ended. Runs are deterministic, so a local repeat raises the same error
-            # with a traceback, or stops at the same breakpoint.
-            yield from map(job, range(number, count))
-            return
-        yield made

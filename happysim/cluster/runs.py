@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 import time
@@ -13,7 +14,8 @@ from typing import Any, TypeVar
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.executors import Task, Workers, workers_of
 from happysim.cluster.shipping import Shipment, packed
-from happysim.sandbox.watchdog import forget_watchdog
+from happysim.cluster.worker import PATIENCE, Ended, Raised, work
+from happysim.sandbox.watchdog import Budget, budget_left, end_with, forget_watchdog, interruptible
 
 _T = TypeVar("_T")
 # The target duration of a batch: long compared to a task's overhead, and short to wait for.
@@ -23,6 +25,9 @@ _SHIPMENTS_KEPT = 4
 # Jobs by name: those that this process started (for a thread pool), and those it received.
 _OWN: dict[str, Callable[[int], Any]] = {}
 _SHIPPED: dict[str, Shipment] = {}
+# By job: the earliest deadline that a task has brought. A task may wait in a queue, and the clocks
+# of machines differ, so each one can only say how much time was left when it was submitted.
+_DEADLINES: dict[str, float] = {}
 # Runs hold the GIL, so threads gain nothing, and they would see each other's shipped modules.
 _ONE_AT_A_TIME = threading.Lock()
 
@@ -34,7 +39,8 @@ def results_on(
     """Yield an iterator over `job(0)` to `job(count - 1)`, computed on `executor`.
 
     A job's exception is raised by the iterator. `job(0)` also runs in this process, and
-    `ClusterError` is raised unless `agree` accepts the two results as equal.
+    `ClusterError` is raised unless `agree` accepts the two results as equal. Workers obey the
+    budgets of this thread's watchdog.
     """
     name = f"{os.getpid()} {os.urandom(16).hex()}"  # noqa: TID251
     data = packed(job, without=executor)
@@ -47,15 +53,19 @@ def results_on(
 
 
 def _checked(
-    results: Iterator[_T | _Raised], job: Callable[[int], _T], agree: Callable[[_T, _T], bool]
+    results: Iterator[_T | Raised | Ended],
+    job: Callable[[int], _T],
+    agree: Callable[[_T, _T], bool],
 ) -> Iterator[_T]:
     for number, made in enumerate(results):
-        if not number or isinstance(made, _Raised):
+        if isinstance(made, Ended):
+            end_with(*made)
+        if not number or isinstance(made, Raised):
             # Runs are deterministic, so a local repeat raises the same error, with a traceback.
             with _ONE_AT_A_TIME:
                 here = job(number)
-            if isinstance(made, _Raised) or not agree(here, made):
-                how = f"raised {made}" if isinstance(made, _Raised) else "behaved differently"
+            if isinstance(made, Raised) or not agree(here, made):
+                how = f"raised {made}" if isinstance(made, Raised) else "behaved differently"
                 raise ClusterError(
                     f"run {number} {how} on a worker, unlike in this process. Workers import your "
                     "modules from their current files, and use their own installed libraries; "
@@ -64,42 +74,50 @@ def _checked(
         yield made
 
 
-class _Raised(str):
-    """The `repr` of the exception that a run raised on a worker, sent instead of its result."""
-
-
 def _in_order(workers: Workers, name: str, data: bytes, count: int) -> Iterator[Any]:
     waiting: deque[tuple[range, Task]] = deque()
     given = made = 0
     seconds, width = 0.0, workers.count() * _BATCHES_PER_WORKER
     # How many more tasks carry the serialized job. Later ones omit it until a worker needs it.
     with_job = width
+
+    def submit(job: bytes | None, numbers: range) -> Task:
+        return workers.submit(_run_batch, name, job, numbers, budget_left())
+
+    def wait_for(task: Task) -> Any:
+        with interruptible(PATIENCE):
+            return workers.result(task)
+
     while made < count:
         while given < count and len(waiting) < width:
             fitting = int(_BATCH_SECONDS * made / seconds) if seconds else 1
             numbers = range(given, given + max(1, min(fitting, (count - given) // width)))
-            waiting.append(
-                (numbers, workers.submit(_run_batch, name, data if with_job else None, numbers))
-            )
+            waiting.append((numbers, submit(data if with_job else None, numbers)))
             with_job = max(0, with_job - 1)
             given = numbers.stop
         numbers, task = waiting.popleft()
-        while (answer := workers.result(task)) is None:
-            task = workers.submit(_run_batch, name, data, numbers)
+        while (answer := wait_for(task)) is None:
+            task = submit(data, numbers)
             with_job = width = workers.count() * _BATCHES_PER_WORKER
         results, took = answer
         made, seconds = numbers.stop, seconds + took
         yield from results
 
 
-def _run_batch(name: str, data: bytes | None, numbers: range) -> tuple[list[Any], float] | None:
+def _run_batch(
+    name: str, data: bytes | None, numbers: range, budget: Budget
+) -> tuple[list[Any], float] | None:
     """Run the job `name` for each of `numbers`, and return the results and the seconds taken.
 
     Returns None if `data`, the serialized job, is omitted and this worker has not cached it.
     """
     if not name.startswith(f"{os.getpid()} "):
         forget_watchdog()  # a pool may have forked this worker during a search
+    deadline = math.inf if budget.seconds is None else time.perf_counter() + budget.seconds
     with _ONE_AT_A_TIME:
+        deadline = _DEADLINES[name] = min(deadline, _DEADLINES.pop(name, math.inf))
+        for old in list(_DEADLINES)[:-_SHIPMENTS_KEPT]:
+            del _DEADLINES[old]
         own = _OWN.get(name)
         if own is None and name not in _SHIPPED:
             if data is None:
@@ -108,9 +126,7 @@ def _run_batch(name: str, data: bytes | None, numbers: range) -> tuple[list[Any]
             for old in list(_SHIPPED)[:-_SHIPMENTS_KEPT]:
                 del _SHIPPED[old]
         results, began = list[Any](), time.perf_counter()
+        left = Budget(None if deadline == math.inf else deadline - began, budget.memory_mib)
         with nullcontext() if own else _SHIPPED[name].installed():
-            try:
-                results.extend(map(own or _SHIPPED[name].job, numbers))
-            except Exception as error:
-                results.append(_Raised(repr(error)))
+            work(own or _SHIPPED[name].job, numbers, left, results.append)
         return results, time.perf_counter() - began

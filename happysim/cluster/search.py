@@ -80,6 +80,8 @@ class ClusterKernel:
             search.run(starts)
         except KeyboardInterrupt:
             found.stopped = "interrupt"
+        except MemoryError:
+            found.stopped = "memory"
         except OSError as error:
             is_full = error.errno in (errno.ENOSPC, errno.EDQUOT)
             found.stopped, found.trouble = "disk full" if is_full else "disk", str(error)

@@ -39,7 +39,7 @@ def packed(job: Any, without: Any) -> bytes:
     try:
         import cloudpickle  # noqa: PLC0415
     except ImportError:
-        raise ClusterError(f"runs on an executor need cloudpickle; {INSTALL}") from None
+        raise ClusterError(f"sending runs to workers needs cloudpickle; {INSTALL}") from None
 
     class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         def reducer_override(self, value: Any) -> Any:
@@ -48,7 +48,9 @@ def packed(job: Any, without: Any) -> bytes:
     pickled = io.BytesIO()
     try:
         Pickler(pickled).dump(job)
-    except (TypeError, pickle.PicklingError) as error:
+    except MemoryError:
+        raise
+    except Exception as error:  # An object's `__reduce__` can raise anything.
         raise ClusterError(
             f"the scenario and its properties cannot be sent to workers: {error}; create that "
             "object inside the scenario function"

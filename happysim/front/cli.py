@@ -121,6 +121,10 @@ def _run(options: argparse.Namespace, document: Document) -> int:
         print("happysim: quit in the debugger", file=sys.stderr)
         document.interrupted = True
         return ResultStatus.UNDECIDED.value
+    except MemoryError:
+        print("happysim: out of memory", file=sys.stderr)
+        document.interrupted = True
+        return ResultStatus.UNDECIDED.value
     except BrokenPipeError:
         console.on_broken_pipe()
         return BAD_INPUT

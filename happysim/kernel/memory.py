@@ -1,11 +1,19 @@
-"""The memory use of this process and the memory of the machine, in MiB."""
+"""The memory use of this process and the limits on it, in MiB.
+
+The machine's memory and a cgroup's quota are shared with other processes. An rlimit is this
+process's own, and counts address space that may never become resident.
+"""
 
 from __future__ import annotations
 
+import ctypes
+import gc
 import math
 import os
+import re
 import sys
-from pathlib import Path
+
+from happysim.kernel import cgroups
 
 try:
     import resource
@@ -13,39 +21,95 @@ except ImportError:  # Unix only
     resource = None  # type: ignore[assignment]
 
 _STATM = "/proc/self/statm"
+# The fields of that file.
+_ADDRESS_SPACE, _RESIDENT, _DATA = 0, 1, 5
+# The default memory budget, as a share of what this process can have.
+_SHARE = 0.7
 
 
 def used_mib() -> float:
     """Return this process's memory use: current if available, otherwise the peak, otherwise 0."""
-    try:
-        # Avoid a file object: a signal handler may call this while Python imports an encoding, or
-        # may interrupt this call.
-        descriptor = os.open(_STATM, os.O_RDONLY)
-        try:
-            pages = int(os.read(descriptor, 256).split()[1])
-        finally:
-            os.close(descriptor)
-        return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
-    except OSError:
-        if resource is None:
-            return 0.0
+    if (resident := _own_mib(_RESIDENT)) is not None:
+        return resident
+    if resource is None:
+        return 0.0
     # In KiB, but on macOS in bytes.
     unit = 2**20 if sys.platform == "darwin" else 2**10
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / unit
 
 
 def machine_mib() -> float:
-    """Return the machine's physical memory, or infinity if it is unknown."""
+    """Return the physical memory, or the cgroup's quota if that is less; infinity if unknown."""
     try:
-        return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**20
+        physical = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**20
     except (AttributeError, ValueError, OSError):
-        return math.inf
+        physical = math.inf
+    return min([physical, *(limit for limit, _ in cgroups.memory_quotas())])
+
+
+def default_budget_mib(processes: int = 1) -> float:
+    """Return the memory budget of a search that was given none, if `processes` run at once."""
+    own = (used_mib() + limit - used for limit, used in _rlimits())
+    return _SHARE * min([machine_mib() / processes, *own])
 
 
 def available_mib() -> float | None:
     """Return the memory that this process could still allocate, or None if it is unknown."""
-    try:
-        lines = Path("/proc/meminfo").read_bytes().splitlines()
-        return next(int(line.split()[1]) / 2**10 for line in lines if line.startswith(b"MemAvail"))
-    except (OSError, StopIteration, ValueError):
-        return None
+    limits = (*_system(b"MemTotal", b"MemAvailable"), *cgroups.memory_quotas(), *_rlimits())
+    return min((limit - used for limit, used in limits), default=None)
+
+
+def spare_mib() -> float:
+    """Return how much more this process may allocate. If that is negative, it must stop soon."""
+    return min(shared_spare_mib(), _spare(_rlimits()))
+
+
+def shared_spare_mib() -> float:
+    """Return how much more this process and its workers may allocate together."""
+    with_swap = _system(b"MemTotal|SwapTotal", b"MemAvailable|SwapFree")
+    return _spare([*with_swap, *cgroups.memory_quotas()])
+
+
+def release_garbage() -> None:
+    """Collect garbage, and return free memory to the system, so that it does not count as used."""
+    gc.collect()
+    if sys.platform == "linux" and (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)):
+        trim(ctypes.c_size_t(0))
+
+
+def has_rlimit() -> bool:
+    """Return whether an rlimit bounds this process's memory."""
+    return bool(_rlimits())
+
+
+def _spare(limits: list[tuple[float, float]]) -> float:
+    # Keep a margin, because at the limit itself Linux kills the process, Rust aborts, and CPython
+    # can loop forever while it tries to raise `MemoryError`.
+    margins = (limit - used - min(max(limit / 8, 48), 256) for limit, used in limits)
+    return min(margins, default=math.inf)
+
+
+def _rlimits() -> list[tuple[float, float]]:
+    """Return each rlimit on memory that is set, with the amount that counts against it."""
+    found = []
+    for name, field in (("RLIMIT_AS", _ADDRESS_SPACE), ("RLIMIT_DATA", _DATA)):
+        if hasattr(resource, name):
+            limit = resource.getrlimit(getattr(resource, name))[0]
+            if limit != resource.RLIM_INFINITY:
+                found.append((limit / 2**20, _own_mib(field) or used_mib()))
+    return found
+
+
+def _system(total: bytes, free: bytes) -> list[tuple[float, float]]:
+    """Return the machine's memory and its use, or nothing. The patterns name lines of `meminfo`."""
+    text = cgroups.read("/proc/meminfo")
+    there, left = (
+        sum(map(int, re.findall(rb"(?:%s): +(\d+)" % names, text))) / 2**10
+        for names in (total, free)
+    )
+    return [(there, there - left)] if b"MemAvailable" in text else []
+
+
+def _own_mib(field: int) -> float | None:
+    pages = cgroups.read(_STATM).split()
+    return int(pages[field]) * os.sysconf("SC_PAGE_SIZE") / 2**20 if pages else None

@@ -287,6 +287,8 @@ class ReferenceSearch:
                     self.tick()
         except KeyboardInterrupt:
             found.stopped = "interrupt"
+        except MemoryError:
+            found.stopped = "memory"
         self.count()
         return found
 

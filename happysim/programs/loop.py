@@ -17,7 +17,7 @@ from contextvars import copy_context
 from typing import Any, NoReturn
 from weakref import ref
 
-from happysim.errors import HappysimError
+from happysim.errors import HappysimError, memory_error_in
 from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack
 from happysim.programs.additional_loop import AdditionalLoop
@@ -242,7 +242,7 @@ class Loop(TimedLoop):
         """
         if not self.is_over and (own := own_error(error)) is not None:
             self.aborted_by = self.aborted_by or rejection(self.config.name, own)
-        elif is_assertion(error):
+        elif is_assertion(error) or memory_error_in(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
             self.logged.append(logged_stack(message, error, self, task))

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import freeze_attributes, thaw, thaw_attributes
-from happysim.errors import DiskFull, HandlerRaised, HappysimError, NothingToChoose
+from happysim.errors import DiskFull, HandlerRaised, HappysimError, NothingToChoose, memory_error_in
 from happysim.model.actions import action_name, arguments_of, chose_too_late
 from happysim.model.commands import outcome_observer
 from happysim.model.script import Operation
@@ -160,7 +160,10 @@ class RealNode:
         except Exception as error:
             self.is_up = False  # nothing of a failed step is stored
             self.stop()
-            raised = HandlerRaised(str(raised_by(where, error)))
+            why = (
+                f"{where} ran out of memory" if memory_error_in(error) else raised_by(where, error)
+            )
+            raised = HandlerRaised(str(why))
             raised.__cause__ = error
             self._context.fail(error if isinstance(error, HappysimError) else raised)
         finally:

@@ -52,6 +52,18 @@ def running_in(frame: FrameType | None, home: FrameType | None) -> CurrentHandle
     return CurrentHandler(call[0], call[1] + where)
 
 
+def raiser_of(error: BaseException) -> str:
+    """Describe the user's code that raised `error`, with its line. Empty if there is none."""
+    own = [
+        (frame, line)
+        for frame, line in traceback.walk_tb(error.__traceback__)
+        if _is_user_code(frame.f_code.co_filename) and not _is_of_solver(frame)
+    ]
+    if not own:
+        return ""
+    return f"{_name_of(own[0][0])} ({Path(own[-1][0].f_code.co_filename).name}, line {own[-1][1]})"
+
+
 def _is_user_code(file: str) -> bool:
     return owner_of_file(file) not in (Owner.ENGINE, Owner.PYTHON)
 

@@ -6,6 +6,10 @@ call of a handler or property keeps running after a budget is used up, so that a
 by itself can still assemble its report. Code that checks no budget, such as a simulation, asks to
 be interrupted sooner.
 
+Memory also counts as used up near a limit of the system, whatever the budget. Polls become more
+frequent as it runs out, and code that goes on allocating gets no more time. A `MemoryError` ends a
+search in the same way.
+
 In the main thread, `SIGALRM` drives the polling, and also interrupts a sleep. If that signal is in
 use or unavailable (Windows), and in other threads, a helper thread polls, and the exception arrives
 at the next Python instruction. Neither can interrupt a single call of a C function.
@@ -19,23 +23,37 @@ from __future__ import annotations
 import ctypes
 import logging
 import math
+import mmap
 import signal
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from types import FrameType, TracebackType
-from typing import Any, NoReturn
+from typing import Any, NamedTuple, NoReturn
 
-from happysim.kernel.memory import used_mib
-from happysim.sandbox.current_handler import CurrentHandler, running_in
+from happysim.errors import memory_error_in
+from happysim.kernel.memory import (
+    default_budget_mib,
+    has_rlimit,
+    release_garbage,
+    spare_mib,
+    used_mib,
+)
+from happysim.sandbox.current_handler import CurrentHandler, raiser_of, running_in
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
 
 # In seconds: the polling interval, and the duration after which a call counts as hanging.
 _POLL_SECONDS = 0.2
 _HANG_SECONDS = 0.5
+# The shortest polling interval, and the fastest allocation that polling is meant to keep up with.
+_POLL_SECONDS_MIN, _MIB_PER_SECOND = 0.005, 4000
+# How much more code may allocate after the memory has run out, while it stops by itself.
+_GRACE_MIB = 16
+# Address space that is set aside under an rlimit, to write the report after a `MemoryError`.
+_RESERVE_BYTES = 16 << 20
 # Seconds until the first warning about a long call.
 _WARNING_SECONDS = 10.0
 _LOG = logging.getLogger("happysim")
@@ -44,6 +62,13 @@ _HERE = threading.local()
 
 class OutOfBudget(KeyboardInterrupt):
     """Ends a search as Ctrl-C does, so that it is not treated as an error of the user's code."""
+
+
+class Budget(NamedTuple):
+    """The arguments of a `Watchdog`."""
+
+    seconds: float | None
+    memory_mib: float | None
 
 
 class _UnraisableFilter:
@@ -77,8 +102,9 @@ _UNRAISABLE_FILTER = _UnraisableFilter()
 class Watchdog:
     """A context manager that enforces budgets on this thread. A nested one does nothing.
 
-    `ended` is the budget that stopped the code, "seconds" or "memory", or None. `during` describes
-    the call that did not return, or else the progress of the run. It may be empty.
+    Without `memory_mib`, the default budget applies. `ended` is the cause that stopped the code,
+    "seconds", "memory" or "worker", or None. `during` describes the call that did not return, or
+    else the progress of the run. It may be empty.
     """
 
     def __init__(self, seconds: float | None, memory_mib: float | None) -> None:
@@ -91,6 +117,13 @@ class Watchdog:
         # function that describes the progress.
         self._over_since, self._grace_seconds = math.inf, math.inf
         self._place: Callable[[], str] = str
+        self._is_interruptible = False
+        self._budget_mib, self._spare_min = math.inf, 0.0
+        # The memory that was left at the last poll, and when it ran out. Both may be negative.
+        self._room_mib = math.inf
+        self._room_when_over: float | None = None
+        self._reserve: mmap.mmap | None = None
+        self._warnings: set[str] = set()
         self._call: CurrentHandler | None = None
         self._since = self._named_at = 0.0
         self._home: FrameType | None = None
@@ -103,11 +136,23 @@ class Watchdog:
 
     def __enter__(self) -> Watchdog:
         if getattr(_HERE, "watch", None) is None:
+            self._prepare_memory()
             _HERE.watch = self
             self._home = sys._getframe(1)
             _UNRAISABLE_FILTER.begin()
             self._timer = _SystemTimer(self) if _SystemTimer.is_free() else _ThreadTimer(self)
         return self
+
+    def _prepare_memory(self) -> None:
+        self._budget_mib = self.memory_mib or default_budget_mib()
+        if (used := used_mib()) > min(self._budget_mib - used, spare_mib()):
+            release_garbage()  # It may be an earlier search that has filled the memory.
+        if has_rlimit():
+            with suppress(OSError):
+                self._reserve = mmap.mmap(-1, _RESERVE_BYTES, access=mmap.ACCESS_COPY)
+            # Freed address space is reused, but seldom returned. So only growth is a danger.
+            self._spare_min = min(0.0, spare_mib() - _GRACE_MIB)
+        self._poll_memory()
 
     def __exit__(
         self,
@@ -119,18 +164,32 @@ class Watchdog:
             _HERE.watch = None
             self._timer.stop()
             _UNRAISABLE_FILTER.end()
-        self._timer = self._call = self._home = None
+        self._timer = self._call = self._home = self._reserve = None
+
+    @property
+    def interval(self) -> float:
+        """The seconds until the next poll. Interrupted code gets the longest, to clean up."""
+        if self.ended is not None:
+            return _POLL_SECONDS
+        return min(_POLL_SECONDS, max(_POLL_SECONDS_MIN, self._room_mib / _MIB_PER_SECOND))
 
     def poll(self, frame: FrameType | None) -> bool:
         """Poll the budgets, and return whether the code running in `frame` must be interrupted."""
         if PROMPT.is_open:
             return False
+        try:
+            return self._poll(frame)
+        except MemoryError:
+            self.ended, self._reserve = "memory", None
+            return self._is_interruptible
+
+    def _poll(self, frame: FrameType | None) -> bool:
         now, call = time.perf_counter(), running_in(frame, self._home)
         if call is None or self._call is None or call.frame is not self._call.frame:
             self._since, self._named_at = now, _WARNING_SECONDS
         self._call = call
         lasted = now - self._since
-        over = self._over(now)
+        is_urgent, over = self._poll_memory(), self._over(now)
         if over is None:
             self._over_since = math.inf
             if call is not None and lasted >= self._named_at:
@@ -141,19 +200,31 @@ class Watchdog:
             return False
         self._over_since = min(now, self._over_since)
         goes_on = call is not None and lasted >= _HANG_SECONDS
-        if not goes_on and now - self._over_since < self._grace_seconds:
+        if not goes_on and not is_urgent and now - self._over_since < self._grace_seconds:
             return False
         self.ended, self.during = over, self._place()
-        if call is not None and lasted >= _POLL_SECONDS / 2:
+        if call is not None and (lasted >= _POLL_SECONDS / 2 or (is_urgent and lasted)):
             self.during = f"{call.text} had run for {lasted:.1f} s"
+        return True
+
+    def _poll_memory(self) -> bool:
+        """Measure the memory. Return whether it has run out, and the code must stop at once."""
+        spare = spare_mib() - self._spare_min
+        room = self._room_mib = min(self._budget_mib - used_mib(), spare)
+        if room >= 0 or self._room_when_over is None:
+            self._room_when_over = None if room >= 0 else room
+            return False
+        # Code with endless patience, which assembles a result, yields only to the system's limits.
+        may_stop = self._is_interruptible and (spare < 0 or self._grace_seconds < math.inf)
+        if not may_stop or room > self._room_when_over - _GRACE_MIB:
+            return False
+        self._room_when_over, self._reserve = room, None
         return True
 
     def _over(self, now: float) -> str | None:
         if self.deadline is not None and now >= self.deadline:
             return "seconds"
-        if self.memory_mib is not None and used_mib() > self.memory_mib:
-            return "memory"
-        return None
+        return "memory" if self._room_mib < 0 else None
 
 
 @contextmanager
@@ -161,17 +232,54 @@ def interruptible(patience: float = 0.0, place: Callable[[], str] = str) -> Iter
     """Interrupt the block `patience` seconds after the time or memory budget runs out.
 
     It is for code that checks no budget itself. `place()` describes its progress at that moment.
+    An exception for lack of memory leaves the block as `OutOfBudget` too.
     """
     watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is None:
         yield
         return
-    before = watch._grace_seconds, watch._place
-    watch._grace_seconds, watch._place = patience, place
+    before = watch._grace_seconds, watch._place, watch._is_interruptible
+    watch._grace_seconds, watch._place, watch._is_interruptible = patience, place, True
     try:
         yield
+    except Exception as error:
+        end_if_out_of_memory(error)
+        raise
     finally:
-        watch._grace_seconds, watch._place = before
+        watch._grace_seconds, watch._place, watch._is_interruptible = before
+
+
+def end_if_out_of_memory(error: BaseException) -> None:
+    """End this thread's search if `error` comes from a lack of memory, which is not a violation.
+
+    Outside a search, raise the `MemoryError`.
+    """
+    if (cause := memory_error_in(error)) is None:
+        return
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
+    if watch is None:
+        raise cause
+    watch._reserve = None
+    raiser = raiser_of(cause)
+    end_with("memory", raiser and f"{raiser} raised MemoryError")
+
+
+def budget_left() -> Budget:
+    """Return the budgets for a worker that this thread's search starts now."""
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
+    if watch is None:
+        return Budget(None, None)
+    left = None if watch.deadline is None else max(0.0, watch.deadline - time.perf_counter())
+    return Budget(left, watch.memory_mib)
+
+
+def warn_once(text: str) -> None:
+    """Log the warning `text`, unless this thread's search has done so already."""
+    watch: Watchdog | None = getattr(_HERE, "watch", None)
+    logged = set() if watch is None else watch._warnings
+    if text not in logged:
+        logged.add(text)
+        _LOG.warning("%s", text)
 
 
 def end_if_late() -> None:
@@ -184,9 +292,9 @@ def end_if_late() -> None:
 
 
 def end_with(ended: str, during: str) -> NoReturn:
-    """End this thread's search, because the budget `ended` has stopped one of its workers.
+    """End this thread's search, for example because a budget has stopped one of its workers.
 
-    `ended` is "seconds" or "memory", and `during` describes what the worker was running.
+    `ended` and `during` are as for `Watchdog`.
     """
     watch: Watchdog | None = getattr(_HERE, "watch", None)
     if watch is not None:
@@ -238,7 +346,7 @@ class _SystemTimer:
     def __init__(self, watch: Watchdog) -> None:
         self.watch = watch
         signal.signal(signal.SIGALRM, self._on_alarm)
-        signal.setitimer(signal.ITIMER_REAL, _POLL_SECONDS, _POLL_SECONDS)
+        signal.setitimer(signal.ITIMER_REAL, watch.interval, _POLL_SECONDS)
 
     @staticmethod
     def is_free() -> bool:
@@ -250,7 +358,7 @@ class _SystemTimer:
         is_unused = signal.getsignal(signal.SIGALRM) == signal.SIG_DFL
         return is_unused and signal.getitimer(signal.ITIMER_REAL)[0] == 0
 
-    _is_polling = False
+    _is_polling = _is_stopped = False
 
     def _on_alarm(self, number: int, frame: FrameType | None) -> None:
         if self._is_polling:  # A slow poll must not be interrupted by the next one.
@@ -258,12 +366,19 @@ class _SystemTimer:
         self._is_polling = True
         try:
             # Leave the interrupted code's sandbox, so that the poll reads the real clock.
-            if sandboxed(None, self.watch.poll, frame):
+            if sandboxed(None, self._poll, frame):
                 raise OutOfBudget
         finally:
             self._is_polling = False
 
+    def _poll(self, frame: FrameType | None) -> bool:
+        must_stop = self.watch.poll(frame)
+        if (interval := self.watch.interval) < _POLL_SECONDS and not self._is_stopped:
+            signal.setitimer(signal.ITIMER_REAL, interval, _POLL_SECONDS)
+        return must_stop
+
     def stop(self) -> None:
+        self._is_stopped = True
         signal.setitimer(signal.ITIMER_REAL, 0)
         # A pending signal would kill the process. Ignoring the signal first discards it.
         signal.signal(signal.SIGALRM, signal.SIG_IGN)
@@ -281,7 +396,7 @@ class _ThreadTimer:
         self.thread.start()
 
     def _run(self) -> None:
-        while not self.is_over.wait(_POLL_SECONDS):
+        while not self.is_over.wait(self.watch.interval):
             with self.lock:
                 if not self.is_over.is_set() and self.watch.poll(sys._current_frames()[self.of]):
                     self.has_raised = True

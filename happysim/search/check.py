@@ -19,13 +19,12 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import FreezeError, ScenarioError
-from happysim.kernel.memory import machine_mib
 from happysim.model.external_control import children_stopped
 from happysim.model.program_control import WrongMerge
-from happysim.sandbox.watchdog import OutOfBudget, Watchdog
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.coverage import coverage_of, handlers_run, tracing_handlers
-from happysim.search.exhaustive import OBJECTS_PER_COLLECTION, SHARE_OF_MEMORY
+from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.initial_states import with_initial_states
 from happysim.search.liveness.dispatch import search_with_liveness
@@ -47,6 +46,9 @@ from happysim.worlds.confirmation import confirm
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+# Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
+_FILLED_MEMORY: list[Scenario] = []
 
 
 def check(prop: Property | type | Suite, **options: Any) -> Verdict:
@@ -166,7 +168,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         max_depth: The depth bound.
         max_worlds: The most states to visit.
         seconds: A wall-clock limit.
-        memory_mib: A memory limit in MiB; by default most of the machine's memory.
+        memory_mib: A memory limit in MiB for each process; by default 70% of what the machine,
+            the container and `ulimit` allow.
         within: A state constraint: states for which it returns False are not explored.
         history: Whether the clients' history is part of the state; by default only if a property
             reads it.
@@ -210,9 +213,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             raise PropertyError(
                 f"{prop.name} can only be checked in a simulation; {_simulation_advice(prop)}"
             )
-    for each in (subject, *(prop.scenario for prop in properties)):
-        each.renew()
-    budget_mib = bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()
+    _renew(subject, *(prop.scenario for prop in properties))
     traced: dict[str, Arcs] = {}
     starts: list[World] = []
 
@@ -222,12 +223,13 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             of_some = partial(_search_with_witnesses, given, limits, progress)
             return with_initial_states(given, properties, limits, of_some)
 
-    with children_stopped(), Watchdog(bounds.seconds, budget_mib) as watchdog, ExitStack() as stack:
+    watchdog = Watchdog(bounds.seconds, bounds.memory_mib)
+    with children_stopped(), watchdog, ExitStack() as stack:
         try:
             if coverage and can.uses_tables:
                 ownership = ownership_of(subject, _tables(subject), properties)
                 stack.enter_context(tracing_handlers(_tables(subject), ownership, traced))
-            with errors_traced(subject, bounds, search):
+            with interruptible(math.inf), errors_traced(subject, bounds, search):
                 with external_nodes_used() as used:
                     report = search(subject, bounds, progress)
                 report = audited(report, used)
@@ -243,8 +245,17 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ran = {name: True for name, has_run in report.handlers.items() if has_run}
         report = replace(report, handlers=handlers_run(tables) | ran, coverage=covered)
     report = _with_stop_cause(with_vacuity_notes(report, properties, bounds, starts), watchdog)
+    if report.stopped == "memory":
+        _FILLED_MEMORY.append(subject)
     _warn_if_dropped(report.verdicts.values())
     return report
+
+
+def _renew(*scenarios: Scenario) -> None:
+    """Discard the cached steps of `scenarios`, and of those whose search ran out of memory."""
+    for each in (*scenarios, *_FILLED_MEMORY):
+        each.renew()
+    _FILLED_MEMORY.clear()
 
 
 def _tables(scenario: Scenario) -> Tables:

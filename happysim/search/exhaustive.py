@@ -15,7 +15,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.errors import ScenarioError
 from happysim.kernel import reference
 from happysim.kernel.contract import OUTSIDE, Exploration, Numbers, Plan, Search
-from happysim.kernel.memory import machine_mib
+from happysim.kernel.memory import default_budget_mib
 from happysim.kernel.switch import kernel_for
 from happysim.model.choice import Choice
 from happysim.sandbox.watchdog import interruptible
@@ -43,8 +43,6 @@ _PATIENCE = 1.0
 # The allocations between garbage collections. The tables only grow, and collecting at the usual
 # rate would take a third of a short search.
 OBJECTS_PER_COLLECTION = 200_000
-# The default memory limit, as a share of the machine's memory.
-SHARE_OF_MEMORY = 0.7
 
 # Causes of a stop that depend on the machine or the user. No further work follows them.
 EXTERNAL_STOPS = ("seconds", "memory", "disk full", "disk", "interrupt")
@@ -142,7 +140,7 @@ class Exhaustive(CheckedSearch):
             bounds.max_depth,
             bounds.max_worlds,
             bounds.seconds,
-            bounds.memory_mib or SHARE_OF_MEMORY * machine_mib(),
+            bounds.memory_mib or default_budget_mib(),
             fingerprints=self.memory != "exact",
             traces=self.memory != "fingerprint without traces",
             symmetric=self.symmetry is not None,

@@ -17,7 +17,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.note import info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.hidden_state import HiddenState
-from happysim.sandbox.watchdog import OutOfBudget, Watchdog, end_with, interruptible
+from happysim.sandbox.watchdog import interruptible
 from happysim.sim.lost_messages import losses
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
@@ -38,7 +38,7 @@ from happysim.worlds.program_forms import in_form
 
 # The kinds of property that get a warning if they were never evaluated.
 _WARN_IF_UNEVALUATED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
-# The seconds that a worker process gets to stop by itself and report why.
+# The seconds that the series gets to stop by itself between two runs.
 _GRACE_SECONDS = 2.0
 
 
@@ -56,8 +56,6 @@ class RunResult:
     evaluations: tuple[int, ...]
     # The nondeterministic facilities that handlers were allowed to use (`allows=`).
     allows: tuple[str, ...] = ()
-    # The budget that ended the run early, and what was running then; see `Watchdog`.
-    ended: tuple[str, str] | None = None
     covered: RunCoverage | None = None
     # Names of the monitors that keep a node or a field without copying it.
     aliasing: tuple[str, ...] = ()
@@ -70,7 +68,7 @@ class RunResult:
         one, two = (
             (each.broken, each.handled, each.faults, each.reached) for each in (self, other)
         )
-        return one == two or bool(self.ended or other.ended)
+        return one == two
 
 
 class RunPolicy(Protocol):
@@ -124,7 +122,6 @@ class RunSeries:
         self.actions: dict[str, bool] = {}
         self.has_crashed = False
         self.began = time.perf_counter()
-        self.memory_mib = bounds.memory_mib
 
     @property
     def seconds_left(self) -> float | None:
@@ -141,19 +138,13 @@ class RunSeries:
         record_hidden_state(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
         covered = RunCoverage() if self.bounds.coverage else None
-        # This watchdog only matters in a worker process. Otherwise the search's own applies.
-        with Watchdog(self.seconds_left, self.memory_mib) as watch, ExitStack() as stack:
+        with ExitStack() as stack:
             if covered is not None:
                 ownership = ownership_of(scenario, world.tables, self.properties)
                 stack.enter_context(covered.tracing(world.tables, ownership))
-            try:
-                simulation, broken = run_once(
-                    world, self.properties, knobs, trace=covered is not None, is_limited=True
-                )
-            except OutOfBudget:
-                if watch.ended is None:
-                    raise
-                return RunResult((), 0, 0, (), (), ended=(watch.ended, watch.during))
+            simulation, broken = run_once(
+                world, self.properties, knobs, trace=covered is not None, is_limited=True
+            )
         check_hidden_state(scenario, world.tables)
         if programs := in_form(world).tables.programs:
             programs.audit()
@@ -185,7 +176,7 @@ class RunSeries:
     def _results(self) -> AbstractContextManager[Iterator[RunResult]]:
         policy = self.policy
         if policy.executor is None:
-            return results(self.job, policy.runs, policy.workers)
+            return results(self.job, policy.runs, policy.workers, agree=RunResult.agrees_with)
         return results_on(policy.executor, self.job, policy.runs, RunResult.agrees_with)
 
     def report(self) -> Report:
@@ -195,8 +186,6 @@ class RunSeries:
                 self._results() as found,
             ):
                 for number, result in enumerate(found):
-                    if result.ended is not None:
-                        end_with(*result.ended)
                     self.take(number, result)
                     if self.broken and not self.policy.keep_going:
                         break

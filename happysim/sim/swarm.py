@@ -299,8 +299,8 @@ def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
             nodes of each protocol, or `"all"`. Faults of the other nodes stay in force.
         keep_going: If false, the first run that violates a property is the last. If true, all runs
             are made, and each property reports the first run that violates it.
-        workers: The number of processes that share the runs; by default one per CPU. A process that
-            has other threads makes all runs itself. This never changes a result.
+        workers: The number of processes that share the runs; by default one per CPU.
+            This never changes a result.
         executor: Makes the runs instead of local processes: a `concurrent.futures.Executor`, a Dask
             `Client` or `"dask:ADDRESS"`. This never changes a result. Give each worker one
             thread, and shut the executor down yourself.

@@ -20,6 +20,7 @@ from happysim.errors import HappysimError
 from happysim.model.raised import Raised
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
+from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.spec.assertions.detection import is_failed_assertion, may_return_none, only_asserts
 from happysim.spec.assertions.explanation import explain
 from happysim.spec.declarations.call_sites import guarded_truth
@@ -233,6 +234,7 @@ class Property:
         A failed assertion counts as returning False. Raises `PropertyError` for other errors, and
         passes interrupts on.
         """
+        end_if_out_of_memory(error)
         is_assertion = is_failed_assertion(error)
         if not is_assertion and not isinstance(error, Exception | SystemExit):
             raise error
@@ -317,6 +319,7 @@ def noted(error: PropertyError, world: World) -> str:
 
     It is a violation if the scenario of `world` collects errors (`Scenario.errors`).
     """
+    end_if_out_of_memory(error)
     errors = getattr(getattr(world, "tables", None), "errors", None)
     if errors is None:
         raise error

@@ -11,6 +11,7 @@ STOPPED = {
     "worlds": "the state budget ran out",
     "seconds": "the time ran out",
     "memory": "the memory budget ran out",
+    "worker": "a worker process died",
     "disk full": "the disk is full",
     "disk": "a file could not be written or read",
     "interrupt": "interrupted",

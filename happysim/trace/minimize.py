@@ -14,7 +14,7 @@ from typing import Any
 from happysim.model.choice import Choice
 from happysim.model.note import NoteKind
 from happysim.search.schedule import follow, initial_world
-from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.programs import script_of
 from happysim.search.shrinking.shrink import shrink
 from happysim.sim.replay.fault_events import FAULT_KINDS
@@ -77,6 +77,7 @@ def is_timed(verdict: Broken | Holds) -> bool:
     return any(choice.at is not None for choice in verdict.schedule or ())
 
 
+@survives_memory_error
 def shortened(broken: Broken, seconds: float | None = None) -> Broken:
     """Rebuild a long simulated counterexample whose bug does not need that much time.
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from happysim import Broken, HappysimError, Property, Unknown, explore, simulated, swarm
+from happysim import Broken, Property, Unknown, explore, simulated, swarm
 from happysim.cluster.forked_workers import results
 from happysim.front.reporting.progress import Progress
 from happysim.sandbox.watchdog import Watchdog
@@ -54,19 +54,6 @@ def processes_of(runs: int) -> set[int]:
     """Return the ids of the processes that make `runs` runs with two workers."""
     with results(lambda number: os.getpid(), runs, 2) as found:
         return set(found)
-
-
-def test_nothing_is_forked_if_there_is_another_thread() -> None:
-    assert len(processes_of(9)) == 2
-    alone, over = outcome_of(2), threading.Event()
-    other = threading.Thread(target=over.wait)
-    other.start()
-    try:
-        assert processes_of(9) == {os.getpid()}
-        assert outcome_of(2) == alone
-    finally:
-        over.set()
-        other.join()
 
 
 def test_neither_the_watchdog_nor_a_progress_line_prevents_forking() -> None:
@@ -150,18 +137,6 @@ def test_the_exception_of_a_run_is_raised_in_order() -> None:
             assert [next(found) for _ in range(5)] == [0, 1, 2, 3, 4]
             with pytest.raises(ZeroDivisionError, match="run 5"):
                 next(found)
-
-
-def test_a_killed_worker_raises_a_happysim_error() -> None:
-    parent = os.getpid()
-
-    def job(number: int) -> int:
-        if number == 4 and os.getpid() != parent:
-            os.kill(os.getpid(), signal.SIGKILL)
-        return number
-
-    with pytest.raises(HappysimError, match="run 4 was killed"), results(job, 9, 2) as found:
-        list(found)
 
 
 def test_a_tracer_such_as_coverage_py_sees_every_run() -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from importlib.metadata import PackageNotFoundError, version
 
 from happysim.kernel.memory import available_mib, machine_mib
+from happysim.kernel.processes import usable_cpus
 from happysim.kernel.switch import VARIABLE, kernel, native
 from happysim.programs.server import ENGINES
 from happysim.programs.server_engine import Engine
@@ -100,7 +101,7 @@ def slower_kernel() -> str:
 
 def _processors() -> Fact:
     there = os.cpu_count() or 1
-    usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else there
+    usable = usable_cpus()
     found = f"{usable} of {there}" if usable != there else str(there)
     return Fact("processors", found)
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
+from happysim.sandbox.watchdog import budget_left
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import handlers_run
 from happysim.search.guided.bursts import GuidedRuns
@@ -87,6 +88,13 @@ class Result:
     handlers: dict[str, bool] = field(default_factory=dict, compare=False)
     is_cut_short: bool = False
     restart: type[BaseException] | None = None
+
+    def agrees_with(self, other: Result) -> bool:
+        """Return whether this result and `other` can come from the same series of runs."""
+        is_comparable = self.limits == other.limits and not (
+            self.is_cut_short or other.is_cut_short
+        )
+        return self == other or not is_comparable
 
 
 class Episode:
@@ -191,9 +199,11 @@ class Plan:
         return Episode(search, search.checker, self, number, limits)
 
     def result(self, first: int, limits: Limits, offset: int) -> Result:
-        """Make all runs of the episode (series of runs) `first + offset`, and return its result."""
+        """Make the runs of the episode `first + offset` in the time that the watchdog has left."""
+        seconds = budget_left().seconds
+        deadline = math.inf if seconds is None else time.perf_counter() + seconds
         return guarded(
-            lambda: self.episode(first + offset, limits).finish(math.inf, ignore), limits
+            lambda: self.episode(first + offset, limits).finish(deadline, ignore), limits
         )
 
 

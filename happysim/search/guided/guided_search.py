@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from functools import partial
-from operator import eq
 from typing import Any
 
 from happysim.cluster.forked_workers import results
@@ -174,12 +173,13 @@ class GuidedSearch:
                     return
 
     def _results(self, count: int) -> AbstractContextManager[Iterator[Result]]:
-        options = self.options
+        options, agree = self.options, Result.agrees_with
+        portable = partial(self._plan.result, self._episodes, self._left())
         if options.executor is None or self._is_local:
-            workers = 1 if self._is_local else options.workers
-            return results(partial(self._result, self._episodes), count, workers, worthwhile=2)
-        job = partial(self._plan.result, self._episodes, self._left())
-        return results_on(options.executor, job, count, eq)
+            job, workers = partial(self._result, self._episodes), options.workers
+            workers = 1 if self._is_local else workers
+            return results(job, count, workers, worthwhile=2, portable=portable, agree=agree)
+        return results_on(options.executor, portable, count, agree)
 
     def _result(self, first: int, offset: int) -> Result:
         """Finish the episode (series of runs) `first + offset`, here or in a forked process."""

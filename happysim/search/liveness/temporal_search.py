@@ -7,11 +7,10 @@ from dataclasses import replace
 
 from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
-from happysim.kernel.memory import machine_mib, used_mib
+from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.model.network import reject_causal
 from happysim.model.note import vacuous
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.exhaustive import SHARE_OF_MEMORY
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.monitor_state import shared_by
@@ -57,6 +56,7 @@ class TemporalSearch(CheckedSearch):
         self.runs = 0
         # The marks of the states of all random runs; see `graph.py`.
         self.marks_in_runs = 0
+        self._memory_mib = self.bounds.memory_mib or default_budget_mib()
 
     def should_continue(self) -> bool:
         """Report progress. Return False once the search has a result or has reached a limit."""
@@ -67,7 +67,7 @@ class TemporalSearch(CheckedSearch):
             exploration.stopped = "done"
         elif bounds.seconds is not None and time.perf_counter() - self.began > bounds.seconds:
             exploration.stopped = "seconds"
-        elif used_mib() > (bounds.memory_mib or SHARE_OF_MEMORY * machine_mib()):
+        elif used_mib() > self._memory_mib:
             exploration.stopped = "memory"
         return exploration.stopped is None
 

@@ -20,7 +20,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import Any, NamedTuple
 
-from happysim.cluster.forked_workers import processors, results
+from happysim.cluster import forked_workers
+from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
 from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
@@ -177,12 +178,13 @@ class CompleteRuns:
     def _results(self, count: int) -> AbstractContextManager[Iterator[_Result | None]]:
         batch, programs = self._batch._replace(first=self.runs), self._plan.walker.programs
         least = _WORTHWHILE_WITH_SERVERS if programs.has_servers else _WORTHWHILE_SECONDS
-        workers = self._workers or processors()
-        if count * self._seconds_a_run < least or (workers == 1 and self._executor is None):
+        if count * self._seconds_a_run < least or (
+            self._executor is None and (self._workers or forked_workers.processors()) == 1
+        ):
             return results(partial(self._plan.result, batch), count, workers=1)
         programs.close()  # A fork copies no threads, so a paused instance would hang in a worker.
         if self._executor is None:
-            return results(partial(self._plan.result, batch), count, workers)
+            return results(partial(self._plan.result, batch), count, self._workers, agree=_agree)
         job = partial(self._plan.result_on_executor, batch)
         return results_on(self._executor, job, count, _agree)
 

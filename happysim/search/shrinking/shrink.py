@@ -14,7 +14,7 @@ from happysim.model.choice import Choice
 from happysim.model.external_control import children_stopped
 from happysim.search.liveness.lassos import shrink_lasso
 from happysim.search.schedule import initial_world
-from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.search.shrinking.local_search import EFFORT_MAX
 from happysim.search.shrinking.programs import script_of, simplified
@@ -29,6 +29,7 @@ _DEEP = 15
 _EFFORT_MAX = 2_000_000
 
 
+@survives_memory_error
 @children_stopped()
 def shrink(
     broken: Verdict,

@@ -20,7 +20,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.raised import is_deadlock, site_of
 from happysim.search.schedule import follow, initial_world
-from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.sim.lost_messages import losses
 from happysim.sim.replay.fault_events import crashes_apart, ends_of, in_force
 from happysim.sim.replay.guide import Trip
@@ -50,6 +50,7 @@ Progress = Callable[[tuple[Choice, ...]], None]
 
 
 @children_stopped()
+@survives_memory_error
 def shrink_in_time(
     broken: Verdict, *, progress: Progress | None = None, seconds: float | None = None
 ) -> Broken:

@@ -22,8 +22,8 @@ from happysim.front.discovery.property_files import Target, parse_target
 from happysim.front.discovery.source_files import FOLDER, seems_to_define_properties
 from happysim.front.options import UsageError, count, positive
 from happysim.front.reporting.results import ResultStatus
-from happysim.kernel.memory import machine_mib
-from happysim.search.exhaustive import SHARE_OF_MEMORY
+from happysim.kernel.memory import default_budget_mib
+from happysim.kernel.processes import processors
 
 # CPU time limits. The baseline checks all properties on the original source. A mutant gets a
 # multiple of the time that its searches took in the baseline, plus a constant.
@@ -63,7 +63,7 @@ def add_mutate(commands: Any) -> None:
         "--workers",
         type=count,
         metavar="N",
-        default=os.cpu_count() or 1,
+        default=processors(),
         help="number of worker processes (default: one per CPU)",
     )
     add("--show", action="store_true", help="also list killed mutants, and what killed each")
@@ -72,7 +72,7 @@ def add_mutate(commands: Any) -> None:
 
 def _mutate(options: argparse.Namespace, console: Console) -> int:
     if not hasattr(os, "fork"):
-        raise UsageError("mutate forks a process for each mutant, which this system cannot do")
+        raise UsageError("mutate limits the CPU time of each mutant, which this system cannot do")
     trials = _Trials(options)
     known = trials.known
     every = wanted_mutants(trials.source, known.nodes if known.defines_properties else None)
@@ -109,7 +109,7 @@ class _Trials:
         self.targets = [parse_target(text) for text in options.targets] or [
             _default_target(options.file)
         ]
-        self.memory_mib = SHARE_OF_MEMORY * machine_mib() / options.workers
+        self.memory_mib = default_budget_mib(options.workers)
         seconds = max(_BASELINE_SECONDS, options.seconds or 0)
         arguments = self.file, self.source, self.targets, self.memory_mib
         (ended,) = run_forked(iter([Job(None, baseline, arguments, seconds, quiet=False)]), 1)

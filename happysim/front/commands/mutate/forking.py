@@ -1,4 +1,4 @@
-"""Runs jobs in forked processes, each with a CPU time limit."""
+"""Runs jobs in child processes, each with a CPU time limit. They are forked if that is safe."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ import traceback
 from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from typing import Any
+
+from happysim.kernel.processes import can_fork
 
 if sys.platform != "win32":
     import resource
@@ -43,11 +45,11 @@ class JobResult:
 
 
 def run_forked(jobs: Iterator[Job], processes: int) -> Generator[JobResult, None, None]:
-    """Run `jobs` in up to `processes` forked children, and yield each outcome when it is ready.
+    """Run `jobs` in up to `processes` children, and yield each outcome when it is ready.
 
     Children that are still running are killed if the generator is closed or interrupted.
     """
-    context = multiprocessing.get_context("fork")
+    context = multiprocessing.get_context("fork" if can_fork() else "spawn")
     running: dict[Any, tuple[Job, Any, float]] = {}
     try:
         while True:

@@ -152,12 +152,13 @@ class Checker:
         # volatile.
         arguments = (*in_turn(self.before), *rounds), self.headers, 1 + draw.entropy / 2
         sampler = self._crash_sampler if draw.crashes else self._sampler
-        with Watchdog(self.seconds_left, None):
+        with Watchdog(self.seconds_left, None) as watch:
             try:
                 with interruptible(_RUN_PATIENCE_SECONDS):
                     sample = sampler.run(main, arguments, draw, records)
             except OutOfBudget:
-                self.notes.add("a random run was stopped at the time limit")
+                limit = "memory" if watch.ended == "memory" else "time"
+                self.notes.add(f"a random run was stopped at the {limit} limit")
                 raise OutOfTime from None
         self._add_notes(sampler.notes)
         return sample

@@ -19,12 +19,12 @@ import sys
 import tempfile
 import threading
 import time
-import warnings
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NoReturn
 
 from happysim.front.plugin.every_order.inside_runs import ENDED, ON_STOCK
+from happysim.kernel.processes import can_fork
 from happysim.programs.compiled_code_guard import COMPILED_DRIVERS
 
 # A test that passes by chance seldom does so in each of these runs.
@@ -44,16 +44,14 @@ _LOOKUPS = ("socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"
 def passes_on_stock(main: Callable[[], Any], folder: Path | None) -> bool:
     """Return True if the test `main` passes several times on the real asyncio event loop.
 
-    It may write below `folder`.
+    It may write below `folder`. Return False if this process cannot fork safely.
     """
-    return hasattr(os, "fork") and all(_passes_once(main, folder) for _ in range(_RUNS))
+    return can_fork() and all(_passes_once(main, folder) for _ in range(_RUNS))
 
 
 def _passes_once(main: Callable[[], Any], folder: Path | None) -> bool:
     reader, writer = os.pipe()
-    with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-        child = os.fork()  # The warning is about threads. If it hangs, the time limit ends it.
-    if not child:
+    if not (child := os.fork()):
         try:
             if _run(main, folder):
                 os.write(writer, b"1")

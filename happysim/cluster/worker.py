@@ -1,0 +1,46 @@
+"""What every worker does, however it was started: it runs jobs within the search's budgets."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from happysim.sandbox.debugger import DebuggerQuit
+from happysim.sandbox.watchdog import Budget, OutOfBudget, Watchdog, interruptible
+
+# The seconds that a job gets to stop by itself once a budget is used up.
+_JOB_PATIENCE = 1.0
+# The seconds that the search then waits for a worker to say what it was running.
+PATIENCE = 3.0
+
+
+class Raised(str):
+    """The `repr` of the exception that a job raised on a worker, sent instead of its result."""
+
+
+class Ended(NamedTuple):
+    """Sent instead of a result if a budget stopped the job. It has the arguments of `end_with`."""
+
+    cause: str
+    during: str
+
+
+def work(
+    job: Callable[[int], Any], numbers: range, budget: Budget, send: Callable[[Any], None]
+) -> None:
+    """Call `send` with the result of `job` for each of `numbers`, or `Raised` or `Ended`."""
+    with Watchdog(*budget) as watch:
+        try:
+            for number in numbers:
+                with interruptible(_JOB_PATIENCE):
+                    made = job(number)
+                send(made)
+        except OutOfBudget:
+            if watch.ended is None:  # This is the search's own thread, and its watchdog.
+                raise
+            last: Ended | Raised = Ended(watch.ended, watch.during)
+        except (Exception, DebuggerQuit) as error:  # Only the search can show a debugger's prompt.
+            last = Raised(repr(error))
+        else:
+            return
+    send(last)

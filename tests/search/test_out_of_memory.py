@@ -1,0 +1,144 @@
+"""Running out of memory gives `Unknown`: it is no violation, and no error in the user's code."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+from dataclasses import replace
+
+import pytest
+
+from happysim import (
+    Node,
+    World,
+    action,
+    always,
+    bfs,
+    check,
+    eventually,
+    explore,
+    guided,
+    program,
+    shrink,
+    simulated,
+    uniform,
+)
+from happysim.search.shrinking import deadline
+from properties.support.sizes import sized
+
+
+def allocate(is_due: bool) -> bool:
+    return not is_due or bool(bytearray(2**60))
+
+
+class Hungry(Node):
+    place: str = ""
+    count: int = 0
+
+    @action(when=lambda self: allocate(self.place == "guard" and self.count == 2))
+    def eat(self, host):
+        self.count += 1
+        allocate(self.place == "handler" and self.count == 2)
+        try:
+            allocate(self.place == "wrapped" and self.count == 2)
+        except MemoryError as error:
+            raise ValueError("no room") from error
+
+
+def hungry(place: str = ""):
+    return World.of(Hungry("a", place=place))
+
+
+@always(hungry)
+def fed(world):
+    return allocate(world["a"].place == "property" and world["a"].count == 2)
+
+
+@eventually(hungry)
+def full(world):
+    return fed.function(world) and world["a"].count > 1000
+
+
+@pytest.mark.parametrize("collects_errors", [False, True])
+@pytest.mark.parametrize("place", ["handler", "wrapped", "guard", "property"])
+@pytest.mark.parametrize(
+    ("prop", "by"),
+    [(fed, bfs()), (fed, guided()), (fed, uniform()), (fed, simulated(until=9.0)), (full, bfs())],
+    ids=["bfs", "guided", "uniform", "simulated", "liveness"],
+)
+def test_a_failed_allocation_gives_unknown(prop, by, place: str, collects_errors: bool) -> None:
+    prop = prop.over(hungry, place=place)
+    report = explore(replace(prop.scenario, errors={} if collects_errors else None), prop, by=by)
+    assert report.stopped == "memory"
+    assert all(each.unknown for each in report.verdicts.values())
+    assert "(test_out_of_memory.py, line" in report[prop].reason
+
+
+async def eats():
+    allocate(True)
+
+
+async def eats_in_a_task():
+    asyncio.ensure_future(eats())  # noqa: RUF006 - nobody sees its exception
+    await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize("main", [eats, eats_in_a_task])
+def test_a_failed_allocation_in_a_program_gives_unknown(main) -> None:
+    report = explore(World.of(program("p", main)))
+    assert report.stopped == "memory"
+    assert not any(each.broken for each in report.verdicts.values())
+
+
+@always(hungry)
+def modest(world):
+    return world["a"].count < 4
+
+
+@pytest.mark.parametrize("spare_mib", [lambda: -1, lambda: allocate(True)], ids=["low", "failed"])
+def test_shrinking_without_memory_keeps_the_counterexample(spare_mib, monkeypatch) -> None:
+    broken = check(modest, by=uniform())
+    monkeypatch.setattr(deadline, "spare_mib", spare_mib)
+    shrunk = shrink(broken)
+    assert shrunk.schedule == broken.schedule
+    assert "shrinking ran out of memory" in shrunk.notes[-1]
+
+
+LIMITED = """
+import resource, sys
+from happysim import *
+
+class Pager(Node):
+    size: int = 0
+    page: bytes = bytes(4)
+
+    @action(over=(1, 2, 3))
+    def turn(self, host, by):
+        number = (int.from_bytes(self.page[:4]) * 31 + by) % 1_000_003
+        self.page = number.to_bytes(4) * self.size
+
+def prop(size):
+    return always(lambda: World.of(Pager("a", size=size)))(lambda world: bool(world["a"].page))
+
+large, small = prop(25_000), prop(1)
+check(small, max_worlds=10)
+name, field = sys.argv[1], int(sys.argv[2])
+used = int(open("/proc/self/statm").read().split()[field]) * resource.getpagesize()
+resource.setrlimit(getattr(resource, name), (used + 150 * 2**20,) * 2)
+for options in eval(sys.argv[3]):
+    print(explore(large.scenario, large, **options).stopped)
+print(explore(small.scenario, small, by=bfs(), max_worlds=10_000).stopped)
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux enforces these limits")
+@pytest.mark.parametrize(
+    "limit", sized([("RLIMIT_AS", "0")], [("RLIMIT_AS", "0"), ("RLIMIT_DATA", "5")])
+)
+def test_searches_stop_below_an_rlimit_and_leave_room_for_the_next(limit, tmp_path) -> None:
+    searches = ["dict(memory_mib=1e6)", *sized([], ["{}", "dict(by=guided(), memory_mib=1e6)"])]
+    (tmp_path / "limited.py").write_text(LIMITED)
+    command = [sys.executable, "limited.py", *limit, f"[{', '.join(searches)}]"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (done.stdout.split(), done.stderr) == (["memory"] * len(searches) + ["worlds"], "")
