@@ -11,33 +11,37 @@ A third of each set, chosen by a hash of the name, is never used for tuning, and
 held_out.txt lists that third of the first set, so that a rename does not change it. Each attempt
 runs in a process of its own, and ends after `--seconds` of CPU time. A counterexample counts only
 if it replays.
+
+Each attempt has a control: the same scenario, property, strategy and seed with the correct class.
+It replays the counterexample, and then searches for as long as the attempt took to find it, but for
+at least 2 CPU seconds. If any control of a bug is violated, that bug is not counted.
 """
 
 from __future__ import annotations
 
 import argparse
-import hashlib
-import importlib
 import math
 import multiprocessing
 import resource
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import replace
+from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
-from multiprocessing.connection import Connection, wait
+from multiprocessing.connection import wait
 from pathlib import Path
 from statistics import median
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from benchmarks.deep_bugs import BUGS
+from benchmarks.deep_bugs import BUGS, CORRECT
+from benchmarks.harness.prefixed_bugs import control, digest, from_the_start, prefixed
 from benchmarks.harness.table import table
 from happysim import (
     Policy,
     Property,
-    World,
+    ScheduleError,
     bfs,
     check,
     delays,
@@ -47,9 +51,8 @@ from happysim import (
     replay,
     uniform,
 )
-from happysim.spec.scenario import Scenario
-from properties.support.files import bug_files, module_of
 
+CONTROL_SECONDS_MIN = 2
 ENDLESS = 10**9
 POLICIES: dict[str, Callable[[int], Policy]] = {
     "portfolio": lambda seed: portfolio(seed=seed),
@@ -61,60 +64,67 @@ POLICIES: dict[str, Callable[[int], Policy]] = {
 }
 
 
-def digest(text: str) -> bytes:
-    return hashlib.sha256(text.encode()).digest()
-
-
 def is_held_out(group: str, name: str) -> bool:
     if group == "prefixed":
         return name in Path(__file__).with_name("held_out.txt").read_text().split()
     return digest(f"held out {name}")[0] % 3 == 0
 
 
-def from_the_start(prop: Property) -> Property:
-    """Return `prop` over the initial state of its scenario, without bounds."""
+@dataclass(frozen=True)
+class Found:
+    """A violation, and the CPU seconds that it took to find."""
 
-    def scenario() -> World:
-        tables = next(iter(replace(prop.scenario, pasts=()).worlds.values())).tables
-        return World(tables, tables.first[:-2], *tables.first[-2:])
-
-    return replace(prop, scenario=Scenario(scenario))
-
-
-def prefixed() -> dict[str, Property]:
-    """Return the bugs in ascending order of the SHA-256 of their variables' names."""
-    found: dict[int, tuple[str, Property]] = {}
-    for module in map(module_of, bug_files()):
-        short = module.removeprefix("properties.").replace(".bugs", "").removesuffix(".safety")
-        for name, prop in vars(importlib.import_module(module)).items():
-            if isinstance(prop, Property) and prop.must_break and not name.startswith("_"):
-                worlds = replace(prop.scenario, pasts=()).worlds.values()
-                if any(each.numbers != each.tables.first for each in worlds):
-                    found.setdefault(id(prop), (f"{short}.{name}", from_the_start(prop)))
-    return dict(sorted(found.values(), key=lambda each: digest(each[0].rpartition(".")[2])))
+    seconds: float
+    schedule: tuple[str, ...]
+    reason: str
 
 
-def attempt(prop: Property, policy: Policy, seconds: int, pipe: Connection) -> None:
-    """Send the CPU seconds to the bug. A daemonic process forks no workers, so that is all CPU."""
-    resource.setrlimit(resource.RLIMIT_CPU, (seconds + 1, seconds + 1))
-    verdict = check(prop, by=policy)
+def search(prop: Property, policy: Policy, suspect: tuple[str, ...] = ()) -> Found | None:
+    """Look for a violation of `prop` along the schedule `suspect`, and then with `policy`."""
+    verdict = None
+    if suspect:
+        with suppress(ScheduleError):  # The correct class need not send the same messages.
+            verdict = check(prop, by=replay(suspect))
+    if verdict is None or not verdict.broken:
+        verdict = check(prop, by=policy)
     took = time.process_time()
-    if verdict.broken and took <= seconds:
-        assert check(prop, by=replay(verdict.schedule)).broken
-        pipe.send(took)
+    if not verdict.broken:
+        return None
+    assert check(prop, by=replay(verdict.schedule)).broken
+    return Found(took, tuple(map(str, verdict.schedule)), verdict.reason)
 
 
-def seconds_to_bug(prop: Property, policy: Policy, seconds: int) -> float:
-    """Return the CPU seconds of one attempt, or infinity if it has found nothing."""
+def attempt(
+    prop: Property, policy: Policy, seconds: int, suspect: tuple[str, ...] = ()
+) -> Found | None:
+    """Run `search` in a process of its own, which is killed a CPU second after `seconds`."""
+
+    def run() -> None:
+        resource.setrlimit(resource.RLIMIT_CPU, (seconds + 1, seconds + 1))
+        there.send(search(prop, policy, suspect))
+
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe(duplex=False)
-    child = fork.Process(target=attempt, args=(prop, policy, seconds, there), daemon=True)
+    # A daemonic process forks no workers, so its own CPU time is all that the search takes.
+    child = fork.Process(target=run, daemon=True)
     child.start()
-    wait([child.sentinel])
+    wait([here, child.sentinel])
+    found: Found | None = here.recv() if here.poll() else None
     child.join()
     if (child.exitcode or 0) > 0:
         sys.exit(f"the attempt on {prop.name} failed")
-    return here.recv() if here.poll() else math.inf
+    return found
+
+
+def measure(
+    bug: Property, correct: Property, policy: Policy, seconds: int
+) -> tuple[float, Found | None]:
+    """Return the CPU seconds to find `bug`, or infinity, and any violation of its control."""
+    found = attempt(bug, policy, seconds)
+    if found is None or found.seconds > seconds:
+        return math.inf, attempt(correct, policy, CONTROL_SECONDS_MIN)
+    effort = max(CONTROL_SECONDS_MIN, math.ceil(found.seconds))
+    return found.seconds, attempt(correct, policy, effort, found.schedule)
 
 
 def shown(seconds: float) -> str:
@@ -132,18 +142,34 @@ def main() -> None:
     add("--seconds", type=int, default=60, help="CPU seconds of one attempt (default 60)")
     options = parser.parse_args()
     times: dict[tuple[str, str, str], list[float]] = {}
+    excluded: list[str] = []
     for group in options.sets:
         bugs = prefixed() if group == "prefixed" else BUGS
         names = [n for n in bugs if not options.names or any(part in n for part in options.names)]
         for name in names[: options.first]:
             part = "held out" if is_held_out(group, name) else "tuning"
+            if group == "prefixed":
+                bug, correct = from_the_start(bugs[name]), control(bugs[name])
+            else:
+                bug, correct = BUGS[name], CORRECT[name]
+            taken: dict[str, list[float]] = {}
+            wrong: list[Found] = []
             for by in options.by:
                 policies = map(POLICIES[by], range(1, options.seeds + 1))
-                made = [seconds_to_bug(bugs[name], each, options.seconds) for each in policies]
-                times.setdefault((group, part, by), []).extend(made)
-                print(f"{name:72} {part:9} {by:10}", *map(shown, made), flush=True)
-    if not times:
+                results = [measure(bug, correct, each, options.seconds) for each in policies]
+                taken[by] = [seconds for seconds, _ in results]
+                wrong += [found for _, found in results if found]
+                print(f"{name:72} {part:9} {by:10}", *map(shown, taken[by]), flush=True)
+            if wrong:
+                steps, reason = len(wrong[0].schedule), wrong[0].reason or "violated"
+                excluded.append(f"  {name}, in {steps} steps: {reason}")
+            else:
+                for by, made in taken.items():
+                    times.setdefault((group, part, by), []).extend(made)
+    if not times and not excluded:
         parser.error("no bug has such a name")
+    if excluded:
+        print("\nNot counted, because the correct class fails too:", *excluded, sep="\n")
     rows = [("set", "part", "strategy", "found", "median CPU seconds")]
     for key, made in sorted(times.items()):
         found = sum(each < math.inf for each in made)

@@ -1,1 +1,1 @@
-"""Code shared by `make verify` and `make mutate`, and the mutants of a source file."""
+"""Code that the benchmarks, `make verify` and `make mutate` share."""
