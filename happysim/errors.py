@@ -73,6 +73,13 @@ class CheckpointError(HappysimError):
     """A checkpoint is damaged, belongs to another search, or no longer matches the code."""
 
 
+class InternalError(HappysimError):
+    """happysim itself has raised an exception while it ran a handler or a property.
+
+    This is a bug in happysim, so it is never reported as a violation. Its cause is that exception.
+    """
+
+
 class HandlerRaised(HappysimError):
     """A handler raised an exception in a world or a simulation that you stepped by hand.
 

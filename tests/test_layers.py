@@ -74,7 +74,7 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "clock_log cpython determinism elf_imports log_text ownership",
-        "intercept",
+        "intercept internal_errors",
         "debugger finalizers",
         "current_handler early_bindings hidden_state reachable_code stacks",
         "rejecting_sandbox virtual_system",

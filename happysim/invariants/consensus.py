@@ -6,7 +6,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, Accessors, make_property, same, shown
+from happysim.invariants.accessors import Accessor, make_property, same, shown
+from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -38,14 +39,14 @@ def agreement(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
-    read = Accessors("agreement", of, decided=decided)
+    read = Subjects("agreement", of, decided=decided)
 
     def with_decision(values: tuple[Any, ...], node: Any) -> tuple[Any, ...]:
-        value = read.read("decided", node) if node.is_up else undecided
+        value = read.read("decided", node) if read.is_up(node) else undecided
         is_known = any(same(value, each) for each in (undecided, *values))
         return values if is_known else (*values, value)
 
-    past: Past[tuple[Any, ...]] = Past((), with_decision, of=read.covers, name=read.invariant)
+    past: Past[tuple[Any, ...]] = read.past((), with_decision)
 
     def decisions(world: World) -> list[tuple[str, Any]]:
         return [(node.name, each) for node in read.nodes(world) for each in past.of(world, node)]
@@ -81,10 +82,10 @@ def logs_agree(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
-    read = Accessors("logs_agree", of, committed=committed)
+    read = Subjects("logs_agree", of, committed=committed)
 
     def with_entries(known: _Entries, node: Any) -> _Entries:
-        log = read.read("committed", node) if node.is_up else ()
+        log = read.read("committed", node) if read.is_up(node) else ()
         if isinstance(log, set | frozenset) or not isinstance(log, Iterable):
             raise ScenarioError(
                 f"logs_agree: committed= gave {shown(log)} for {node.name}; give the committed "
@@ -98,7 +99,7 @@ def logs_agree(
         # Sorted, so that the order in which holes were filled is not part of the state.
         return tuple(sorted((*known, *new), key=_index_key)) if new else known
 
-    past: Past[_Entries] = Past((), with_entries, of=read.covers, name=read.invariant)
+    past: Past[_Entries] = read.past((), with_entries)
 
     def logs_agree(world: World) -> bool | str:
         """No two different entries are committed at one index."""

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.invariants.accessors import Accessor, Accessors, make_property, shown
+from happysim.invariants.accessors import Accessor, make_property, shown
+from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -33,15 +34,15 @@ def single_leader_per_term(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
-    read = Accessors("single_leader_per_term", of, term=term, leads=leads)
+    read = Subjects("single_leader_per_term", of, term=term, leads=leads)
 
     def with_term(terms: tuple[Any, ...], node: Any) -> tuple[Any, ...]:
-        if not node.is_up or not read.read("leads", node):
+        if not read.is_up(node) or not read.read("leads", node):
             return terms
         now = read.read("term", node)
         return terms if now in terms else (*terms, now)
 
-    led: Past[tuple[Any, ...]] = Past((), with_term, of=read.covers, name=read.invariant)
+    led: Past[tuple[Any, ...]] = read.past((), with_term)
 
     def single_leader_per_term(world: World) -> bool | str:
         """At most one leader is elected in a term."""
@@ -66,7 +67,8 @@ def mutual_exclusion(
 ) -> Property:
     """State that no two nodes hold a lock, or are in a critical section, at the same time.
 
-    A node that is down holds nothing. It is vacuous if no node ever holds the lock.
+    A node that is down holds nothing, nor does a program that has ended. It is vacuous if no node
+    ever holds the lock.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -75,13 +77,13 @@ def mutual_exclusion(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
-    read = Accessors("mutual_exclusion", of, holds=holds)
+    read = Subjects("mutual_exclusion", of, holds=holds)
 
     def held(world: World) -> list[tuple[str, str]]:
         """Return a (node name, text that names the lock) pair for each lock that a node holds."""
         found = []
         for node in read.nodes(world):
-            locks = read.read("holds", node) if node.is_up else False
+            locks = read.read("holds", node) if read.is_up(node, if_ended=False) else False
             if isinstance(locks, set | frozenset):
                 found += [(node.name, name) for name in sorted(map(repr, locks))]
             elif locks:

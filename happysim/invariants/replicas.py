@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, Accessors, make_property, same, shown
+from happysim.invariants.accessors import Accessor, make_property, same, shown
+from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike
@@ -38,10 +39,11 @@ def converges(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
-    read = Accessors("converges", of, value=value)
+    read = Subjects("converges", of, value=value)
 
     def difference(world: World) -> str:
-        values = [(each.name, read.read("value", each)) for each in read.nodes(world) if each.is_up]
+        nodes = filter(read.is_up, read.nodes(world))
+        values = [(each.name, read.read("value", each)) for each in nodes]
         for name, own in values[1:]:
             if not same(own, values[0][1]):
                 return _difference(values[0], (name, own))
@@ -90,13 +92,13 @@ def monotonic(
         of: The class of the nodes to cover.
         arguments: Keyword arguments for the scenario.
     """
-    read = Accessors("monotonic", of, field=field)
+    read = Subjects("monotonic", of, field=field)
     what = field if isinstance(field, str) else "value"
 
     def with_value(history: _ValueHistory, node: Any) -> _ValueHistory:
         if len(history) > 2:
             return history
-        if not node.is_up:
+        if not read.is_up(node):
             return history if across_crashes else history[:1]
         now = read.read("field", node)
         if len(history) == 1:
@@ -105,7 +107,7 @@ def monotonic(
             return history
         return (True, now) if _is_at_least(now, history[1], what) else (True, history[1], now)
 
-    past: Past[_ValueHistory] = Past((False,), with_value, of=read.covers, name=read.invariant)
+    past: Past[_ValueHistory] = read.past((False,), with_value)
 
     def monotonic(world: World) -> bool | str:
         """The value of a node never decreases."""

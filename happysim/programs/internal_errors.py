@@ -8,29 +8,21 @@ error.
 from __future__ import annotations
 
 import asyncio
-import dis
 import traceback
 from pathlib import Path
 from types import CodeType, TracebackType
 
-from happysim.errors import HappysimError
+from happysim.errors import HappysimError, InternalError
 from happysim.programs.errors import ProgramError
+from happysim.sandbox.internal_errors import DELIBERATE, PROBES, instruction_at
 
 _PACKAGE = Path(__file__).parents[1]
 _FOLDERS = tuple(f"{_PACKAGE / each}{Path('/')}" for each in ("programs", "sandbox"))
 INTERNAL_ERROR_TYPES = frozenset(
     {TypeError, AttributeError, KeyError, IndexError, NameError, UnboundLocalError, AssertionError}
 )
-# Bytecode instructions that raise on purpose, pass arguments on, or receive an exception from a
-# future.
-_DELIBERATE = frozenset(
-    {"RAISE_VARARGS", "RERAISE", "CALL_FUNCTION_EX"}
-    | {"SEND", "YIELD_VALUE", "RESUME", "CLEANUP_THROW"}
-)
 # A function with one of these names may call a base class, or ask a future for its exception.
 _DELEGATING = frozenset({"super", "result", "real"})
-# These methods raise to say that an attribute or a key is missing.
-_PROBES = frozenset({"__getattr__", "__getattribute__", "__getitem__", "__delitem__", "__get__"})
 
 
 def is_ours(code: CodeType) -> bool:
@@ -72,13 +64,12 @@ def is_internal_error(error: BaseException) -> bool:
     ):
         return False
     code = trace.tb_frame.f_code
-    names = (dis.opname[each] for each in code.co_code[trace.tb_lasti :: -2])
-    instruction = next(name for name in names if name != "CACHE")
+    instruction = instruction_at(trace)
     if type(error) is AssertionError and instruction == "RAISE_VARARGS":
         return True
     if "CALL" in instruction and _DELEGATING & {*code.co_names, *code.co_varnames}:
         return False
-    return instruction not in _DELIBERATE and code.co_name not in _PROBES
+    return instruction not in DELIBERATE and code.co_name not in PROBES
 
 
 def _is_missing_from_shim(error: BaseException) -> bool:
@@ -103,10 +94,14 @@ def _innermost(error: BaseException) -> TracebackType | None:
     return trace
 
 
+class EmulationError(ProgramError, InternalError):
+    """The emulation has raised by accident. No property that reads the program is to blame."""
+
+
 def rejection(name: str, error: BaseException) -> ProgramError:
     """Return the error that ends the check of program `name`, because happysim raised `error`."""
     last = traceback.extract_tb(error.__traceback__)[-1]
-    made = ProgramError(
+    made = EmulationError(
         f"program {name} cannot be checked: happysim's emulation raised {type(error).__name__}: "
         f"{error} ({Path(last.filename).name}, line {last.lineno}, in {last.name}). Unless the "
         "call has invalid arguments, this is a bug in happysim: please report it"

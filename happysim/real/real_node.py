@@ -28,7 +28,7 @@ from happysim.real.errors import SpawnError
 from happysim.real.real_host import SYSTEM_RANDOM, RealHost, Receivers
 from happysim.real.storage import Storage
 from happysim.sim.runtime.values import STABLE, hints_of, promise_of
-from happysim.step.local_step import raised_by
+from happysim.step.local_step import described
 from happysim.step.process import NodeProcess, reject_result
 
 
@@ -161,7 +161,7 @@ class RealNode:
             self.is_up = False  # nothing of a failed step is stored
             self.stop()
             why = (
-                f"{where} ran out of memory" if memory_error_in(error) else raised_by(where, error)
+                f"{where} ran out of memory" if memory_error_in(error) else described(where, error)
             )
             raised = HandlerRaised(str(why))
             raised.__cause__ = error

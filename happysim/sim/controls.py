@@ -100,6 +100,7 @@ class Controls:
         assert held is not None
         assert disk is not None
         surviving = run.surviving(point)
+        live.cut_short(point.sync, surviving)
         held.release_until(point, surviving)
         self.cluster.history.add("abandon", name, None)
         if run.is_ordered:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from happysim.errors import HappysimError, ProtocolError
+from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property, PropertyError, Sort
@@ -31,6 +32,7 @@ def broken_by(
 ) -> tuple[Property, str]:
     """Return the property that `error` violates, and the reason. Re-raise it if there is none."""
     end_if_out_of_memory(error)
+    raise_if_internal(error)
     if isinstance(error, PropertyError):
         prop = error.of
     else:

@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 
 from happysim.errors import HappysimError
 from happysim.model.raised import Raised
+from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.sandbox.watchdog import end_if_out_of_memory
@@ -257,6 +258,7 @@ class Property:
 
         Raise `PropertyError` for `error`, which one of this property's functions has raised.
         """
+        raise_if_internal(error)
         if isinstance(error, PropertyError):
             error.of = self
             raise error  # From a part of `together`. Its message already names that part.
@@ -320,6 +322,7 @@ def noted(error: PropertyError, world: World) -> str:
     It is a violation if the scenario of `world` collects errors (`Scenario.errors`).
     """
     end_if_out_of_memory(error)
+    raise_if_internal(error)
     errors = getattr(getattr(world, "tables", None), "errors", None)
     if errors is None:
         raise error

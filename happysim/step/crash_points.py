@@ -8,21 +8,23 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from happysim.model.crash_point import CrashPoint, HandlerRun, Stop, all_omissions
-from happysim.step.local_step import NodeState, Outcome, Sync
+from happysim.step.local_step import FAILING, NodeState, Outcome, Sync
 from happysim.step.node_disk import NodeDisk
 
 
 def interrupted(
     disk: NodeDisk, outcome: Outcome, is_ordered: bool, wanted: str = ""
-) -> Iterator[tuple[CrashPoint, Outcome]]:
-    """Yield each distinct way to crash inside the handler that gave `outcome`, and its result.
+) -> Iterator[tuple[CrashPoint, Outcome, list[int]]]:
+    """Yield each distinct way to crash inside the handler that gave `outcome`.
+
+    Each comes with its result, and with the indexes of the sends that it leaves in flight.
 
     `is_ordered` says whether the network's links are FIFO. If `wanted` is the text of a crash
     point, yield only that one, distinct or not, if it is possible.
     """
     assert outcome.progress is not None
-    before, syncs = outcome.progress
-    if not wanted and _syncs_first(disk, outcome):
+    before, syncs, _ = outcome.progress
+    if outcome.state.status == FAILING or (not wanted and _syncs_first(disk, outcome)):
         return
     synced = [each.fields for each in syncs]
     states = [disk.written(before, fields, synced[:at]) for at, fields in enumerate(synced)]
@@ -40,30 +42,35 @@ def interrupted(
     else:
         points = run.new_crashes(disk.faults.partial_sends > 0, all_omissions)
     for point in points:
-        mark = marks[point.sync - 1]
+        mark, surviving = marks[point.sync - 1], run.surviving(point)
         yield (
             point,
             Outcome(
                 stops[point.sync - 1].disks[point.disk],
-                tuple(outcome.sends[at] for at in run.surviving(point)),
+                tuple(outcome.sends[at] for at in surviving),
                 (*outcome.records[: mark.records], ("abandon", name, None)),
                 outcome.choosing,
                 forged=outcome.forged[: mark.forged],
             ),
+            surviving,
         )
 
 
 def _syncs_first(disk: NodeDisk, outcome: Outcome) -> bool:
     """Return whether the handler behind `outcome` wrote, synced once, and only then sent.
 
-    A crash inside such a handler gives no state that a crash before or after it cannot give.
+    A crash inside such a handler gives no state that a crash before or after it cannot give, unless
+    the handler writes a ghost field.
     """
     assert outcome.progress is not None
     faults, syncs = disk.faults, outcome.progress.syncs
     if len(syncs) != 1 or faults.partial_sends or faults.spoil_disks:
         return False
     fields, *effects = syncs[0]
-    return not any(effects) and disk.values(fields) == disk.values(outcome.state.fields)
+    first, last = outcome.progress.before.fields, outcome.state.fields
+    if any(effects) or disk.values(fields) != disk.values(last):
+        return False
+    return disk.ghosts(first) == disk.ghosts(fields) == disk.ghosts(last)
 
 
 def _after_crashes(disk: NodeDisk, state: NodeState) -> dict[str, NodeState]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from happysim.errors import ProtocolError
 from happysim.model.actions import Action
+from happysim.sandbox.internal_errors import raise_if_internal
 
 
 class GuardError(ProtocolError):
@@ -17,6 +18,7 @@ class GuardError(ProtocolError):
 
         `where` describes the action, and begins the message.
         """
+        raise_if_internal(error)
         said = f"{type(error).__name__}: {error}"
         if declared.over is None:
             made = cls(f"{where}: its guard raised {said}; a guard should only read fields")

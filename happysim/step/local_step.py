@@ -15,6 +15,8 @@ from happysim.model.disk import BadRecord, DiskFault, Image
 from happysim.model.network import CausalClock, Stamp
 from happysim.model.raised import Raised
 from happysim.model.script import Operation, Response
+from happysim.sandbox.internal_errors import raise_if_internal
+from happysim.sandbox.watchdog import end_if_out_of_memory
 
 # A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
 NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"
@@ -102,10 +104,14 @@ class Sync(NamedTuple):
 
 
 class Progress(NamedTuple):
-    """A handler's starting state and its `host.sync()` calls, to derive crashes inside it."""
+    """A handler's starting state and its `host.sync()` calls, to derive crashes inside it.
+
+    `call` has its event, its name and the indexes of its `choose` results, to run it again.
+    """
 
     before: NodeState
     syncs: tuple[Sync, ...]
+    call: tuple[Event, str, tuple[int, ...]]
 
 
 class Outcome(NamedTuple):
@@ -113,7 +119,7 @@ class Outcome(NamedTuple):
 
     `forged` has (claimed sender, receiver, frozen message). `delays` has the name and the range in
     seconds of each timer that was set; a search ignores it. `progress` is set if the node may crash
-    inside this handler; see `crash_points.py`.
+    inside this handler (see `crash_points.py`), or has failed there on a full disk.
     """
 
     state: Any
@@ -141,10 +147,17 @@ _SHIM_MODULE = "happysim.programs.shims.install"
 
 
 def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
+    """Return `described(...)` as a violation. Raises `InternalError` for a bug of happysim."""
+    raise_if_internal(error)
+    return described(where, error, handler)
+
+
+def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     """Describe the `error` that user code raised in the handler or script `where`, with its line.
 
     If the call itself failed, because of wrong arguments, the line is the definition of `handler`.
     """
+    end_if_out_of_memory(error)
     # Skip generated code, such as a dataclass's methods, because it has no source file.
     frame, line = next(
         (frame, line)

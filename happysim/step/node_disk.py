@@ -79,6 +79,11 @@ class NodeDisk:
             fields=fields, unsynced=unsynced, bad_records=now.bad_records, synced=known
         )
 
+    def undone(self, fields: tuple[Frozen, ...], synced: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
+        """Return `fields` reset to the earlier `synced`, except for the ghost fields."""
+        columns = zip(self._ghosts, fields, synced, strict=True)
+        return tuple(now if is_ghost else earlier for is_ghost, now, earlier in columns)
+
     def crashes(self, state: NodeState) -> Iterator[DiskFault]:
         """Yield the crashes possible in `state`: lost unsynced writes, torn writes, lost fsyncs."""
         faults = self.faults
@@ -136,6 +141,10 @@ class NodeDisk:
             for is_durable, is_ghost, now, made in columns
         )
         return state._replace(fields=fields, unsynced=(), bad_records=image.bad_records)
+
+    def ghosts(self, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
+        """Return the ghost ones of `fields`."""
+        return tuple(compress(fields, self._ghosts))
 
     def values(self, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
         """Return the durable ones of `fields`."""

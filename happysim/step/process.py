@@ -37,6 +37,7 @@ from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.step.announcements import STOP, Moment, MomentLog
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import (
     ADVICE,
@@ -318,22 +319,34 @@ class NodeProcess:
             self._taken.add(name)
         return made
 
+    def moments(self, progress: Progress) -> list[Moment]:
+        """Run the handler of `progress` again, and return its fields at each effect and sync.
+
+        Few handlers need this, so the first run does not pay for the copies.
+        """
+        log = MomentLog()
+        self._run_once(progress.before, *progress.call, log)
+        log.note(STOP)
+        return log.moments
+
     def _run_once(
         self,
         state: NodeState,
         event: Event,
         name: str,
         picks: tuple[int, ...],
+        log: MomentLog | None = None,
     ) -> tuple[Outcome, list[list[Frozen]], tuple[int, ...]]:
         # Unpacking is faster than reading the fields of a named tuple one by one.
         kind, what, source, operation, readings, _ = event
         was, before, timers, _, bad_records, _, version, is_full, past, clock = state
         sandbox = self._sandboxes.get(name) or self._sandbox_of(name)
         where = sandbox.where
-        host = Host(self.site, where, timers, picks, source or None, operation)
+        node = self._thaw(before)
+        new_host = Host if log is None else log.hosts_of(node)
+        host = new_host(self.site, where, timers, picks, source or None, operation)
         carried = self._handler_arguments(host, kind, what, state) if kind != "deliver" else ()
         host._readings, host._bad_records, host._disk_is_full = readings, bad_records, is_full
-        node = self._thaw(before)
         syncs: list[Sync] = []
         host._on_sync = lambda: syncs.append(self._sync(host, node, before))
         raised, fails = None, False
@@ -361,9 +374,9 @@ class NodeProcess:
         # If the handler did not catch `DiskFull`, undo its unsynced writes. A crash follows.
         fields = self._freeze(node, self.name, where, before)
         if fails:
-            fields = syncs[-1].fields if syncs else before
+            fields = self.disk.undone(fields, syncs[-1].fields if syncs else before)
         set_timers = tuple(sorted(host._timers)) if host._timers and not fails else ()
-        status = FAILING if fails else UP
+        status, sends = FAILING if fails else UP, tuple(host._sends)
         if self.disk.is_plain:
             after = state
             if fields != before or set_timers != timers or status != was:
@@ -374,9 +387,9 @@ class NodeProcess:
             if status != was or set_timers != timers:
                 after = after._replace(status=status, timers=set_timers)
         delays = _in_order(host._delays) if host._delays else ()
-        sends = tuple(host._sends)
         may_stop = self._has_crash_points and (syncs or (sends and self.faults.partial_sends))
-        progress = _new(Progress, (state, tuple(syncs))) if may_stop and not fails else None
+        call = event, name, used
+        progress = _new(Progress, (state, tuple(syncs), call)) if may_stop or fails else None
         content = after, sends, host._events, chosen, None, delays, host._forged, progress
         return _new(Outcome, content), host._options, used
 

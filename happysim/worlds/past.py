@@ -8,12 +8,14 @@ all nodes, has to run in Python at every step.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.node import Node
-from happysim.model.program_node import is_program
+from happysim.model.program_node import ProgramNode, is_program
+from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.worlds.views.nodes_by_name import NodesByName
 
@@ -35,7 +37,8 @@ class Past(Generic[_T]):
 
     The value survives crashes. It is part of the state of a search, but not of a trace. It begins
     with the scenario's initial state, and sees nodes between their handlers, also while they are
-    down.
+    down. If a node crashes inside a handler, it also sees the states in which that handler sent
+    something, unless the handler itself had taken them back by then.
 
     Args:
         initial: The value before the initial state. It can be anything that a field can hold.
@@ -44,6 +47,7 @@ class Past(Generic[_T]):
             read has changed.
         of: The class of the nodes, or a function that selects classes. Other nodes keep `initial`.
         name: The name in errors; by default that of `update`.
+        programs: Whether `update` is also given each program, as `world[name]` returns it.
     """
 
     def __init__(
@@ -53,6 +57,7 @@ class Past(Generic[_T]):
         *,
         of: type[Node] | Callable[[type[Node]], bool] = Node,
         name: str = "",
+        programs: bool = False,
     ) -> None:
         if not callable(update):
             raise ScenarioError(
@@ -60,6 +65,7 @@ class Past(Generic[_T]):
             )
         self.name = name or getattr(update, "__qualname__", "update")
         self.initial, self._update, self._of = freeze(initial, self.name), update, of
+        self.programs = programs
         self._guarded = without_randomness(update)
 
     def __repr__(self) -> str:
@@ -74,13 +80,19 @@ class Past(Generic[_T]):
 
     def of(self, world: NodesByName, node: Node | str) -> _T:
         """Return the value of `node`, or of the node with this name, in `world`."""
-        value: _T = thaw(world.frozen_past(self, node if isinstance(node, str) else node.name))
+        name = node if isinstance(node, str) else node.name
+        view = world[name] if isinstance(node, str) else node
+        if not self.programs and (isinstance(view, ProgramNode) or not isinstance(view, Node)):
+            if not any(self.covers(kind) for each in world.node_classes.values() for kind in each):
+                raise ScenarioError(f"{self!r} skips the program {name}; pass programs=True")
+            return thaw(self.initial)  # type: ignore[no-any-return]
+        value: _T = thaw(world.frozen_past(self, name))
         return value
 
     def covers(self, kind: type[Node]) -> bool:
         """For the engine: return whether nodes of this class are given to `update`."""
         if is_program(kind):
-            return False
+            return self.programs
         return issubclass(kind, self._of) if isinstance(self._of, type) else self._of(kind)
 
     def after(self, value: Frozen, node: Any) -> Frozen:
@@ -96,6 +108,20 @@ class Past(Generic[_T]):
             )
         return made
 
+    def after_announcing(self, value: Frozen, announced: Sequence[Any], last: Any) -> Frozen:
+        """For the engine: return `value` after a handler that a crash cut short in state `last`.
+
+        The node sent something in each of the states `announced`. Such a state may be half updated,
+        as with a new term and the old role. So it counts only if it adds nothing that `last` does
+        not add too, and if `update` can read it.
+        """
+        for node in announced:
+            with suppress(ScenarioError):
+                made = self.after(value, node)
+                if made != value and self.after(made, last) == self.after(value, last):
+                    value = made
+        return value
+
     def _call(self, value: Frozen, node: Any) -> Frozen:
         old = thaw(value)
         try:
@@ -103,6 +129,7 @@ class Past(Generic[_T]):
         except HappysimError:
             raise
         except Exception as error:
+            raise_if_internal(error)
             advice = "; to skip this class, pass of=" * (self._of is Node)
             raise ScenarioError(
                 f"{self.name} raised {type(error).__name__} on {node.name}: {error}{advice}"

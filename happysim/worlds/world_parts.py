@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from typing import Any, Protocol
 
+from happysim.model.program_node import members_of
 from happysim.step.local_step import NodeState
 from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.past_updater import PastUpdater
@@ -115,7 +116,14 @@ class WorldParts:
 
     def frozen_past(self, past: Past[Any], name: str) -> Any:
         """For the engine: see `NodesByName.frozen_past`."""
-        tables, slot = self.tables, self.tables.slot_of[name]
+        if name in self.tables.slot_of:
+            return self._past_at(past, self.tables.slot_of[name])
+        members = [[*members_of(getattr(each, "kind", None))] for each in self.tables.processes]
+        slot = next(slot for slot, names in enumerate(members) if name in names)
+        return self._past_at(past, slot)[1 + members[slot].index(name)]
+
+    def _past_at(self, past: Past[Any], slot: int) -> Any:
+        tables = self.tables
         index = None if tables.pasts is None else index_of(past, tables.pasts.pasts)
         if index is not None:
             return self._read(("past", slot, index))

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, get_args, get_origin
 from happysim.content.codec import field_names
 from happysim.content.freeze import freeze, thaw
 from happysim.content.stable_set import StableSet
+from happysim.errors import FreezeError
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.values import (
     SHARED,
@@ -88,9 +89,23 @@ class ChangedFields:
                     found.add(name)
         return found
 
+    def copy_all(self) -> dict[str, Any] | None:
+        """Copy all fields, or return None if a running handler has left one that cannot be."""
+        live = self.live
+        if not all(name in live.values for name in live.kind.happysim_fields):
+            return None
+        try:
+            return {n: self._copier(n).copy(live.values[n]) for n in live.kind.happysim_fields}
+        except FreezeError:
+            return None
+
+    def restore(self, copies: dict[str, Any]) -> dict[str, Any]:
+        """Rebuild fields from their `copies`, by name."""
+        return {name: self._copier(name).restore(copy) for name, copy in copies.items()}
+
     def restored(self) -> dict[str, Any]:
         """Rebuild the node's watched fields, status and timers from their last copies, by name."""
-        fields = {name: self._copier(name).restore(copy) for name, copy in self._copies.items()}
+        fields = self.restore(self._copies)
         return {**fields, STATUS: self._status, TIMERS: tuple(sorted(self._timers))}
 
 

@@ -10,21 +10,36 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Any
 
-from happysim.model.crash_point import CrashPoint, HandlerRun, Stop
+from happysim.content.freeze import Frozen
+from happysim.model.crash_point import CrashPoint, Disks, HandlerRun, Stop
 from happysim.sim.runtime.disk import LiveDisk
 
 # The categories of effects, which a crash treats differently. `VISIBLE` are history records and
 # forged messages.
 SEND, VISIBLE, TIMER = range(3)
+Ghosts = tuple[tuple[str, Frozen], ...]
 
 
 class HeldEffects:
-    """Buffers the sends, timers and history entries of the running handler of node `name`."""
+    """Buffers the sends, timers and history entries of the running handler of node `name`.
 
-    __slots__ = ("_calls", "_is_ordered", "_name", "_receivers", "_syncs")
+    `read_ghosts` returns the node's frozen ghost fields, which a crash leaves as they were then.
+    """
 
-    def __init__(self, name: str, is_ordered: bool) -> None:
-        self._name, self._is_ordered = name, is_ordered
+    __slots__ = (
+        "_calls",
+        "_ghosts",
+        "_is_ordered",
+        "_name",
+        "_read_ghosts",
+        "_receivers",
+        "_syncs",
+    )
+
+    def __init__(self, name: str, is_ordered: bool, read_ghosts: Callable[[], Ghosts]) -> None:
+        self._name, self._is_ordered, self._read_ghosts = name, is_ordered, read_ghosts
+        # The ghost fields before the handler, and at each sync.
+        self._ghosts = [read_ghosts()]
         self._calls: list[tuple[int, Callable[..., object], tuple[Any, ...]]] = []
         self._receivers: list[str] = []
         # How many calls came before each sync.
@@ -45,6 +60,11 @@ class HeldEffects:
     def sync(self) -> None:
         """Note that the handler syncs."""
         self._syncs.append(len(self._calls))
+        self._ghosts.append(self._read_ghosts())
+
+    def ghosts_at(self, sync: int) -> Ghosts:
+        """Return the ghost fields at the handler's sync number `sync`, or at its `RETURN`."""
+        return self._ghosts[sync] if sync else self._read_ghosts()
 
     def may_crash(self, disk: LiveDisk, partial: bool) -> bool:
         """Return whether a crash inside this handler might differ from one before or after it.
@@ -58,7 +78,8 @@ class HeldEffects:
         if len(syncs) != 1:
             return bool(syncs)
         acts_first = any(sort != TIMER for sort, _, _ in self._calls[: syncs[0]])
-        return acts_first or disk.tearing > 0 or disk.wrote_since_sync
+        wrote_ghost = any(each != self._read_ghosts() for each in self._ghosts)
+        return acts_first or wrote_ghost or disk.tearing > 0 or disk.wrote_since_sync
 
     def run(self, disk: LiveDisk, any_fault: bool) -> HandlerRun:
         """Return the syncs and sends of the handler that has just returned, to find crash points.
@@ -68,14 +89,15 @@ class HeldEffects:
         stops = []
         for sync, end in (*enumerate(self._syncs, 1), (0, len(self._calls))):
             sorts = [sort for sort, _, _ in self._calls[:end]]
-            disks = disk.copy_at(sync).after_crashes(any_fault)
+            disks = _after_crashes(disk.copy_at(sync), self.ghosts_at(sync), any_fault)
             stops.append(Stop(sorts.count(SEND), VISIBLE in sorts, disks))
-        before = disk.after_crashes(any_fault)
+        before = _after_crashes(disk, self._ghosts[0], any_fault)
         return HandlerRun(self._name, before, stops, tuple(self._receivers), self._is_ordered)
 
     def release(self) -> None:
         """Apply all buffered effects, in their original order."""
         calls, self._calls, self._receivers, self._syncs = self._calls, [], [], []
+        self._ghosts = [self._read_ghosts()]
         for _, call, arguments in calls:
             call(*arguments)
 
@@ -86,3 +108,7 @@ class HeldEffects:
         lost = {at for index, at in enumerate(sends) if index not in surviving}
         self._calls = [call for at, call in enumerate(calls) if at not in lost]
         self.release()
+
+
+def _after_crashes(disk: LiveDisk, ghosts: Ghosts, any_fault: bool) -> Disks:
+    return {text: (image, ghosts) for text, image in disk.after_crashes(any_fault).items()}

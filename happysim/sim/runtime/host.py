@@ -19,6 +19,7 @@ from happysim.sim.runtime.message_check import NOTHING, MessageCheck, message_ch
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.timers import Timers
 from happysim.sim.runtime.values import stable
+from happysim.step.announcements import RECORD, SEND, STOP, Moment
 from happysim.step.process import NodeProcess
 
 _T = TypeVar("_T")
@@ -46,11 +47,13 @@ class LiveHost(Host):
         "_routes",
         "_ticket",
         "_used_routes",
+        "copy_fields",
         "disk",
         "held",
         "is_open",
         "is_slow",
         "lag",
+        "moments",
         "picks",
         "readings",
         "spent",
@@ -88,10 +91,13 @@ class LiveHost(Host):
         self.disk: LiveDisk | None = None
         # Set while the node may crash inside a handler. It then has a disk, and `is_slow` is true.
         self.held: HeldEffects | None = None
+        # Set if a `Past` follows this node. It fills `moments` while a handler may be cut short.
+        self.copy_fields: Callable[[], Any] | None = None
+        self.moments: list[Moment] = []
         # The handler's random choices and clock readings, for the trace.
         self.picks: list[str] = []
         self.readings: list[int | str] = []
-        # Whether a handler has left something in `picks`, `readings` or `spent`.
+        # Whether a handler has left something in `picks`, `readings`, `moments` or `spent`.
         self.was_used = False
         # Counts the effects that neither a route nor a deadline shows.
         self._effects = 0
@@ -121,6 +127,13 @@ class LiveHost(Host):
     def forget(self) -> None:
         """Clear the last handler's `choose` results, clock readings and time spent in syncs."""
         self.picks, self.readings, self.spent, self.was_used = [], [], 0, False
+        self.moments = []
+
+    def note_moment(self, sort: int) -> None:
+        """Add to `moments`, if a `Past` needs them and the running handler may be cut short."""
+        if self.copy_fields and (self.held is not None or (self.disk and self.disk.full)):
+            self.moments.append((sort, self.copy_fields()))
+            self.was_used = True
 
     def effects_so_far(self) -> object:
         """Return a value that changes when a handler sends, records, syncs or sets a timer."""
@@ -200,6 +213,7 @@ class LiveHost(Host):
     def _post(self, to: str, route: Route, message: Any) -> None:
         at = self._event_queue.now + self.spent + self.lag
         self._effects += 1
+        self.note_moment(SEND)
         if self.held is None:
             route.send(message, None, at)
         else:
@@ -207,6 +221,8 @@ class LiveHost(Host):
 
     def _effect(self, sort: int, call: Callable[..., object], *arguments: Any) -> None:
         self._effects += 1
+        if sort == VISIBLE:
+            self.note_moment(RECORD)
         if self.held is None:
             call(*arguments)
         else:
@@ -386,6 +402,7 @@ class LiveHost(Host):
                 raise DiskFull(f"{self._where}, host.sync: the disk is full")
             if self.held is not None:
                 self.held.sync()
+                self.note_moment(STOP)
             self.spent += disk.sync()
             self.was_used = True
 

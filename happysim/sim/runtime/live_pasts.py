@@ -6,8 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from happysim.content.freeze import Frozen
-from happysim.sim.runtime.changed_fields import STATUS, ChangedFields
+from happysim.sim.runtime.changed_fields import STATUS, TIMERS, ChangedFields
 from happysim.sim.runtime.world import LiveWorld, Reads
+from happysim.step.announcements import Announced
+from happysim.step.local_step import UP
 from happysim.worlds.past import Past
 
 
@@ -30,7 +32,11 @@ class LivePasts:
 
     def start(self) -> None:
         """Update each node's history variables from the initial state."""
-        for slot in self._fields:
+        for slot, fields in self._fields.items():
+            live = fields.live
+            kinds = self._world.node_classes[live.name]
+            if any(past.covers(kind) for past in self._world.pasts for kind in kinds):
+                live.host.copy_fields = fields.copy_all
             self.update(slot, {STATUS})
 
     def update(self, slot: int, changed: set[str]) -> bool:
@@ -40,19 +46,34 @@ class LivePasts:
         """
         world = self._world
         self.before_step = world.past_values
-        if not changed:
+        live = self._fields[slot].live if slot in self._fields else None
+        if live is None or not (changed or live.sent_in):
             return False
-        old = world.past_values[slot]
+        values = old = world.past_values[slot]
+        if live.sent_in is not None:
+            values, changed = self._announce(slot, live.sent_in), {STATUS}
+            live.sent_in = None
         # An upgrade changes the class together with the status.
         new = tuple(
             self._after(slot, index, value)
             if STATUS in changed or not changed.isdisjoint(self._reads.get((slot, index), changed))
             else value
-            for index, value in enumerate(old)
+            for index, value in enumerate(values)
         )
         if new != old:
             world.past_values = {**world.past_values, slot: new}
         return new != old
+
+    def _announce(self, slot: int, sent_in: Announced) -> tuple[Frozen, ...]:
+        world, fields = self._world, self._fields[slot]
+        *views, last = (
+            world.view_of(fields.live, {**fields.restore(copies), STATUS: UP, TIMERS: ()})
+            for copies in (*sent_in.states, sent_in.last)
+        )
+        return tuple(
+            past.after_announcing(value, views, last) if past.covers(fields.live.kind) else value
+            for past, value in zip(world.pasts, world.past_values[slot], strict=True)
+        )
 
     def _after(self, slot: int, index: int, value: Frozen) -> Frozen:
         world, fields, reads = self._world, self._fields[slot], Reads()

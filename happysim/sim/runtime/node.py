@@ -7,11 +7,11 @@ messages (`route.py`), timers (`timers.py`) and its disk (`disk.py`); none of th
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import wraps
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze_attributes, thaw, thaw_attributes
+from happysim.content.freeze import Frozen, freeze, freeze_attributes, thaw, thaw_attributes
 from happysim.content.prng import Random
 from happysim.errors import (
     DeterminismError,
@@ -22,14 +22,16 @@ from happysim.errors import (
 )
 from happysim.model.actions import Action, action_name, arguments_of, chose_too_late
 from happysim.model.choice import Kind
+from happysim.model.crash_point import RETURN
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
 from happysim.sim.runtime.disk import Disk, LiveDisk
 from happysim.sim.runtime.event_queue import NS, EventQueue, LivelockDetector
-from happysim.sim.runtime.held_effects import HeldEffects
+from happysim.sim.runtime.held_effects import Ghosts, HeldEffects
 from happysim.sim.runtime.host import LiveHost
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.stable_fields import FieldsWithSets
+from happysim.step.announcements import STOP, Announced, announced
 from happysim.step.guard_error import GuardError
 from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event, NodeState, raised_by
 from happysim.step.node_fields import check_fields, freeze_fields
@@ -80,6 +82,7 @@ class LiveNode:
         "original_process",
         "process",
         "raised",
+        "sent_in",
         "slot",
         "status",
         "taken",
@@ -115,6 +118,8 @@ class LiveNode:
         self.borrows_disk = False
         # The text of the crash point, while a step with a crash inside it is observed.
         self.crashing = ""
+        # What it announced in a handler that was cut short, until `LivePasts` has seen that.
+        self.sent_in: Announced | None = None
         self.calls = 0
         self._audit_at = 1
         self._livelock_detector = LivelockDetector()
@@ -389,6 +394,7 @@ class LiveNode:
     def _handle_exception(self, error: BaseException, name: str) -> None:
         if isinstance(error, DiskFull) and self.host.disk is not None and not self.borrows_disk:
             # A crash follows at once; until then nothing else happens here.
+            self.cut_short(RETURN)
             self.host.disk.undo()
             self._await_crash()
             return
@@ -447,6 +453,21 @@ class LiveNode:
         if self.guards and self.gate is None:
             self._plan_actions()
 
+    def cut_short(self, sync: int, surviving: Collection[int] | None = None) -> None:
+        """Take back the ghost writes of the last handler after its `sync`, and set `sent_in`.
+
+        `surviving` has the indexes of the sends that left, by default all.
+        """
+        host = self.host
+        host.note_moment(STOP)
+        self.sent_in = announced(host.moments, sync, surviving) if host.moments else None
+        if host.held is not None and sync != RETURN:
+            self.values.update((name, thaw(each)) for name, each in host.held.ghosts_at(sync))
+
+    def _ghosts(self) -> Ghosts:
+        names = sorted(self.kind.happysim_ghosts)
+        return tuple((name, freeze(self.values[name], f"{self.name}.{name}")) for name in names)
+
     def crash(self) -> None:
         """Crash the node, which loses its timers and all fields except durable and ghost ones."""
         self.status = DOWN
@@ -494,7 +515,7 @@ class LiveNode:
         `is_ordered` says whether the network is FIFO.
         """
         host, self.interrupt = self.host, interrupt
-        host.held = None if interrupt is None else HeldEffects(self.name, is_ordered)
+        host.held = None if interrupt is None else HeldEffects(self.name, is_ordered, self._ghosts)
         if interrupt is not None and host.disk is None:
             self.mount(Disk(), Random(0)).adopt(NodeState(self.status, self.fields()))
             self.borrows_disk = True

@@ -196,6 +196,10 @@ class LiveWorld(NodesByName):
         """For the engine: the classes that each node can run, including upgrades, by its name."""
         return self._cluster.initial_world.node_classes
 
+    def view_of(self, live: LiveNode, values: dict[str, Any]) -> LiveView:
+        """For the engine: return a view of the node `live` with other `values` for its fields."""
+        return _view(self, live, values)
+
     def frozen_past(self, past: Past[Any], name: str) -> Frozen:
         """For the engine: return the frozen value of the history variable `past` at node `name`."""
         index, view = index_of(past, self.pasts), self[name]

@@ -196,7 +196,7 @@ def _schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sch
     if choice.crashing:
         assert isinstance(process, NodeProcess)
         disk, is_ordered = process.at(outcome.state).disk, tables.network.kind == "ordered"
-        [(_, outcome)] = interrupted(disk, outcome, is_ordered, choice.crashing)
+        [(_, outcome, _)] = interrupted(disk, outcome, is_ordered, choice.crashing)
     left = tables.states[slot].values[after.state_number(slot)]
     if isinstance(process, ScriptProcess):
         delays = script_delays(process, left)

@@ -249,5 +249,10 @@ class JointTables(Tables):
         moved = self.batches.values[batch]
         if type(moved) is not _Moved:
             return super().put(slot, cell, batch)
-        state = self.states[slot].number(self.joint[slot].local_state_at(moved.joint_state)[0])
-        return self.cells[slot].number(Cell(state, self.cells[slot].values[cell].inbox))
+        value = self.joint[slot].local_state_at(moved.joint_state)[0]
+        before: Cell = self.cells[slot].values[cell]
+        if self.pasts is None:
+            state = self.states[slot].number(value)
+        else:
+            state = self.pasts.number_after(slot, before.state, value)
+        return self.cells[slot].number(Cell(state, before.inbox))

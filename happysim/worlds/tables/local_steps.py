@@ -17,6 +17,7 @@ from typing import Any
 from happysim.content.freeze import Frozen
 from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Faults, Kind
+from happysim.model.crash_point import RETURN
 from happysim.model.disk import DiskFault
 from happysim.model.network import Delivery
 from happysim.model.note import joined, unexplored
@@ -24,6 +25,9 @@ from happysim.model.program_control import RunsDiffer
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Misused
 from happysim.model.script import Operation
+from happysim.sandbox.internal_errors import raise_if_internal
+from happysim.sandbox.watchdog import end_if_out_of_memory
+from happysim.step.announcements import Announced, Moment, announced
 from happysim.step.crash_points import interrupted
 from happysim.step.field_cache import FieldCache, can_cache
 from happysim.step.guard_error import GuardError
@@ -113,7 +117,7 @@ class LocalSteps:
                 "because it runs before the initial state; Faults(partial_sends=1) includes them"
             )
             found.append(unexplored(text))
-        return tuple(found)
+        return (*found, *(self.pasts.notes() if self.pasts else ()))
 
     def _hides_crashes(self, slot: int) -> bool:
         """Return whether node `slot` could crash in its first `on_start`, which is not explored."""
@@ -329,8 +333,14 @@ class LocalSteps:
             elif outcome.choosing:
                 what = choice.what
                 taken = Choice(choice.kind, choice.node, choice.source, what, outcome.choosing)
-            made.append(self._numbered(slot, state, outcome, taken, cost))
-            if outcome.progress is not None:
+            if outcome.progress is None:
+                made.append(self._numbered(slot, state, outcome, taken, cost))
+            elif outcome.state.status == FAILING:
+                moments = self._moments(slot, outcome, outcome)
+                sent_in = announced(moments, RETURN) if moments else None
+                made.append(self._numbered(slot, state, outcome, taken, cost, sent_in))
+            else:
+                made.append(self._numbered(slot, state, outcome, taken, cost))
                 crashes += self._crashes_inside(slot, state, outcome, taken, wanted)
         if crashes and not wanted:
             # Merge runs that differ only in choices that the handler made after the crash.
@@ -352,14 +362,31 @@ class LocalSteps:
         process = self.processes[slot]
         assert isinstance(process, NodeProcess)
         disk, is_ordered = process.at(outcome.state).disk, self.network.kind == "ordered"
-        for point, left in interrupted(disk, outcome, is_ordered, wanted):
+        moments: list[Moment] = []
+        for point, left, surviving in interrupted(disk, outcome, is_ordered, wanted):
             crash = replace(choice, crashing=point.text)
-            effect = self._numbered(slot, state, left, crash, COST_OF[crash.budgets])
+            moments = moments or self._moments(slot, outcome, left)
+            sent_in = announced(moments, point.sync, surviving) if moments else None
+            effect = self._numbered(slot, state, left, crash, COST_OF[crash.budgets], sent_in)
             if is_ordered:
                 # Keep a link that carries a message from this handler, so that it can arrive.
                 sends = {**dict(self._cuts(slot)), **dict(effect.sends)}
                 effect = effect._replace(sends=tuple(sends.items()))
             yield effect
+
+    def _moments(self, slot: int, outcome: Outcome, left: Outcome) -> list[Moment]:
+        """Return the moments of the handler behind `outcome`, or [] if no `Past` needs them.
+
+        `left` is what remains of `outcome` after a crash.
+        """
+        has_records = any(what != "abandon" for what, _, _ in left.records)
+        if self.pasts is None or not (left.sends or left.forged or has_records):
+            return []
+        process = self.processes[slot]
+        assert isinstance(process, NodeProcess)
+        assert outcome.progress is not None
+        process = process.at(outcome.state)
+        return process.moments(outcome.progress) if self.pasts.covers(process.kind) else []
 
     def _cuts(self, slot: int) -> tuple[tuple[int, int], ...]:
         """Return the `Effect.sends` by which a crash of node `slot` empties its ordered links."""
@@ -371,17 +398,26 @@ class LocalSteps:
 
         Otherwise raise it.
         """
+        raise_if_internal(error)
         if self.errors is None or isinstance(error, NoClock | RunsDiffer):
             raise error
+        end_if_out_of_memory(error)
         self.errors[str(error)] = error
         return Outcome(None, raised=Misused("", str(error), ""))
 
     def _numbered(
-        self, slot: int, before: int, outcome: Outcome, choice: Choice, cost: int
+        self,
+        slot: int,
+        before: int,
+        outcome: Outcome,
+        choice: Choice,
+        cost: int,
+        sent_in: Announced | None = None,
     ) -> Effect:
         """Convert a handler's `outcome` to an `Effect`, numbering its local state and messages.
 
-        `before` is the number of the preceding local state of process `slot`.
+        `before` is the number of the preceding local state of process `slot`. `sent_in` is set if a
+        crash has cut the handler short.
         """
         # Unpack and build the tuples in one operation each: for many steps that is the only cost.
         value, sent, records, _, raised, _, forged, _ = outcome
@@ -394,7 +430,7 @@ class LocalSteps:
         elif self.pasts is None:
             state = states.number(value)
         else:
-            state = self.pasts.number_after(slot, before, value)
+            state = self.pasts.number_after(slot, before, value, sent_in)
         if not (sent or records or forged or choice.kind is _CRASH):
             return _new(Effect, (state, (), (), 0, cost, choice, None, state == before))
         own, sends = self._posted[slot].get((sent, forged)) or self._post(slot, sent, forged)

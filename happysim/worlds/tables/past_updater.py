@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import Any
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
+from happysim.model.note import unexplored
+from happysim.model.program_node import members_of
+from happysim.step.announcements import Announced
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.past import Past
@@ -22,7 +25,8 @@ _Reads = frozenset[int]
 class PastUpdater:
     """Updates the history variables `pasts` in each new local state, and then numbers that state.
 
-    `states` has the numbering of each process.
+    `states` has the numbering of each process. A node that runs several programs has a frozen tuple
+    of values, one for each.
     """
 
     def __init__(
@@ -32,6 +36,20 @@ class PastUpdater:
         # By slot and state: what each update read when it saw that state.
         self._reads: list[dict[int, tuple[_Reads, ...]]] = [{} for _ in processes]
         self._shared: dict[tuple[_Reads, ...], tuple[_Reads, ...]] = {}
+        # The nodes and pasts for `notes`.
+        self._uncounted: set[tuple[str, str]] = set()
+
+    def covers(self, kind: type[Node]) -> bool:
+        """Return whether some history variable follows the nodes of the class `kind`."""
+        return any(past.covers(kind) for past in self.pasts)
+
+    def notes(self) -> Iterator[str]:
+        """Yield a warning for each node that may have announced a value before it assigned it."""
+        for node, past in sorted(self._uncounted):
+            yield unexplored(
+                f"{past} does not count a value that {node} assigned after a send and lost in a "
+                "crash before its sync; if that message announces the value, assign it first"
+            )
 
     def started(self, slot: int, state: Any, earlier: Sequence[Past[Any]] = ()) -> Any:
         """Return the initial `state` of process `slot` with values for its history variables.
@@ -41,23 +59,30 @@ class PastUpdater:
         if not isinstance(state, NodeState):
             return state
         known = dict(zip(earlier, state.past, strict=False))
-        values = (
-            self._update(each, known.get(each, each.initial), slot, state) for each in self.pasts
-        )
-        return state._replace(past=tuple(value for value, _ in values))
+        members = members_of(self._kind(slot, state))
+        values = []
+        for past in self.pasts:
+            initial = (tuple, *[past.initial] * len(members)) if members else past.initial
+            values.append(self._update(past, known.get(past, initial), slot, state)[0])
+        return state._replace(past=tuple(values))
 
-    def number_after(self, slot: int, before: int, state: Any) -> int:
+    def number_after(
+        self, slot: int, before: int, state: Any, sent_in: Announced | None = None
+    ) -> int:
         """Update the history variables in the new `state` of process `slot`, and return its number.
 
-        `before` is the number of the preceding local state.
+        `before` is the number of the preceding local state. `sent_in` has what the node announced
+        in a handler that a crash has cut short.
         """
         states = self._states[slot]
         if not isinstance(state, NodeState):
             return states.number(state)
         old, old_reads = states.values[before], self._reads[slot].get(before)
-        is_comparable = old_reads is not None and old.version == state.version
+        is_comparable = old_reads is not None and old.version == state.version and not sent_in
         values, reads = list(old.past), list(old_reads or [_Reads()] * len(self.pasts))
         for index, past in enumerate(self.pasts):
+            if sent_in is not None:
+                values[index] = self._announce(past, values[index], slot, state, sent_in)
             if not is_comparable or _differ(old, state, reads[index]):
                 values[index], reads[index] = self._update(past, values[index], slot, state)
         kept = tuple(values)
@@ -66,16 +91,46 @@ class PastUpdater:
         return number
 
     def _update(
-        self, past: Past[Any], value: Frozen, slot: int, state: NodeState
+        self, past: Past[Any], value: Any, slot: int, state: NodeState
     ) -> tuple[Frozen, _Reads]:
-        process = self._processes[slot]
-        assert isinstance(process, NodeProcess)
-        kind: Any = process.at(state).kind
+        kind = self._kind(slot, state)
         if not past.covers(kind):
             return value, _Reads()
-        view, reads = object.__new__(_view_class(kind)), set[int]()
-        object.__setattr__(view, "_happysim_at", (process.name, state, reads))
-        return past.after(value, view), _Reads(reads)
+        view = self._view(slot, state)
+        if members := members_of(kind):
+            own = zip(value[1:], map(view.happysim_member, members), strict=True)
+            value = (tuple, *(past.after(*each) for each in own))
+        else:
+            value = past.after(value, view)
+        return value, _Reads(view._happysim_at[2])
+
+    def _announce(
+        self, past: Past[Any], value: Frozen, slot: int, crashed: NodeState, sent_in: Announced
+    ) -> Frozen:
+        if not past.covers(self._kind(slot, crashed)):
+            return value
+        *views, last = (
+            self._view(slot, crashed._replace(status=UP, fields=fields))
+            for fields in (*sent_in.states, sent_in.last)
+        )
+        value = past.after_announcing(value, views, last)
+        if sent_in.is_unsynced:
+            # If the value is on disk, the node shows it again when it restarts.
+            restarted = self._view(slot, crashed._replace(status=UP))
+            seen = past.after_announcing(value, [restarted], last)
+            if past.after_announcing(value, [last], last) != seen:
+                self._uncounted.add((last.name, past.name))
+        return value
+
+    def _kind(self, slot: int, state: NodeState) -> Any:
+        process = self._processes[slot]
+        assert isinstance(process, NodeProcess)
+        return process.at(state).kind
+
+    def _view(self, slot: int, state: NodeState) -> _LocalView:
+        view = object.__new__(_view_class(self._kind(slot, state)))
+        object.__setattr__(view, "_happysim_at", (self._processes[slot].name, state, set()))
+        return view
 
 
 def _differ(old: NodeState, new: NodeState, reads: _Reads) -> bool:

@@ -23,6 +23,9 @@ class NodesByName:
         """For the engine: return the frozen value of a `Past` for the node called `name`."""
         raise NotImplementedError
 
+    def __getitem__(self, name: str) -> Any:
+        raise NotImplementedError
+
     def __contains__(self, name: object) -> bool:
         if not isinstance(name, str):
             raise TypeError(

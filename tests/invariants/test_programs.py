@@ -1,0 +1,147 @@
+"""The standard invariants over programs, in each form that a world gives them."""
+
+import asyncio
+from dataclasses import dataclass
+
+import pytest
+
+from happysim import (
+    Faults,
+    Node,
+    PropertyError,
+    World,
+    always,
+    bfs,
+    check,
+    guided,
+    program,
+    replay,
+    shrink,
+    simulated,
+    uniform,
+)
+from happysim.invariants import (
+    Past,
+    agreement,
+    converges,
+    logs_agree,
+    monotonic,
+    mutual_exclusion,
+    single_leader_per_term,
+)
+from properties.support.sizes import sized
+
+
+@dataclass
+class Entry:
+    number: int
+
+
+class Member:
+    """Leads for a second, after `delay` seconds. So two of them never lead at once."""
+
+    def __init__(self):
+        self.term, self.leads, self.log = 0, False, []
+
+    async def run(self, term, delay):
+        await asyncio.sleep(delay)
+        self.term, self.leads, self.log = term, True, [Entry(term)]
+        await asyncio.sleep(1)
+        self.leads, self.log = False, []
+
+
+async def client():
+    await asyncio.sleep(1)
+
+
+class Bystander(Node):
+    pass
+
+
+def cluster(second_term, has_node=False):
+    members = program("a", Member(), 1, 1), program("b", Member(), second_term, 5)
+    return World.of(program("client", client), *members, *[Bystander("n")] * has_node)
+
+
+def one_leader(**arguments):
+    return single_leader_per_term(cluster, term="app.term", leads="app.leads", **arguments)
+
+
+SAMPLING = sized([], [uniform(1, 3), guided(1, runs=3, workers=1)])
+
+
+@pytest.mark.parametrize("has_node", [False, True])
+@pytest.mark.parametrize("by", [bfs(), simulated(1, 2, workers=1), *SAMPLING], ids=repr)
+def test_two_programs_that_lead_one_after_the_other_need_different_terms(by, has_node):
+    verdict = check(one_leader(second_term=1, has_node=has_node), by=by)
+    assert verdict.reason == "a and b were both elected in term 1"
+    verdict = check(one_leader(second_term=2, has_node=has_node), by=by)
+    assert not verdict.broken
+    assert not [note for note in verdict.notes if "vacuous" in note]
+
+
+def test_the_counterexample_is_shrunk_and_replayed():
+    small = shrink(check(one_leader(second_term=1)))
+    assert check(small.of, by=replay(small.schedule)).broken
+
+
+@pytest.mark.parametrize("by", [bfs(), simulated(1, 2, workers=1)], ids=repr)
+@pytest.mark.parametrize(
+    ("invariant", "accessors", "reason"),
+    [
+        (agreement, {"decided": lambda p: p.app.term or None}, "a decided 1, but b decided 2"),
+        (logs_agree, {"committed": "app.log"}, "at index 0, a committed Entry(number=1), but b "),
+    ],
+)
+def test_programs_must_agree(invariant, accessors, reason, by):
+    assert check(invariant(cluster, second_term=2, **accessors), by=by).reason.startswith(reason)
+    assert not check(invariant(cluster, second_term=1, **accessors), by=by).broken
+
+
+def test_programs_that_have_ended_must_have_converged():
+    verdict = check(converges(cluster, value=lambda p: p.app.term, second_term=2))
+    assert verdict.reason == "a ends with 1, but b with 2"
+
+
+class Holder:
+    holds = False
+
+    async def run(self, delay, seconds):
+        await asyncio.sleep(delay)
+        self.holds = True
+        await asyncio.sleep(seconds)
+
+
+@pytest.mark.parametrize("by", [bfs(), simulated(1, 2, workers=1)], ids=repr)
+@pytest.mark.parametrize(("seconds", "overlaps"), [(1, False), (9, True)])
+def test_a_program_holds_a_lock_until_it_ends(seconds, overlaps, by):
+    def world():
+        return World.of(program("a", Holder(), 1, seconds), program("b", Holder(), 5, 1))
+
+    assert check(mutual_exclusion(world, holds=lambda p: p.app.holds), by=by).broken == overlaps
+
+
+@pytest.mark.parametrize("crashes", [0, 1])
+def test_a_single_program_forgets_its_term_in_a_crash(crashes):
+    def world():
+        return World.of(program("a", Member(), 3, 1), faults=Faults(crashes=crashes))
+
+    verdict = check(monotonic(world, "app.term"))
+    assert verdict.reason == "the app.term of a fell from 3 to 0" if crashes else verdict.holds
+
+
+def test_an_accessor_that_fits_no_program_is_an_error():
+    with pytest.raises(
+        PropertyError, match=r"decided= raised AttributeError on the program .*fits"
+    ):
+        check(agreement(cluster, decided="app.misspelt", second_term=1))
+
+
+def test_a_past_follows_programs_if_it_is_asked_to():
+    def has_led(programs):
+        past = Past(False, lambda led, p: led or (p.name == "a" and p.app.leads), programs=programs)
+        return always(cluster, second_term=1)(past.reader(lambda world: not past.of(world, "a")))
+
+    assert check(has_led(True)).broken
+    with pytest.raises(PropertyError, match="skips the program a; pass programs=True"):
+        check(has_led(False))
