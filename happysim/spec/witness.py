@@ -19,11 +19,14 @@ class Witness(NamedTuple):
         lack: What never happened if no state satisfies it.
         is_inferred: True if the property did not declare it. It is then reported only after a
             complete search, or after all the runs of a sample.
+        only_if: If set, the warning is given only if some state satisfies this predicate. Like
+            `holds`, it must be true where the invariant is violated.
     """
 
     holds: Callable[[World], bool]
     lack: str
     is_inferred: bool = False
+    only_if: Callable[[World], bool] | None = None
 
 
 def witnesses_of(function: object) -> tuple[Witness, ...]:

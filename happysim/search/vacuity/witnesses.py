@@ -8,6 +8,8 @@ from functools import partial
 from typing import Any
 
 from happysim.model.note import vacuous
+from happysim.model.program_node import members_of
+from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import trigger_witness
 from happysim.spec.policy import Policy, capabilities
@@ -31,12 +33,13 @@ class Witnesses:
         self._is_constrained = bounds.within is not None
         # A replay follows one run, and a solver would spend a query on each.
         owners = properties if can.uses_tables or can.is_timed else ()
-        self.companions = {
-            _companion(prop, witness): (prop, witness)
+        self._checks = [
+            (prop, witness, [_companion(prop, e) for e in (witness.holds, witness.only_if) if e])
             for prop in owners
             if not prop.must_break
             for witness in (*witnesses_of(prop.function), *_inferred(prop, scenario, by))
-        }
+        ]
+        self.companions = dict.fromkeys(each for _, _, own in self._checks for each in own)
 
     def hidden_from(self, progress: Any) -> Any:
         """Wrap `progress` so that it is not told of the hidden properties that test for vacuity."""
@@ -61,11 +64,12 @@ class Witnesses:
         is_whole = (report.complete or is_sample) and not has_raised
         warnings = [
             vacuous(f"{prop.name} is vacuous: {lack}{scope * is_inferred}", lack, prop.name)
-            for companion, (prop, (_, lack, is_inferred)) in self.companions.items()
+            for prop, (_, lack, is_inferred, _), (companion, *conditions) in self._checks
             if not (is_cut_short or report[companion].holds or report[prop].broken)
-            if is_whole or not is_inferred
+            if (is_whole or not is_inferred) and all(report[each].holds for each in conditions)
         ]
-        return replace(report, verdicts=verdicts, warnings=(*warnings, *report.warnings))
+        found = (*dict.fromkeys(warnings), *report.warnings)
+        return replace(report, verdicts=verdicts, warnings=found)
 
 
 def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witness]:
@@ -79,6 +83,10 @@ def _inferred(prop: Property, scenario: Scenario, by: Policy) -> Iterator[Witnes
         return
     if not can.is_timed:
         tables = next(iter(scenario.worlds.values())).tables
+        # Only a program that shares its node with others, or with a disk, is down once it ends.
+        if any(members_of(getattr(each, "kind", None)) for each in tables.processes):
+            for part in getattr(prop.function, "happysim_parts", [prop]):
+                yield from ended_program_witnesses(part)
         # A witness need not be symmetric, and each step of a program is expensive.
         if tables.symmetry is not None or tables.has_programs:
             return
@@ -106,12 +114,12 @@ def _has_response(world: World) -> bool:
     return bool(world.history.completed)
 
 
-def _companion(prop: Property, witness: Witness) -> Property:
+def _companion(prop: Property, holds: Callable[[World], bool]) -> Property:
     is_conjunction = hasattr(prop.function, "happysim_parts")
 
     def is_reached(world: World) -> bool:
         # If another part of a conjunction is violated, the search need not go on for this one.
-        return witness.holds(world) or (is_conjunction and prop.function(world) is not True)
+        return holds(world) or (is_conjunction and prop.function(world) is not True)
 
     return Property(Sort.REACHABLE, prop.scenario, is_reached, prop.name)
 
