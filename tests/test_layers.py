@@ -73,7 +73,7 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "clock_log cpython determinism elf_imports log_text ownership",
+        "clock_log cpython determinism elf_imports forking log_text ownership",
         "intercept internal_errors",
         "debugger finalizers",
         "current_handler early_bindings hidden_state reachable_code stacks",

@@ -27,8 +27,10 @@ from operator import eq
 from typing import Any, Protocol, TypeVar
 
 from happysim.cluster.errors import ClusterError
+from happysim.cluster.spawned_workers import SpawnedWorker, sendable
 from happysim.cluster.worker import PATIENCE, Ended, Raised, work
-from happysim.kernel.processes import can_fork, processors
+from happysim.kernel.processes import processors
+from happysim.sandbox.forking import can_fork
 from happysim.sandbox.watchdog import (
     Budget,
     budget_left,
@@ -139,8 +141,6 @@ def _without_fork(
         is_due = is_asked or lasted * min(1, (count - done) / done) >= _SECONDS_BEFORE_SPAWNING
         if is_due and budget_left().seconds != 0:
             break
-    from happysim.cluster.spawned_workers import SpawnedWorker, sendable  # noqa: PLC0415 - seldom
-
     try:
         with ExitStack() as stack:
             data, numbers = sendable(portable), range(done - 1, count)

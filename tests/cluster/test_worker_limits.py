@@ -15,8 +15,8 @@ import pytest
 
 from happysim import Node, World, action, always, explore, guided, simulated
 from happysim.cluster.forked_workers import results
-from happysim.kernel import processes
 from happysim.kernel.memory import used_mib
+from happysim.sandbox.forking import can_fork
 from happysim.search.guided import guided_search
 from properties.support.sizes import sized
 
@@ -127,12 +127,12 @@ def test_a_handler_that_hangs_in_a_thread_pool_is_named_and_ended(tmp_path, monk
 
 
 def test_forking_is_unsafe_with_another_thread(another_thread) -> None:
-    assert not processes.can_fork()
+    assert not can_fork()
 
 
 def test_forking_is_unsafe_on_macos(monkeypatch) -> None:
     monkeypatch.setattr(sys, "platform", "darwin")
-    assert not processes.can_fork()
+    assert not can_fork()
 
 
 def is_within_limit(number: int) -> tuple[bool, int]:

@@ -17,6 +17,7 @@ from rich.console import Console
 from happysim import Broken, Property, Unknown, explore, simulated, swarm
 from happysim.cluster.forked_workers import results
 from happysim.front.reporting.progress import Progress
+from happysim.sandbox.forking import can_fork
 from happysim.sandbox.watchdog import Watchdog
 from properties.lock.bugs.single_server import TakesAnyRelease
 from properties.lock.simulation import (
@@ -57,6 +58,8 @@ def processes_of(runs: int) -> set[int]:
 
 
 def test_neither_the_watchdog_nor_a_progress_line_prevents_forking() -> None:
+    if not can_fork():
+        pytest.skip("this process has another thread already, as under pytest-xdist")
     console = Console(file=io.StringIO(), force_terminal=True)
     taken = signal.signal(signal.SIGALRM, lambda number, frame: None)
     try:

@@ -32,6 +32,7 @@ from happysim.programs.schedulers.search.with_servers import ServerSearch, fault
 from happysim.programs.servers.server_cache import ServerCache
 from happysim.programs.servers.server_view import ServerView
 from happysim.programs.states.views.program_view import ProgramView
+from happysim.sandbox.forking import THREAD_CLEANERS
 
 # The name of the node of several programs.
 SEVERAL = "programs"
@@ -50,6 +51,9 @@ def _close_runs(of_all: bool = True) -> None:
             del _SEARCHES[search]
         elif any(each.has_threads for each in search.caches.values()):
             search.close()  # Its paused instances are only a cache, and they hold OS threads.
+
+
+THREAD_CLEANERS.append(lambda: _close_runs(of_all=False))
 
 
 def _of_the_only(name: str) -> property:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from happysim.kernel.processes import can_fork
+from happysim.sandbox.forking import can_fork
 
 if sys.platform != "win32":
     import resource

@@ -24,8 +24,8 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 from happysim.front.plugin.every_order.inside_runs import ENDED, ON_STOCK
-from happysim.kernel.processes import can_fork
 from happysim.programs.compiled_code_guard import COMPILED_DRIVERS
+from happysim.sandbox.forking import can_fork
 
 # A test that passes by chance seldom does so in each of these runs.
 _RUNS = 3
