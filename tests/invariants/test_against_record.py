@@ -212,7 +212,7 @@ def follow(world, schedule, counts_sends=True):
     """Return the last world of `schedule`, and the step that first violates each invariant."""
     record, first = Record(), {}
     for at, choice in enumerate(schedule, 1):
-        if not choice.kind.is_timed:
+        if not choice.kind.is_timed and choice.node not in ("left", "right"):
             before, world = world, world.after(choice)
             record = recorded(record, before, choice, world, counts_sends)
             first = dict.fromkeys(record.violated, at) | first

@@ -63,7 +63,7 @@ def test_a_decision_counts_once_it_is_announced(effect):
     assert verdict_on(f"write {effect} sync").reason == "j decided 1, and later 2"
     verdict = verdict_on(f"write sync {effect}")
     assert verdict.holds
-    assert "assigned" not in verdict.assumed
+    assert not any("assigned" in note for note in verdict.notes)
 
 
 def test_a_decision_counts_if_the_disk_is_full_after_it_is_announced():
@@ -71,10 +71,10 @@ def test_a_decision_counts_if_the_disk_is_full_after_it_is_announced():
     assert verdict_on("write sync send", fills=1, crashes=1).holds
 
 
-def test_known_limit_a_value_that_is_assigned_after_the_send_only_gives_a_warning():
+def test_known_limit_a_value_that_is_assigned_after_the_send_only_gives_a_note():
     verdict = verdict_on("send write sync")
     assert verdict.holds
-    assert "a value that j assigned after a send" in verdict.assumed
+    assert any("a value that j assigned after a send" in note for note in verdict.notes)
 
 
 @pytest.mark.parametrize("strategy", [simulated, swarm])

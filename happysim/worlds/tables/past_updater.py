@@ -8,7 +8,7 @@ from typing import Any
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.model.node import Node
-from happysim.model.note import unexplored
+from happysim.model.note import assumption
 from happysim.model.program_node import members_of
 from happysim.step.announcements import Announced
 from happysim.step.local_step import UP, NodeState
@@ -44,9 +44,9 @@ class PastUpdater:
         return any(past.covers(kind) for past in self.pasts)
 
     def notes(self) -> Iterator[str]:
-        """Yield a warning for each node that may have announced a value before it assigned it."""
+        """Yield a note for each node that may have announced a value before it assigned it."""
         for node, past in sorted(self._uncounted):
-            yield unexplored(
+            yield assumption(
                 f"{past} does not count a value that {node} assigned after a send and lost in a "
                 "crash before its sync; if that message announces the value, assign it first"
             )
