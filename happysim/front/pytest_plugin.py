@@ -31,7 +31,6 @@ from happysim.front.discovery.source_files import (
     DECORATORS,
     FOLDER,
     TRACE_FOLDER,
-    files_of,
     has_name_for_properties,
     may_be_trace,
     mentions_happysim,
@@ -218,10 +217,16 @@ def _may_hold(value: Any, defining: ModuleType) -> bool:
 
 
 _left = pytest.StashKey[list[str]]()
+# In a worker of xdist: a channel to the scheduler.
+_to_controller = pytest.StashKey[Any]()
 
 
+@pytest.hookimpl(tryfirst=True)  # A worker's searches must arrive before its list of tests.
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Note which properties were not collected because tests use them."""
+    """Note which properties were not collected because tests use them, and which share a search."""
+    channel = session.config.stash.get(_to_controller, None)
+    if channel and (searches := sys.modules.get("happysim.front.plugin.shared_searches")):
+        channel.send(searches.search_numbers(session.items))
     if plugin := sys.modules.get("happysim.front.plugin.properties_in_tests"):
         left = session.config.stash[_left] = plugin.left_to_tests(session.config)
         getattr(session.config, "workeroutput", {})["happysim_left"] = left
@@ -257,6 +262,8 @@ def _loaded(module: str) -> Any:
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin's marks and its other hooks."""
     config.pluginmanager.register(_loaded("plugin.unchecked"))
+    # It is removed because other plugins expect plain data there.
+    config.stash[_to_controller] = getattr(config, "workerinput", {}).pop("happysim_channel", None)
     config.addinivalue_line(
         "markers",
         "happysim(collect): whether to collect a property as a test, even if its module uses it",
@@ -362,7 +369,10 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Pass the terminal's width to a worker of xdist."""
+    """Pass the terminal's width to a worker of xdist, and a channel for its list of searches."""
+    node.happysim_searches = {}
+    channel = node.workerinput["happysim_channel"] = node.gateway.newchannel()
+    channel.setcallback(node.happysim_searches.update)
     terminal = node.config.pluginmanager.get_plugin("terminalreporter")
     node.workerinput["happysim_width"] = getattr(terminal, "_screen_width", None)
 
@@ -415,19 +425,9 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 @pytest.hookimpl(optionalhook=True, trylast=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
     """Keep the properties of a scenario on one worker if xdist uses `--dist load`."""
-    if config.getvalue("dist") != "load" or not _has_properties(config):
+    if config.getvalue("dist") != "load":
         return None
     return _loaded("plugin.xdist_scheduler").XdistScheduler(config, log)
-
-
-def _has_properties(config: pytest.Config) -> bool:
-    """Return True if the root directory or a command-line argument contains property files."""
-    given = (Path(config.invocation_params.dir, each.partition("::")[0]) for each in config.args)
-    for path in {config.rootpath, *given}:
-        within = path if path.is_file() or FOLDER in path.parts else path / FOLDER
-        if any(map(mentions_happysim, files_of(within))):
-            return True
-    return False
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:

@@ -25,6 +25,7 @@ from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in
 from happysim.front.time_slicing import explore_for, interleave
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
+from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -43,6 +44,7 @@ _Group = tuple[Scenario, list[Property]]
 class PropertyTest(Protocol):
     """The interface of a pytest item that checks a property."""
 
+    nodeid: str
     prop: Property
     arguments: dict[str, Any]
     variant: frozenset[str]
@@ -326,6 +328,18 @@ def _is_of(trace: Trace, prop: Property) -> bool:
     return trace.scenario == prop.scenario.name and (
         all(each in given for each in wanted) if trace.loose else wanted == given
     )
+
+
+def search_numbers(items: Sequence[pytest.Item]) -> dict[str, int]:
+    """Map the id of each property among `items` to a number that those of one scenario share."""
+    tests = [(each.nodeid, each) for each in items if _is_property_test(each)]
+    groups = group_by_scenario([each.prop for _, each in tests])
+    scenarios = {id(prop): at for at, (_, properties) in enumerate(groups) for prop in properties}
+    numbers: dict[tuple[int, frozenset[str]], int] = {}
+    return {
+        name: numbers.setdefault((scenarios[id(each.prop)], each.variant), len(numbers))
+        for name, each in tests
+    }
 
 
 def _is_property_test(item: object) -> TypeGuard[PropertyTest]:
