@@ -161,11 +161,15 @@ def check_accessor(invariant: str, role: str, accessor: object) -> None:
 
 def follow(path: str, value: Any) -> Any:
     """Return the attribute or key of `value` at a dotted `path`. Each method on it is called."""
-    for name in path.split("."):
+    for at, name in enumerate(path.split(".")):
+        # A callable that has the attribute is not a method: an ASGI app, say.
+        value = _result(value) if at and not hasattr(value, name) else value
         value = value[name] if _is_key(name, value) else getattr(value, name)
-        if callable(value) and not isinstance(value, type) and _is_uncalled(value):
-            value = value()
-    return value
+    return _result(value)
+
+
+def _result(value: Any) -> Any:
+    return value() if _is_uncalled(value) and not isinstance(value, type) else value
 
 
 def _is_key(name: str, value: Any) -> bool:

@@ -80,5 +80,11 @@ def test_a_path_leaves_callable_data_alone_and_finds_the_attributes_of_a_mapping
     class Store(UserDict):
         version = 7
 
+    class App(Command, Core):
+        pass
+
+    app = App()
+    app.lock = object()
+    assert follow("app.term", {"app": app}) == 1
     assert follow("last", {"last": Command()}) == Command()
     assert (follow("version", adopt(Store)), follow("x", adopt(Store, x=1))) == (7, 1)
